@@ -14,7 +14,8 @@ from sick_node.world import dead_domain, good_domain
 
 SENDER = "app@client.example"
 TIMEOUT_SECONDS = 15
-RETRY_SECONDS = 1
+# Growing and few, so that the clients of a cluster that is down do not starve the other scenes.
+RETRY_SECONDS = (1, 2, 4, 8, 16, 32, 0)
 DEAD_SHARE = 0.05
 PROBE_SHARE = 0.2
 # Even when compressed, it needs a large packet.
@@ -59,13 +60,13 @@ class Load:
                 in_background(self._probe, f"127.9.0.{dice.randrange(1, 255)}")
 
     def _send(self, message: Message, domain: str) -> None:
-        while True:
+        for pause in RETRY_SECONDS:
             to = message.recipient = f"m{next(self._numbers)}@{domain}"
             with contextlib.suppress(OSError), self._connect(LOOPBACK) as client:
                 node = client.ehlo()[1].decode().partition(".")[0]
                 client.sendmail(SENDER, to, f"From: {SENDER}\nTo: {to}\nSubject: Hello\n\n{BODY}")
                 message.accepted = self.last_acceptances[node] = time.monotonic()
-            if message.accepted or self._is_over.wait(RETRY_SECONDS):
+            if message.accepted or self._is_over.wait(pause):
                 return
 
     def _probe(self, source: str) -> None:

@@ -12,6 +12,7 @@ from collections.abc import Callable
 from kit.network import own_network
 from kit.node import Node, Table
 from kit.sickness import Sickness
+from kit.system import Failure
 from sick_node.load import Load
 from sick_node.world import World
 
@@ -83,6 +84,9 @@ class Trial:
             self._watch(2 * self.seconds)
             return self._count(self.began, time.monotonic() - MARGIN_SECONDS)
         time.sleep(WARM_SECONDS)
+        if 2 * len(self.world.arrivals) < len(self.load.messages):
+            raise Failure("mail does not flow even before the fault; on a busy machine, try "
+                          "fewer --jobs")
         victim = self.world.leader()
         if self.result.scene.role == "follower":
             victim = self.sound[self.sound.index(victim) - 1]
