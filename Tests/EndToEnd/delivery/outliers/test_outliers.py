@@ -88,7 +88,7 @@ def test_blocked_node(rig: Fleet) -> None:
         for relay in a, b:
             wait_for("c to be named", lambda asked=relay: "c is set aside" in named(asked))
         rig.check("why to name c", "c is set aside" in a.run("why", domain).stdout)
-        c.wait_for_metric('posthouse_set_aside{symptom="connection"}', 1)
+        c.wait_for_metric('set_aside{symptom="connection"}', 1)
         rig.leader().restart()
         rig.pass_through(c, domain)
     wait_for("c to send again", lambda: rig.pass_through(c, domain) == SOURCES["c"])
