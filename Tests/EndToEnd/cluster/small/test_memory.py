@@ -148,7 +148,8 @@ def test_one_account_cannot_take_all(rig: MemoryRig) -> None:
     def send(app: Application, length: int) -> Answer:
         # Each domain takes memory of its own.
         to = [f"reader@{next(rig.numbers)}.example.org" for _ in range(length)]
-        return app.request("/v1/messages", {"from": f"news@{app.name}.test", "to": to, "text": "."})
+        sender = f"news@{app.account}.test"
+        return app.request("/v1/messages", {"from": sender, "to": to, "text": "."})
 
     refusal = next(one for _ in range(100) if (one := send(large, 50)).status >= 400)
     rig.check("the account's own refusal", "account_quota" in refusal.text, refusal.text)
