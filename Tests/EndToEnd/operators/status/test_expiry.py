@@ -12,8 +12,8 @@ from kit.system import PATIENCE_SECONDS, wait_for, write_secret
 def test_expiry(rig: Rig) -> None:
     rig.cluster()
     a, b, _ = rig.relays
-    files = {use: write_secret(rig.folder / f"{use}.pem", Certificate("relay.test", is_expired=True).pem())
-             for use in ("smtp", "api")}
+    expired = Certificate("relay.test", is_expired=True).pem()
+    files = {use: write_secret(rig.folder / f"{use}.pem", expired) for use in ("smtp", "api")}
     a.add_listener(tls="starttls", certificate=files["smtp"], key=files["smtp"])
     a.add_api(certificate=files["api"], key=files["api"])
     rig.start()

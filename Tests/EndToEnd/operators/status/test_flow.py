@@ -52,7 +52,7 @@ class FlowRig(Rig):
             found = node.get("/v1/problems")["flow"]
             self.check(words, words in found["sentence"], found)
             node.wait_for_metric('mail_flow{state="stopped"}', 1)
-            self.check("the line, and exit code 0", "mail stopped" in node.command("cluster", "health"))
+            self.check("its line, with code 0", "mail stopped" in node.command("cluster", "health"))
 
 
 def flow(node: Node) -> str:
@@ -67,7 +67,7 @@ def by_mx(node: Node, port: int) -> None:
 def test_nothing_leaves(rig: FlowRig) -> None:
     ended = threading.Event()
     by_mx(rig.relay, free_port())
-    hanging = rig.with_host("hanging", lambda *_: ended.wait(PATIENCE_SECONDS) and "421 Bye" or None)
+    hanging = rig.with_host("hanging", lambda *_: (ended.wait(), "421 Bye")[1])
     deferring = rig.with_host("deferring", lambda stage, _: (
         "451 4.7.1 Greylisted" if stage == "rcpt" and not ended.is_set() else None))
     bouncing = rig.with_host("bouncing", lambda stage, session: (
@@ -187,7 +187,8 @@ def test_ordinary_trouble(rig: FlowRig) -> None:
 
     def mix() -> str:
         node.send(*(rig.address(rig.domain(name)) for name in (
-            "far.test", "far.test", "slow.test", "slow.test", "0grey.test", "1grey.test", "2grey.test")))
+            "far.test", "far.test", "slow.test", "slow.test",
+            "0grey.test", "1grey.test", "2grey.test")))
         node.send(rig.address(rig.domain(f"dead{next(rig.numbers)}.test", "127.0.0.99")))
         rig.equal("a stranger", rig.offer(node.port, "127.0.0.66"), 550)
         rig.equal("a probe", request(node.api, "/v1/messages", {}).status, 401)
