@@ -55,7 +55,7 @@ package final class DoctorService: Sendable {
     /// Call once, after `ConfigService.attach`.
     package func attach(_ checks: some DoctorChecks) {
         self.checks.withLock { $0 = checks }
-        self.node.serve(.wallClock) { _ in Array("\(SystemClock.wallTime().milliseconds)".utf8) }
+        self.node.serve(.wallClock) { _ in Array("\(SystemClock.machineTime().milliseconds)".utf8) }
         self.node.serve(.checkMachine) { request in
             guard await self.node.isMember(request.node, certificate: request.certificate) else {
                 return []
@@ -148,9 +148,9 @@ package final class DoctorService: Sendable {
 
     /// A right clock shows a time between our question and its answer, however slow that is.
     private func clocks(against own: String) async -> Check {
-        let before = SystemClock.wallTime().milliseconds
+        let before = SystemClock.machineTime().milliseconds
         let answers = await self.node.askMembers(.wallClock, [])
-        let after = SystemClock.wallTime().milliseconds
+        let after = SystemClock.machineTime().milliseconds
         var wrong: [String] = []
         var count = 0
         for case (let name, .success(let bytes)) in answers {

@@ -156,6 +156,8 @@ package struct RelayOptions: ParsableArguments {
             let address = Self.address(
                 listen?.text, host: networks == nil ? "127.0.0.1" : "0.0.0.0")
             draft.add("", "[[listener]]", Settings.line("address", address), from: listen?.source)
+            // With a second key, it is none of `Settings.firstListeners`, which give way.
+            if listen != nil { draft.add("mode = \"relay\"") }
         }
         try SmartHost(via: self.via, variables).write(into: &draft)
         return draft

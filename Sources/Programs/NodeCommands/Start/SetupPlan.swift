@@ -26,7 +26,7 @@ struct SetupPlan {
     private let settings: Settings
     /// The values that are not defaults.
     private var stated: [LayeredSettings.Value] = []
-    /// Nobody has changed what the package or `init` wrote, so our defaults disturb nothing.
+    /// The cluster keeps no settings, and no other machine can send. Only then we add defaults.
     private var isNew = true
 
     init(_ options: SetupCommand, _ machine: Installation, _ terminal: Terminal)
@@ -41,7 +41,10 @@ struct SetupPlan {
         if machine.hasFile {
             let (layers, version) = try NodeSettings.layered(machine.file, terminal)
             self.stated = layers.values.filter { $0.origin != "default" }
-            self.isNew = version == nil && !self.hasOwnListeners
+            let isClosed = self.settings.listeners.allSatisfy {
+                IPAddress($0.address.host)?.isLoopback == true
+            }
+            self.isNew = version == nil && isClosed
         }
         try self.chooseRoute()
         try self.chooseHostname(machine)
@@ -54,7 +57,8 @@ struct SetupPlan {
             "domain     \(self.domain)", "host name  \(self.hostname)",
             "way out    \(self.smartHost ?? "directly to the recipients' MX hosts")",
         ]
-        return lines + (self.submission.map { ["opens      \($0), with STARTTLS"] } ?? [])
+        let keys = self.delivery.map { "sets       delivery.\($0)" }
+        return lines + keys + (self.submission.map { ["opens      \($0), with STARTTLS"] } ?? [])
     }
 
     // MARK: Choosing.
@@ -84,7 +88,7 @@ struct SetupPlan {
     private static func hidden(_ tables: String) -> CommandFailure {
         CommandFailure(
             .configuration,
-            "this node's own files have \(tables); add it there, or run posthouse config adopt first"
+            "this node's own files have \(tables); edit them, or run posthouse config adopt"
         )
     }
 

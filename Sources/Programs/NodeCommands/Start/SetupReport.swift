@@ -1,6 +1,7 @@
 // SetupReport.swift - what `posthouse setup` prints: DNS records, logins and the next steps.
 
 import API
+import CLI
 import DKIM
 import Networking
 import Primitives
@@ -77,7 +78,8 @@ struct SetupReport {
     }
 
     private var steps: [String] {
-        let prefix = self.machine.isUsual ? "" : "POSTHOUSE_CONFIG=\(self.machine.file) "
+        let isFound = self.machine.file == SetupFiles.defaultSettings
+        let prefix = isFound ? "" : "POSTHOUSE_CONFIG=\(self.machine.file) "
         return [self.startStep, self.plan.provider?.step].compactMap(\.self) + [
             "Save the seal key elsewhere, or no backup restores the DKIM key: "
                 + "\(prefix)posthouse seal export FILE",

@@ -79,7 +79,8 @@ def test_asks_on_a_terminal(rig: StartRig, answers, host, spf):
     for end in (ours, theirs):
         rig.callback(os.close, end)
     os.write(ours, f"{answers}out.shop.test\n\ny\n".encode())
-    variables = {"POSTHOUSE_VIA_PASSWORD": PASSWORD if "\nme\n" in answers else "", "AWS_REGION": ""}
+    variables = {"POSTHOUSE_VIA_PASSWORD": PASSWORD if "\nme\n" in answers else "",
+                 "AWS_REGION": ""}
     ended = subprocess.run([rig.program, *command(rig)], stdin=theirs, capture_output=True,
                            text=True, env=os.environ | variables, timeout=PATIENCE_SECONDS)
     assert f"v=spf1 include:{spf} ~all" in ended.stdout, ended.stderr
