@@ -176,6 +176,9 @@ package enum MetricCatalogue {
             "reply_seconds", .histogram, "Time from the last byte of a message to its reply.",
             alert: "p99 > 1 s for 10 min"),
         entry(
+            "set_aside", .gauge, "1 while this node fails where others succeed, for some mail.",
+            labels: "symptom: dns, missing_domain, connection, tls, sign_in, refused, transfer"),
+        entry(
             "delivery_connections", .gauge, "Connections to other hosts that are open now."),
         entry(
             "sessions", .gauge, "SMTP sessions of clients that are open now.",

@@ -198,7 +198,7 @@ def test_listed_address(rig: Fleet) -> None:
     domain, senders = rig.domain(), (f"app@shop{n}.test" for n in itertools.count())
     refuse(rig, LISTED, "c")
     wait_for("the block", lambda: rig.submit(c, domain, sender=next(senders))
-             and SOURCES["c"] in a.notes("site_blocked"))
+             and SOURCES["c"] in a.notes("source_blocked"))
     refused = {event.recipients[0] for event in rig.host.refusals}
     a.retry()
     wait_for("their retries on c", lambda: all(len(c.attempts(to)) >= 2 for to in refused))
