@@ -1,8 +1,8 @@
 // Batching.swift - fewer and larger appends and answers, with `Options.batchesAppends`.
 //
-// Gives     one append for each member and Ready, however many proposals and commits it covers. Under
-//           load, the leader holds back what a member does not wait for. A learner holds back its
-//           acknowledgements, since no commit waits for them.
+// Gives     one append for each member and Ready, however many proposals and commits it covers.
+//           Under load, the leader holds back what a member does not wait for. A learner holds back
+//           its acknowledgements, since no commit waits for them.
 // Never     changes what a message says or when an answer may leave. Messages are only delayed or
 //           left out, which Raft must survive anyway.
 // See       Docs/Internals/Consensus.md, "Batches".

@@ -23,9 +23,8 @@ final class ForwarderPort {
     /// - Parameter socketBytes: the buffer that each socket asks for.
     init(socketBytes: Int = ForwarderPort.bufferBytes) throws(ResolverError) {
         var bytes = try self.addSocket(socketBytes)
-        // If the system refuses a further socket, only large bursts suffer.
         while bytes < Self.bufferBytes, self.sockets.count < Self.socketsMax,
-            let more = try? self.addSocket(socketBytes)
+            let more = try? self.addSocket(socketBytes)  // without it, only large bursts suffer
         {
             bytes += more
         }

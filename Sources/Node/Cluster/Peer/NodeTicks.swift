@@ -30,7 +30,7 @@ extension Node {
         let hasDeadline =
             self.connectionQuota.isDue(by: end) || self.context.machine.expiresSession(by: end)
         let ticks = hasDeadline ? 1 : self.ticksUntilDue
-        self.setTickTimer(self.ticks.schedule.sleep(ticks: ticks, at: now))
+        self.setTickTimer(self.ticks.schedule.beginSleep(ticks: ticks, at: now))
     }
 
     /// Runs after each turn, which may have made something due.

@@ -18,7 +18,7 @@ package struct TickSchedule: Sendable {
     package init() {}
 
     /// - Returns: how long to sleep.
-    package mutating func sleep(ticks: Int, at now: Instant) -> Duration {
+    package mutating func beginSleep(ticks: Int, at now: Instant) -> Duration {
         self.remaining = min(max(1, ticks), Self.sleepTicksMax)
         self.nextAt = now + Self.tick
         return Self.tick * self.remaining

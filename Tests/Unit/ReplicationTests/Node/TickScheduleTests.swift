@@ -10,7 +10,7 @@ struct TickScheduleTests {
 
     @Test func `a pause of the process adds no ticks`() {
         var schedule = TickSchedule()
-        #expect(schedule.sleep(ticks: .max, at: .zero) == .milliseconds(100))
+        #expect(schedule.beginSleep(ticks: .max, at: .zero) == .milliseconds(100))
         #expect(schedule.takePassed(at: self.at(45)) == 2)
         #expect(schedule.takePassed(at: self.at(9000)) == 2)
         #expect(schedule.wake() == 1)
@@ -18,7 +18,7 @@ struct TickScheduleTests {
 
     @Test func `a shortened sleep ends with the next tick`() {
         var schedule = TickSchedule()
-        _ = schedule.sleep(ticks: 5, at: .zero)
+        _ = schedule.beginSleep(ticks: 5, at: .zero)
         #expect(schedule.takePassed(at: self.at(25)) == 1)
         #expect(schedule.shorten(at: self.at(25)) == .milliseconds(15))
         #expect(schedule.wake() == 1)
