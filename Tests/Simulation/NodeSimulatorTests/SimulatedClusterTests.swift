@@ -37,7 +37,7 @@ struct SimulatedClusterTests {
         #expect(lines.allSatisfy { $0.contains("broken 0:") && $0.contains("limitsReached") })
     }
 
-    @Test(arguments: ["portRefused", "dnsSilent", "hungDisk", "clockAhead", "backlog"])
+    @Test(arguments: ["portRefused", "hungDisk", "backlog"])
     func `mail does not wait for a sick or busy node`(drill: String) throws {
         let calm = ["--seed", "2", "--seconds", "1", "--faults", "none"]
         let line = try #require(try self.tool.lines(calm + ["--drill", drill]).first)

@@ -24,6 +24,10 @@ extension SimulationRun {
         self.wait(truth, 17, "\(node.name) delivers nothing") { node.attempts > 0 }
         truth.count(.sickNodes)
         world.set(sickness, of: node)
+        // Without large mail, only a new link has a large packet.
+        if sickness == .largePacketsLost, !world.mail.hasLargeMail {
+            for other in truth.nodes { world.network.breakConnections(node.name, other.name) }
+        }
         _ = self.run(world, for: Self.graceTime) { false }
         let fault = "\(sickness) at \(node.name)"
         self.expectProgress(truth, despite: fault)
