@@ -18,9 +18,10 @@ import Testing
         _ rig: Rig, _ session: SessionID, after wait: Duration = .zero, text: (Int) -> String
     ) -> QueueID {
         let message = rig.enqueue(session, to: (0..<100).map { "r\($0)@there.example" })
+        let first = 100 * rig.counts.messages
         let lines = (0..<100).map { index in
             let text =
-                [text(100 * Int(message.sequence) + index)] + repeatElement(Self.padding, count: 3)
+                [text(first + index)] + repeatElement(Self.padding, count: 3)
             return Outcome.Line(recipient: UInt16(index), verdict: self.verdict(text))
         }
         rig.wait(wait)
@@ -73,7 +74,9 @@ import Testing
         let rig = Rig()
         let session = rig.open("a")
         let lists = (0..<20).map { _ in self.deferList(rig, session) { "Busy \($0)" } }
-        #expect(self.lastReply(rig, lists[19])?.contains("history") == true)
+        let slot = rig.queue.queueIDs.find(lists[19], in: rig.queue.messages)
+        let last = rig.queue.verdicts[rig.queue.messages[slot].verdict(99)]
+        #expect(last?.reply.code == 450 && last?.reply.lines[0].hasPrefix("Deferred") == true)
         let bytes = rig.queue.verdicts.budgetedBytes
         #expect(bytes < 2 * KeptReplies.wholeBytesMax + 2000 * KeptReplies.recipientBytes + 4000)
     }

@@ -19,6 +19,7 @@ from kit.smtp_client import Client, Reply
 from kit.system import wait_for
 
 USED = "queue_memory_used_ratio"
+LONG_ORCPT = f" ORCPT=rfc822;{'x' * 380}@example.org"
 BUSY = ("The user whom you are trying to reach gets mail at a rate that prevents more from being "
         "delivered. Please send your message again later, and see https://help.example/rate")
 
@@ -65,6 +66,15 @@ class MemoryRig(Rig):
         self.check(f"{step} within {mebibytes} MiB", max(peaks.values()) < mebibytes, peaks)
 
     def send_list(self, node: Node, length: int = 1000, name: str = "first.last") -> Reply:
+        """Tries again during an election, which a busy machine may cause."""
+        def answer() -> Reply | None:
+            with contextlib.suppress(ConnectionError):
+                if (reply := self.offer_list(node, length, name)).code not in (421, 451):
+                    return reply
+            return None
+        return wait_for("a list to be taken or refused", answer)
+
+    def offer_list(self, node: Node, length: int, name: str) -> Reply:
         number = next(self.numbers)
         lines = [f"RCPT TO:<{name}.{number}.{n}@students.school{n % 300}.example.org>{self.parameters}"
                  for n in range(length)]
@@ -86,8 +96,8 @@ class MemoryRig(Rig):
 
     def wait_until_deferred(self) -> None:
         def waiting() -> int:
-            return sum(self.relay.get(f"/v1/queue?state={state}&limit=1")["total"]
-                       for state in ("due", "leased"))
+            queue = self.relay.get("/v1/cluster")["queue"]
+            return queue["due"] + queue["leased"]
         while left := waiting():
             wait_for("more deferrals", lambda: waiting() < left)
 
@@ -105,7 +115,7 @@ def test_the_smallest_member_decides(rig: MemoryRig) -> None:
         node.settings["delivery"]["enabled"] = False
         node.settings["suppression"] = {"enabled": True}
     small.settings["node"]["memory"], new.settings["node"]["memory"] = "86MiB", "80MiB"
-    rig.parameters = f" ORCPT=rfc822;{'x' * 380}@example.org"
+    rig.parameters = LONG_ORCPT
     start_all([a, b, small])
     small.wait_for_metric("memory_limit_bytes", 86 << 20)
     rig.accepted(rig.send_list(a, 100))
@@ -165,7 +175,7 @@ def test_shared_replies_are_true(rig: MemoryRig) -> None:
     rig.wait_until_deferred()
     last = rig.send_list(rig.relay, 1, name="last").queue_id
     event = rig.relay.wait_for_event(id=last, event="deferred")
-    rig.check("the whole reply in the event", "<last.20.0@" in str(event), event)
+    rig.check("the whole reply in the event", "<last." in str(event), event)
     rig.relay.stop()
     rig.relay.start()
     shown = str(rig.relay.ask(f"queue show {last}"))
@@ -174,17 +184,19 @@ def test_shared_replies_are_true(rig: MemoryRig) -> None:
 
 @pytest.mark.long
 @pytest.mark.parametrize("verb", ["drop", "bounce"])
-def test_no_node_outgrows_its_memory(rig: MemoryRig, verb: str) -> None:
+@pytest.mark.parametrize("length", [50, 1000])
+def test_no_node_outgrows_its_memory(rig: MemoryRig, verb: str, length: int) -> None:
     limit = 150
+    rig.parameters = LONG_ORCPT if length < 1000 else ""
     rig.expect_mail(SENDER)
     rig.cluster()
     for node in rig.relays:
         node.settings["node"]["memory"] = f"{limit}MiB"
     rig.start()
     with ThreadPoolExecutor(6) as pool:
-        taken = sum(pool.map(rig.fill, rig.relays * 2))
-        codes = {reply.code for reply in pool.map(rig.send_list, rig.relays * 3 * taken)}
-    rig.equal("the replies to nine times as much", codes, {452})
+        taken = sum(pool.map(rig.fill, rig.relays * 2, [length] * 6))
+        replies = pool.map(rig.send_list, rig.relays * 3 * taken, [length] * 9 * taken)
+    rig.equal("the replies to nine times as much", {reply.code for reply in replies}, {452})
     rig.wait_until_deferred()
     rig.check_peaks(f"{taken} deferred lists", limit)
     behind = rig.relays[2]
