@@ -70,12 +70,12 @@ struct NodeChoice {
         guard self.spreads, all.count > 1, let nearest else { return nearest }
         var offers = all
         offers.prefer { $0.configuration == nearest.configuration }
+        offers.prefer { !$0.isSaturated }
         if let shared, shared.connections < offers.count {
-            guard self.isBusy else { return nearest }
+            if !self.isBusy, offers.contains(nearest) { return nearest }
             offers.sort { $0.rank(for: shared.key) > $1.rank(for: shared.key) }
             offers.removeLast(offers.count - max(1, shared.connections))
         }
-        offers.prefer { !$0.isSaturated }
         let shortest = offers.reduce(Double.infinity) { min($0, $1.queueLength) }
         offers.prefer { $0.queueLength <= 1.25 * shortest + Double(self.queueSlack) }
         if self.isBusy {

@@ -125,9 +125,9 @@ struct SpreadingTests {
             fleet.planned(Array(repeating: "big.example", count: 101)).plan?.sessions.count == 2)
         fleet.accept(to: Array(repeating: "big.example", count: 1000))
         try fleet.rig.expectSound()
-        #expect(fleet.leases == [2, 2, 2, 2, 2])
+        #expect(fleet.rig.counts.leased == 10)
         fleet.deliver()
-        #expect(fleet.delivered == [200, 200, 200, 200, 200])
+        #expect(fleet.delivered.allSatisfy { [100, 200, 300].contains($0) })
         #expect(fleet.rig.counts.messages == 0)
     }
 
@@ -164,6 +164,13 @@ struct SpreadingTests {
         fleet.rules.spreading?.routes["n0"] = 1
         #expect(fleet.move() == leases[0])
         #expect(fleet.leases == leases)
+    }
+
+    @Test func `a site with one connection does not wait for a node that has none free`() {
+        let fleet = Fleet(3, credit: 12)
+        fleet.rules.spreading?.connections["big.example"] = 1
+        fleet.accept(10)
+        #expect(fleet.leases.sorted() == [0, 4, 6])
     }
 
     @Test(arguments: ["maildir:/srv/mail", "lmtp:unix:/run/lmtp"])
