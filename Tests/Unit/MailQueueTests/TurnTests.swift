@@ -221,6 +221,8 @@ struct TurnTests {
 
     @Test func `a retry comes when the reply asks for it, and knows its address`() throws {
         let a = self.rig.open("a")
+        let sources = SourceList(pools: [.init(name: "main", addresses: ["192.0.2.1"])])
+        self.rig.send(a, .announceSources(sources))
         let queueID = self.rig.enqueue(a, account: "x")
         var verdict = Verdict(.deferred, Rig.busy)
         verdict.facts[number: .wait] = 300
