@@ -189,7 +189,7 @@ let package = Package(
             "Node/NodeAPI",
             [
                 "Primitives", "Settings", "SMTP", "MailQueue", "MailPolicy", "Networking",
-                "OpenSSL", "Feedback", nio, logging, metrics,
+                "Feedback", nio, logging,
             ]),
         library(
             "Node/Cluster",

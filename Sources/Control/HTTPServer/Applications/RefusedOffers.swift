@@ -3,6 +3,7 @@
 // See       IntakeCounts, which leaves strangers out. Admission counts the accepted messages.
 
 package import API
+import HTTPTypes
 import Hummingbird
 import HummingbirdCore
 import MailQueue
@@ -15,15 +16,16 @@ extension Call {
     /// Does nothing unless the request has offered mail.
     package func countRefusal(_ error: APIError) {
         guard self.endpoint.permission == .send, self.endpoint.method == .post else { return }
-        // A request that is not in the dialect claims no key in it.
         let claimed =
             self.request.bearer.flatMap { KeyToken($0)?.id }
-            ?? (try? self.port.dialect?.keyID(self.request))
+            ?? (try? self.port.dialect?.keyID(self.request))  // if malformed, it claims none
         let key = self.caller.key ?? claimed.flatMap(self.node.key)
         guard key?.isTest != true else { return }
         let isProved =
             self.caller.key != nil || [.token, .localUser].contains(self.caller.credential)
-        let name = key.map { Caller.name($0.name, keyID: $0.id) } ?? (isProved ? "" : nil)
+        // A probe without a credential is not the client whose key has come from that address.
+        let hasNoName = isProved || self.headers[.authorization] == nil
+        let name = key.map { Caller.name($0.name, keyID: $0.id) } ?? (hasNoName ? "" : nil)
         self.port.intakeMeter.refuse(
             OfferingClient(.http, self.caller.address, name: name),
             account: isProved ? self.caller.account ?? "" : nil,

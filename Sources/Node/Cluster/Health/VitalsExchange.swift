@@ -64,13 +64,13 @@ final class VitalsExchange {
     private var own: NodeVitals {
         var own = NodeVitals()
         (own.intake, own.figures, own.adminURL) = (self.intake, self.figures, self.adminURL)
+        own.intake.obstacle = self.context.node?.obstacle?.reply.summary
         own.symptoms = self.sources.sorted { $0.key < $1.key }.flatMap(\.value)
         return own
     }
 
-    func eachSecond(_ now: Instant, obstacle: IntakeRefusal?) {
+    func eachSecond(_ now: Instant) {
         self.intake = self.context.shared.intakeMeter.totals
-        self.intake.obstacle = obstacle?.reply.summary
         self.peers = self.peers.filter { now - $0.value.at < Self.lifetime }
         self.sendPage(now)
     }
@@ -127,7 +127,7 @@ extension Node {
         vitals.figures["delivered_per_minute"] = UInt64(self.rates.delivered.perSecond * 60)
         vitals.figures["deferred_per_minute"] = UInt64(self.rates.deferred.perSecond * 60)
         vitals.figures["failed_per_minute"] = UInt64(self.rates.bounced.perSecond * 60)
-        vitals.eachSecond(now, obstacle: self.obstacle)
+        vitals.eachSecond(now)
     }
 }
 

@@ -183,7 +183,6 @@ def test_ordinary_trouble(rig: FlowRig) -> None:
     rig.start()
     app = rig.customer()
     rig.expect_mail("app@shop.test", "postmaster@client.test")
-    states = set()
 
     def mix() -> str:
         node.send(*(rig.address(rig.domain(name)) for name in (
@@ -192,14 +191,14 @@ def test_ordinary_trouble(rig: FlowRig) -> None:
         node.send(rig.address(rig.domain(f"dead{next(rig.numbers)}.test", "127.0.0.99")))
         rig.equal("a stranger", rig.offer(node.port, "127.0.0.66"), 550)
         rig.equal("a probe", request(node.api, "/v1/messages", {}).status, 401)
-        states.add(flow(node))
+        found = node.get("/v1/cluster")["flow"]
+        rig.check("no outage", found["state"] in ("flowing", "idle"), found)
         return node.notes("account_failing")
 
     mix()
     app.request("/v1/messages", {"from": "app@shop.test", "text": "Hi.", "to": [
         rig.recipient(rig.domain(f"{number % 3}gone.test")) for number in range(30)]})
     rig.check("the reply", "No such user" in wait_for("the account's problem", mix))
-    rig.equal("red verdicts", states - {"flowing", "idle"}, set())
     rig.equal("named clients", node.notes("client_refused"), "")
     node.wait_for_metric('account_problem{account="shop",kind="account_failing"}', 1)
 

@@ -127,7 +127,7 @@ export const operand = word => `${word.startsWith("-") ? "-- " : ""}${shellWord(
  * @param {string} text
  */
 export const capital = text =>
-  /^(the|an?(?! (is|was|has|does|runs|cannot)\b)|no|some|too|this|there|only|zone|account|nothing|mail|node|voter|worker|earlier) /
+  /^(the|an?(?! (is|was|has|does|runs|cannot)\b)|no|it|all|most|some|too|this|there|only|zone|account|nothing|mail|node|voter|worker|earlier) /
     .test(text) ? text[0].toUpperCase() + text.slice(1) : text;
 
 /** @param {string} text */
