@@ -104,14 +104,16 @@ extension DeliveryLoop {
         let isAccepted =
             self.relaying.contains(lease.nextHost)
             && self.smartHosts[lease.nextHost]?.watch.refusesAll != true
-        var next: NextNode = isAccepted && !isFirst ? .same : .another
-        if isFirst, isUnsent, lease.opinion.isWantedForRefusal { next = .anotherAtOnce }
+        // An outage ends here only when its probe is accepted here.
+        let isProbe = verdict.facts.has(.probe)
+        var next: NextNode = isProbe || isAccepted && !isFirst ? .same : .another
+        if isUnsent, lease.wantsSecondRefusal { next = .anotherAtOnce }
         if let path = lease.path, !lease.hasReportedRefusal {
             lease.hasReportedRefusal = true
             let failure = PathFailure(.refused, Self.text(verdict.reply))
             if lease.earlierNextNode == .anotherAtOnce {
                 self.leaseSource.report(.confirmed(path, failure))
-            } else if isFirst, lease.opinion.isWantedForRefusal || lease.opinion.isProbe {
+            } else if lease.wantsSecondRefusal || lease.opinion.isProbe || isProbe {
                 self.leaseSource.report(.failed(path, failure, of: lease.delivery.id))
             }
         }

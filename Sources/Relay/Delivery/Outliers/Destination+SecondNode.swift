@@ -66,6 +66,9 @@ extension Lease {
         self.delivery.pacing.earlier[number: .nextNode].flatMap(NextNode.init)
     }
 
+    /// Whether another node should try at once if a route's host refuses it before its content.
+    var wantsSecondRefusal: Bool { self.opinion.isWantedForRefusal && self.earlierNextNode == nil }
+
     /// Whether its last attempt was greylisted, or refused for rate or reputation.
     var keepsAddress: Bool {
         self.delivery.pacing.earlier[number: .replyClass]

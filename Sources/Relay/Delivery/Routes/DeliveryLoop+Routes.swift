@@ -95,7 +95,7 @@ extension DeliveryLoop {
             lease.mail(at: piece.positions[0]), isAtMail: isAtMail,
             isRateLimit: verdict.replyClass == .rateLimited, at: now)
         // A second node tries this host before the fallback gets the mail.
-        if step != .wait, lease.opinion.isWantedForRefusal, lease.earlierNextNode == nil,
+        if step != .wait, lease.wantsSecondRefusal,
             piece.bodiesSent == 0, verdict.replyClass?.keepsAddress != true
         {
             self.conclude(piece, self.refused(verdict, of: lease, isUnsent: true))

@@ -104,6 +104,7 @@ extension DeliveryLoop {
             deferred.facts[number: .scope] = UInt64(ReplyScope.message.rawValue)
         }
         if self.activePace != nil, !verdict.facts.has(.wait),
+            piece.bodiesSent > 0 || !lease.wantsSecondRefusal,
             let wait = host.watch.probeWait(of: message, at: time)
         {
             deferred.facts[number: .wait] = UInt64(max(1, wait.inMilliseconds / 1000))
