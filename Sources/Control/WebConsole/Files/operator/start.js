@@ -37,7 +37,7 @@ export function checkCards(view) {
       fill(list, checkTable(found.checks));
       fill(address, found.listeners.length > 0 && `Applications send by SMTP to ${found.listeners.join(" or ")}.`);
       const input = from.querySelector("input");
-      if (input && found.domains.length) input.value ||= `hello@${found.domains[0]}`;
+      if (input && !input.value && found.domains.length) input.value = `hello@${found.domains[0]}`;
     } catch (error) {
       fill(list, notice("bad", /** @type {Error} */ (error).message));
     }
