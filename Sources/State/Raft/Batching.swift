@@ -62,12 +62,15 @@ extension Raft {
     }
 
     /// How many ticks can pass before one of them acts by itself.
+    ///
+    /// A voter sleeps through only half of its timeout. Where all timers are late, it would
+    /// otherwise count five times as fast as a leader that wakes for each tick.
     package var ticksUntilDue: Int {
         switch self.role {
         case .leader where self.batching.traffic == .light:
             self.options.heartbeatTicks - self.heartbeatElapsed
         case .follower where self.leader != .none:
-            self.isPromotable ? max(1, self.options.electionTicks - self.electionElapsed) : .max
+            self.isPromotable ? max(1, self.options.electionTicks / 2 - self.electionElapsed) : .max
         case .leader, .follower, .preCandidate, .candidate: 1
         }
     }

@@ -102,6 +102,15 @@ struct HostCacheTests {
         #expect(times.stallTimeout == .seconds(1))
     }
 
+    @Test func `a pause of this process is no stall of the host`() {
+        var approach = Approach()
+        let start = NIODeadline.uptimeNanoseconds(1)
+        let seconds: [Int64] = [100, 101, 161, 162]
+        let waits = seconds.map { approach.waited(until: start + .seconds($0)) }
+        let milliseconds: [Int64] = [0, 1000, 2250, 3250]
+        #expect(waits == milliseconds.map(TimeAmount.milliseconds))
+    }
+
     @Test func `a surge needs many new connections and a backlog, and ends`() {
         typealias Limit = ConnectionSurge.Limit
         var surge = ConnectionSurge()

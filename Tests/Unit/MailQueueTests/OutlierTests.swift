@@ -88,6 +88,18 @@ import Testing
         #expect(self.opinion(message)?.missingSeconds == 900)
     }
 
+    @Test func `a node with lying DNS bounces nothing while the others restart`() throws {
+        let missing = PathFailure(.missingDomain, "")
+        self.rig.send(self.a, .reach(.probeFailed(self.path.allDomains, missing)))
+        for session in [self.b, self.c] { self.rig.send(session, .closeSession) }
+        let message = self.rig.enqueue(self.a)
+        #expect(try self.holder(message) == self.a)
+        #expect(self.opinion(message)?.isAlone == true)
+        #expect(self.opinion(message)?.judgesAlone == false)
+        self.rig.send(self.a, .reach(.reached(self.path.allDomains, .probe, seconds: 0)))
+        #expect(self.opinion(message)?.judgesAlone == true)
+    }
+
     @Test func `the last node stays, and the others return when their probes end`() throws {
         for session in [self.a, self.b, self.c] {
             self.rig.send(session, .reach(.probeFailed(self.path.allDomains, self.closed)))

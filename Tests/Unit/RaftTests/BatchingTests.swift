@@ -149,6 +149,7 @@ struct BatchingTests {
         var solo = Solo(2, voters: [1, 2, 3], term: 1) { $0.batchesAppends = true }
         #expect(solo.raft.ticksUntilDue == 1)
         try solo.receive(1, term: 1, .heartbeat(commit: 0, round: 0))
+        #expect(2 * solo.raft.ticksUntilDue == solo.raft.options.electionTicks)
         for _ in 1..<solo.raft.ticksUntilDue { solo.replica.tick(random: 0) }
         #expect(solo.raft.role == .follower)
         #expect(solo.raft.ticksUntilDue == 1)

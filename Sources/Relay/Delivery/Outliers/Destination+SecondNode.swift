@@ -23,6 +23,8 @@ struct Approach {
         static let silence = TimeAmount.seconds(4)
         /// The same for a whole opening. Postfix's postscreen delays its greeting by 6 s.
         static let opening = TimeAmount.seconds(8)
+        /// A longer gap between two ticks shows that this loop did not run.
+        static let tickGap = TimeAmount.milliseconds(1250)
     }
 
     /// From the newest lease.
@@ -35,6 +37,15 @@ struct Approach {
     var since: NIODeadline?
     var hasStalled = false
     var openingSeconds: UInt8 = 0
+    var tickedAt = NIODeadline.uptimeNanoseconds(0)
+
+    /// Call with each tick. A paused or starved process does not take its delay for the host's.
+    mutating func waited(until now: NIODeadline) -> TimeAmount {
+        let pause: TimeAmount = max(.zero, (now - self.tickedAt) - Limit.tickGap)
+        let since: NIODeadline = self.since.map { $0 + pause } ?? now
+        (self.since, self.tickedAt) = (since, now)
+        return now - since
+    }
 
     mutating func end() {
         self.since = nil
@@ -156,7 +167,7 @@ extension Destination {
             return own
         case .absent(let reply, _), .failed(let reply):
             self.approach.symptom = .missingDomain
-            guard !self.approach.opinion.isAlone || self.key.isProbe else { return own }
+            if self.approach.opinion.judgesAlone, !self.key.isProbe { return own }
             let isFinalHere = own == .failed(reply)
             let age = self.approach.opinion.missingSeconds.map { Duration.seconds($0) }
             let isAgreed = age.map { isFinalHere || $0 >= MissingHostCache.Limit.apart } ?? false
@@ -186,13 +197,12 @@ extension Destination {
             self.approach.since = nil
             return
         }
-        let since = self.approach.since ?? now
-        self.approach.since = since
+        let waited = self.approach.waited(until: now)
         let isConnected = self.connections.contains { $0.state == .opening }
         let usual =
             isConnected || self.key.isProbe ? Approach.Limit.opening : Approach.Limit.silence
         let learnt = TimeAmount.seconds(2 * Int64(self.approach.opinion.openingSeconds))
-        guard now - since >= max(usual, learnt) else { return }
+        guard waited >= max(usual, learnt) else { return }
         let (symptom, reply) = self.stall
         let failure = PathFailure(symptom, reply.summary, isStall: true)
         if self.key.isProbe {

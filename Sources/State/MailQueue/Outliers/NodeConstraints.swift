@@ -47,8 +47,12 @@ package struct SecondOpinion: Equatable, Sendable {
     package var hasOtherAddress = false
     /// See `PathRecord.openingSeconds`.
     package var openingSeconds: UInt8 = 0
+    fileprivate var isProvenSick = false
 
     package init() {}
+
+    /// Whether this node's word is enough for a bounce. The sound nodes may only be restarting.
+    package var judgesAlone: Bool { self.isAlone && !self.isProvenSick }
 }
 
 /// What is known about the way of some mail.
@@ -152,9 +156,12 @@ extension MailQueue {
     /// For a leased delivery.
     func secondOpinion(on slot: UInt32) -> SecondOpinion {
         var opinion = SecondOpinion()
-        guard self.level >= FeatureLevel.outliers, self.sessions.count > 1 else { return opinion }
+        guard self.level >= FeatureLevel.outliers,
+            self.sessions.count > 1 || !self.outliers.paths.isEmpty
+        else { return opinion }
         let (node, now) = (self.deliveries[slot].lastNode, self.time)
         let way = self.way(of: slot, at: now)
+        opinion.isProvenSick = way.isProvenSick(node)
         let own = self.outliers.addresses[node]
         for index in self.sessions.indices {
             let other = self.sessions[index].node
