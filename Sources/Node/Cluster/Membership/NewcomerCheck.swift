@@ -98,7 +98,8 @@ final class NewcomerCheck {
         return NodeSymptom(
             "memory_too_small", .warning, about: node,
             "\(node) cannot join: its memory of \(limit.bytes >> 20) MiB leaves "
-                + "\(limit.queueBytes >> 20) MiB for the queue, which needs \(needed >> 20 + 1) MiB",
+                + "\(limit.queueBytes >> 20) MiB for the queue, which needs "
+                + "\((needed >> 20) + 1) MiB",
             remedy: "give \(node) as much memory as the members have (node.memory, or the "
                 + "container's limit); or wait, since it joins once the queue is short enough")
     }
