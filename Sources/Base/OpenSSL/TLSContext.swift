@@ -103,6 +103,16 @@ final class SharedContext: @unchecked Sendable {
         guard let certificate = SSL_CTX_get0_certificate(self.pointer) else { return nil }
         return CertificateInfo(certificate)
     }
+
+    /// The certificates that follow the leaf in its file.
+    func issuers() -> [CertificateInfo] {
+        var chain: OpaquePointer?
+        SSL_CTX_ctrl(self.pointer, SSL_CTRL_GET_CHAIN_CERTS, 0, &chain)
+        guard let chain else { return [] }
+        return (0..<OPENSSL_sk_num(chain)).compactMap { index in
+            OPENSSL_sk_value(chain, index).flatMap { CertificateInfo(OpaquePointer($0)) }
+        }
+    }
 }
 
 /// A listener's TLS context: one or more certificates, selected by SNI.
@@ -120,6 +130,8 @@ package final class TLSServerContext: Sendable {
     private let tickets: TicketKeys
     /// The certificates in the order of `init`.
     package let certificates: [CertificateInfo]
+    /// For each of them, the rest of the chain in its file.
+    package let issuers: [[CertificateInfo]]
 
     /// - Parameter identities: at least one; the first answers clients that ask for no name or for
     ///   one that no certificate has.
@@ -161,6 +173,7 @@ package final class TLSServerContext: Sendable {
             certificates.append(leaf)
         }
         self.certificates = certificates
+        self.issuers = contexts.map { $0.issuers() }
         self.table = NameTable(contexts, certificates)
         self.table.install()
     }

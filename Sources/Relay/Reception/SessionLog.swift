@@ -44,7 +44,10 @@ extension SessionHandler {
     func logConnectionRefusal(
         _ reply: String, reason: String, _ context: ChannelHandlerContext
     ) {
-        self.countRefusal(of: nil, reply)
+        // With room for other clients, it is the limit of one address, and no fault of the node.
+        let isOwn =
+            reason == "sessions" && self.shared.limiter.sessions < self.rules.limits.sessions
+        self.countRefusal(of: nil, reply, cause: isOwn ? .client : nil)
         self.write("connection refused", context) { metadata in
             metadata["reply"] = .string(reply)
             metadata["reason"] = .string(reason)
@@ -84,10 +87,11 @@ extension SessionHandler {
     }
 
     /// - Parameter user: whom the client has claimed to be.
-    private func countRefusal(of user: String?, _ reply: String) {
+    private func countRefusal(of user: String?, _ reply: String, cause: RefusedClient.Cause? = nil)
+    {
         guard !self.caller.isLocal else { return }
         self.shared.admission.meter.refuse(
-            OfferingClient(.smtp, self.principal.address, name: user), reply)
+            OfferingClient(.smtp, self.principal.address, name: user), reply, cause: cause)
     }
 
     private static func add(_ refusal: RefusalRecord, to metadata: inout Logger.Metadata) {

@@ -67,6 +67,11 @@ import Testing
         #expect(FlowVerdict(inputs(mail(5))).sentence.hasSuffix("451 4.3.0 usual"))
     }
 
+    @Test func `a node is not healthy before it has its queue`() {
+        #expect(FlowVerdict(FlowInputs(queue: nil)).faults.map(\.label) == [.nodeStarting])
+        #expect(FlowVerdict(FlowInputs(hasQuorum: false, queue: nil)).faults.isEmpty)
+    }
+
     @Test func `ordinary trouble is no outage`() {
         #expect(said(inputs()) == "idle")
         #expect(said(inputs(mail(4))) == "idle")

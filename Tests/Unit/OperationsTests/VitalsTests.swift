@@ -36,6 +36,17 @@ import Testing
         #expect(!after.refusesAll && after.clients.isEmpty && after.accepted == 1)
     }
 
+    @Test func `what a client can provoke on any node is no fault of this one`() {
+        let provoked = [
+            "421 4.7.0 Too many errors, closing", "452 4.5.3 Too many", "450 4.1.1 Cannot verify",
+            "421 4.7.0 Too many failed authentications, closing", "450 4.2.0 Greylisted",
+        ]
+        for reply in provoked { #expect(IntakeMeter.cause(of: reply) == .client) }
+        for reply in ["451 4.7.1 Service unavailable", "454 4.7.0 Not now", "451 4.4.5 Late"] {
+            #expect(IntakeMeter.cause(of: reply) == .node)
+        }
+    }
+
     @Test func `a report skips unknown records, and keeps faults within its limit`() throws {
         var (vitals, counts) = (NodeVitals(), IntakeCounts())
         counts.refuse(client("ann"), account: "shop", "450", .limit, at: 0)

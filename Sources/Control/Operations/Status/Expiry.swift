@@ -58,9 +58,11 @@ package struct UsedCertificate: Hashable, Sendable {
     let use: String
     let file: String
     let info: CertificateInfo
+    /// It is not the file's first, but is sent along with that.
+    let isIssuer: Bool
 
-    package init(use: String, file: String, _ info: CertificateInfo) {
-        (self.use, self.file, self.info) = (use, file, info)
+    package init(use: String, file: String, _ info: CertificateInfo, isIssuer: Bool = false) {
+        (self.use, self.file, self.info, self.isIssuer) = (use, file, info, isIssuer)
     }
 
     /// No fault: all nodes may share the certificate, and an upgrade may bring the new one.
@@ -69,9 +71,10 @@ package struct UsedCertificate: Hashable, Sendable {
         guard let phrase = Expiry.phrase(from: start, to: end, at: now) else { return nil }
         let label: StatusReason.Label =
             start <= now && now < end ? .certificateExpiring : .certificateExpired
+        let what = self.isIssuer ? "issuer \"\(self.info.commonName)\" in" : "certificate"
         return NodeSymptom(
             label.rawValue, .warning,
-            "the certificate \(self.file) (\(self.use)) on \(node) \(phrase)",
+            "the \(what) \(self.file) (\(self.use)) on \(node) \(phrase)",
             remedy: "replace the file; if the cluster keeps it, apply the settings again")
     }
 }

@@ -54,9 +54,11 @@ package struct LoadedCertificates: Sendable {
     package mutating func add(
         _ context: TLSServerContext, files: [String], _ rejection: OpenSSLError?, use: String
     ) {
-        for (file, info) in zip(files, context.certificates) {
-            let one = UsedCertificate(use: use, file: file, info)
-            if !self.used.contains(one) { self.used.append(one) }
+        for (file, (leaf, issuers)) in zip(files, zip(context.certificates, context.issuers)) {
+            for info in [leaf] + issuers {
+                let one = UsedCertificate(use: use, file: file, info, isIssuer: info != leaf)
+                if !self.used.contains(one) { self.used.append(one) }
+            }
         }
         if let rejection, !self.rejections.contains(rejection) { self.rejections.append(rejection) }
     }

@@ -43,6 +43,7 @@ package struct StatusReason: Hashable, Sendable {
         case noSealKey = "no_seal_key"
         case noSettings = "no_settings"
         case nodeRefusing = "node_refusing"
+        case nodeStarting = "node_starting"
         // Notes.
         case mailRefused = "mail_refused"
         case mailStuck = "mail_stuck"

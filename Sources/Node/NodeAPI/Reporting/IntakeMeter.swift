@@ -10,6 +10,16 @@ package final class IntakeMeter: Sendable {
     /// In place of a reply.
     package static let noAnswer = "no answer, since a filter or the queue hangs"
     private static let limitReplies = [IntakeRefusal.userLimit, .accountQuota].map(\.reply.summary)
+    /// A client can bring these about on any node, so they must take none out of a balancer.
+    private static let provokedReplies =
+        [IntakeRefusal.accountClash, .notFinalized].map(\.reply.summary)
+        + [
+            ServerReply.idle, .sessionTooLong, .tooManyErrors, .tooManyMessages,
+            .tooManyAuthFailures,
+        ]
+        .map { "\($0.text)" }
+    /// The same for the codes of an address, a mailbox and the protocol (RFC 3463 §2).
+    private static let provokedSubjects: [Substring] = ["4.1.", "4.2.", "4.5."]
 
     private let counts = Mutex(IntakeCounts())
 
@@ -42,10 +52,12 @@ package final class IntakeMeter: Sendable {
         self.refuse(OfferingClient(principal), account: principal.mayRelay ? account : nil, reply)
     }
 
-    private static func cause(of reply: String) -> RefusedClient.Cause {
+    static func cause(of reply: String) -> RefusedClient.Cause {
         guard reply.hasPrefix("4") else { return .client }
         if Self.limitReplies.contains(reply) { return .limit }
         let status = reply.dropFirst(4).prefix(5)
+        if Self.provokedSubjects.contains(status.prefix(4)) { return .client }
+        if Self.provokedReplies.contains(reply) { return .client }
         return status == "4.3.1" || status == "4.3.2" ? .queue : .node
     }
 }

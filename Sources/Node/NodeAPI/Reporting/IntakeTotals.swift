@@ -31,7 +31,7 @@ package struct IntakeTotals: Equatable, Sendable {
 package struct RefusedClient: Equatable, Sendable {
     /// Raw values are sent to peers.
     package enum Cause: Int, Sendable {
-        /// A permanent refusal, or a failed handshake or login.
+        /// A permanent refusal, a failed handshake or login, or what any node would defer.
         case client = 0
         /// The client's own rate limit or quota.
         case limit

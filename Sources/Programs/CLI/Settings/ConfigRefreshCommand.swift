@@ -69,7 +69,11 @@ struct ConfigRefreshCommand: APICommand {
                     .usage, "the settings name \(Human.safe(name)); give its folder with --dir")
             }
             let parts = path.split(separator: "/")
-            guard wanted.isEmpty || wanted.contains(where: { parts.starts(with: $0) }) else {
+            let depth = wanted.filter { parts.starts(with: $0) }.map(\.count).max()
+            guard wanted.isEmpty || depth != nil else { continue }
+            // Whoever may change the settings must not get at this machine's other files.
+            if let depth, parts.dropFirst(depth).contains("..") {
+                terminal.tell("warning: \(Human.safe(path)) is not read, since it has \"..\"")
                 continue
             }
             do {

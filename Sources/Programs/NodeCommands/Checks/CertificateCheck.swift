@@ -45,6 +45,10 @@ struct CertificateCheck {
                 ])
                 guard let info = context.certificates.first else { continue }
                 self.time(info, "\(owner): \(certificate)", now)
+                for issuer in context.issuers.joined() where issuer != info {
+                    let name = "the issuer \"\(issuer.commonName)\""
+                    self.time(issuer, "\(owner): \(name) in \(certificate)", now)
+                }
                 if owner.hasPrefix("listener") {
                     self.names(info, "\(owner): \(certificate)", settings)
                 } else if owner == "cluster", let cluster = settings.cluster {

@@ -46,3 +46,18 @@ def test_renewal_after_a_colleagues_change(rig: StartRig):
     with Client(port) as client:
         client.start_tls()
         assert client.tls.getpeercert(True) == renewed.signed.public_bytes(Encoding.DER)
+
+
+def test_reads_nothing_outside_the_named_folder(rig: StartRig):
+    node = rig.relay
+    [route] = node.settings.pop("route")
+    rig.start()
+    (live := rig.folder / "live").mkdir()
+    write_secret(outside := live / ".." / "private", b"first")
+    node.command("config", "apply", "-", "--yes", content=toml({
+        "route": [route | {"user": "me", "password_file": str(outside)}]}))
+    write_secret(outside, b"second")
+    node.command("config", "refresh", str(live))
+    assert node.get("/v1/config")["version"] == 1
+    node.command("config", "refresh", str(outside))
+    assert node.get("/v1/config")["version"] == 2

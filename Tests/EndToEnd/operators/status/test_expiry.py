@@ -38,6 +38,21 @@ def test_expiry(rig: Rig) -> None:
     wait_for("their end", lambda: not b.notes("reload_refused") + b.notes("certificate_expired"))
 
 
+def test_expired_intermediate(rig: Rig) -> None:
+    middle = Certificate("Middle", Certificate("Root", is_ca=True), is_ca=True, is_expired=True)
+    file = write_secret(rig.folder / "chain.pem", Certificate("relay.test", middle).pem())
+    node, named = rig.relay, f'the issuer "Middle" in {file}'
+    node.add_listener(tls="starttls", certificate=file, key=file)
+    rig.start()
+    wait_for("its warning", lambda: named in node.notes("certificate_expired"))
+    rig.equal("the end of the chain", node.metric(
+        f'certificate_not_after_seconds{{file="{file}",use="smtp"}}'),
+        int(middle.valid_until.timestamp()))
+    check = subprocess.run([rig.program, "check", "config", "--config", node.path], text=True,
+                           capture_output=True, timeout=PATIENCE_SECONDS)
+    rig.check("check config to name it", f"{named} expired" in check.stdout + check.stderr)
+
+
 def test_login_knows_all_nodes(rig: Rig) -> None:
     def run(*words: str, content: str = "") -> subprocess.CompletedProcess[str]:
         return subprocess.run([rig.program, *words], env={"HOME": str(rig.folder)}, input=content,

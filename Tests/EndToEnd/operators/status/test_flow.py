@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import socket
 import ssl
 import subprocess
 import threading
@@ -201,6 +202,25 @@ def test_ordinary_trouble(rig: FlowRig) -> None:
     rig.check("the reply", "No such user" in wait_for("the account's problem", mix))
     rig.equal("named clients", node.notes("client_refused"), "")
     node.wait_for_metric('account_problem{account="shop",kind="account_failing"}', 1)
+
+
+def test_one_clients_sessions_do_not_make_a_node_sick(rig: FlowRig) -> None:
+    rig.cluster()
+    a, b, _ = rig.relays
+    b.settings["relay"]["max_sessions_per_address"] = 2
+    rig.start()
+
+    def is_named() -> str:
+        rig.offer(a.port)
+        with socket.create_connection((LOOPBACK, b.port), PATIENCE_SECONDS) as third:
+            rig.equal("the greeting", third.recv(3), b"421")
+        reasons = [one["label"] for one in b.get("/v1/cluster")["reasons"]]
+        assert "node_refusing" not in reasons
+        return b.notes("client_refused") + b.notes("mail_refused")
+
+    with Client(b.port) as first, Client(b.port):
+        rig.equal("its message", first.submit(MESSAGE, rig.address()).code, 250)
+        wait_for("the client to be named", is_named)
 
 
 def test_all_nodes_agree(rig: FlowRig) -> None:
