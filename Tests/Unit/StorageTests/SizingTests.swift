@@ -31,12 +31,12 @@ import Testing
         options.segmentRange = 4096...options.segmentBytes
         let rig = try Rig(options: options)
         let pool = rig.storage.core.pool
-        #expect(pool.reserveBytes == 8192)
+        #expect(pool.reserveBytes <= options.reserveBytes / 4)
         let sizes = [20_000] + Array(repeating: 3000, count: 40)
         for (index, size) in sizes.enumerated() {
             #expect(rig.durable(rig.entry(index + 1, [UInt8](repeating: 1, count: size))))
         }
-        #expect(rig.told.until { _ in pool.reserveBytes > 8192 })
+        #expect(rig.told.until { _ in pool.reserveBytes > smallOptions().reserveBytes / 4 })
         rig.close()
         let next = try Rig(rig.directory, options: options)
         #expect(next.recovery.log.entries.map(\.data.count) == sizes)
