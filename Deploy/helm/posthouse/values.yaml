@@ -99,7 +99,7 @@ serviceMonitor:
   labels: {}
 
 # The memory limits the queue: 1Gi holds about 500,000 messages, and 2Gi a million. Without
-# limits.memory, the request is the limit too, so the queue counts only on memory that is assured.
+# limits.memory, a pod counts on all the memory of its machine.
 resources:
   requests: {cpu: 500m, memory: 1Gi}
 # true: never two pods on one machine. false: only where there is no other place.

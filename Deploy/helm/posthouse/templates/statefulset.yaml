@@ -110,11 +110,7 @@ spec:
               exec:
                 command: [bash, /chart/pod, stop]
           resources:
-            {{- $resources := deepCopy (.Values.resources | default dict) }}
-            {{- with ($resources.requests).memory }}
-              {{- $_ := set $resources "limits" (merge ($resources.limits | default dict) (dict "memory" .)) }}
-            {{- end }}
-            {{- toYaml $resources | nindent 12 }}
+            {{- toYaml .Values.resources | nindent 12 }}
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

@@ -5,7 +5,7 @@ extension API {
         .get, "/v1/doctor", name: "runChecks", topic: "Cluster", permission: .readCluster,
         summary: "Checks the settings, routes, certificates and clocks of all nodes, and the DNS.",
         answer: DoctorDocument.self, errors: .ofReading,
-        details: "Each node connects to its next hosts, and sends no mail. That can take two "
+        details: "Each node connects to its next hops, and sends no mail. That can take two "
             + "minutes. Failed checks are answered with 200 too.")
 }
 
