@@ -75,6 +75,6 @@ package struct UsedCertificate: Hashable, Sendable {
         return NodeSymptom(
             label.rawValue, .warning,
             "the \(what) \(self.file) (\(self.use)) on \(node) \(phrase)",
-            remedy: "replace the file; if the cluster keeps it, apply the settings again")
+            remedy: "replace the file; if the cluster keeps it, run posthouse config refresh")
     }
 }
