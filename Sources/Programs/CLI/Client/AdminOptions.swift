@@ -15,11 +15,15 @@ package struct AdminAddress: ParsableArguments {
         help: "The node's admin URL; else $POSTHOUSE_SERVER, your login, or this machine's node.")
     package var server: String?
 
-    @Option(help: "File whose first line is a key or the admin token; else $POSTHOUSE_TOKEN_FILE.")
+    @Option(help: "File with an API key or the admin token; else $POSTHOUSE_TOKEN_FILE.")
     var tokenFile: String?
 
-    @Option(help: "PEM file of the authority to trust for https; else $POSTHOUSE_CA.")
+    @Option(help: "PEM file of the CA to trust for https; else $POSTHOUSE_CA.")
     var ca: String?
+
+    /// CommandAliases puts this for `--config`, where the command has no such option of its own.
+    @Option(help: .hidden)
+    var nodeConfig: String?
 
     package init() {}
 
@@ -27,13 +31,16 @@ package struct AdminAddress: ParsableArguments {
     package func client(_ terminal: Terminal, config: String? = nil) throws(CommandFailure)
         -> AdminClient
     {
-        if let text = self.server ?? terminal.environment("POSTHOUSE_SERVER") {
+        let variable = self.nodeConfig == nil ? terminal.environment("POSTHOUSE_SERVER") : nil
+        if let text = self.server ?? variable {
             return try self.client(at: text, terminal)
         }
-        let named = config ?? terminal.environment("POSTHOUSE_CONFIG")
+        let given = config ?? self.nodeConfig
+        let named = given ?? terminal.environment("POSTHOUSE_CONFIG")
         // A slip in this name must not send the command to another node.
         if let named, !SetupFiles.exists(named) {
-            throw CommandFailure(.noSuchThing, "$POSTHOUSE_CONFIG: cannot find \(named)")
+            let source = given == nil ? "$POSTHOUSE_CONFIG" : "--config"
+            throw CommandFailure(.noSuchThing, "\(source): cannot find \(named)")
         }
         if named == nil, let logins = Logins(terminal), let url = try logins.server() {
             var client = try self.client(at: url.text, terminal)

@@ -1,7 +1,7 @@
 // CommandAliases.swift - turns the spellings that people try into those that the commands have.
 //
 // Takes     a command line, such as `-c relay.toml account add shop --json`.
-// Gives     `account create --config relay.toml shop --output json`.
+// Gives     `account create --node-config relay.toml shop --output json`.
 // Never     runs a guess: a mistyped command is refused, with a hint from CommandHints.swift.
 
 package import ArgumentParser
@@ -17,7 +17,8 @@ package enum CommandAliases {
     /// It reads as if it deleted the cluster.
     private static let misleading = ["cluster", "delete"]
     private static let options = [
-        "--json": "--output", "-c": "--config", "-y": "--yes", "--since": "--newer",
+        "--json": "--output", "-c": "--config", "--config": "--config", "-y": "--yes",
+        "--yes": "--yes", "--since": "--newer",
         "--newer": "--since", "--event": "--outcome", "--outcome": "--event",
     ]
     /// The options that may precede the command, and how many words each takes up.
@@ -80,7 +81,7 @@ package enum CommandAliases {
 
     /// ArgumentParser takes no word with a leading dash as a value, so no value is changed.
     private static func expand(options words: [String], of command: CommandPath) -> [String] {
-        guard words.contains(where: { Self.options[Self.name(of: $0)] != nil || $0 == "--yes" })
+        guard words.contains(where: { Self.options[Self.name(of: $0)] != nil })
         else { return words }
         let known = command.options
         return words.flatMap { word -> [String] in
@@ -88,6 +89,9 @@ package enum CommandAliases {
             if known.contains(name) { return [word] }
             if let meant = Self.options[name], known.contains(meant) {
                 return word == "--json" ? [meant, "json"] : [meant + word.dropFirst(name.count)]
+            }
+            if Self.options[name] == "--config", known.contains("--server") {
+                return ["--node-config" + word.dropFirst(name.count)]
             }
             // A script may agree where no question is asked.
             return word == "--yes" || word == "-y" ? [] : [word]

@@ -30,11 +30,12 @@ struct CommandPath {
 
     func child(_ name: String) -> Self? { self.children.first { $0.name == name } }
 
-    /// With their dashes.
+    /// Those that the help shows, with their dashes.
     var options: [String] {
         guard case .success(let dump) = Result(catching: self.dump) else { return [] }
         let arguments = dump["command"]?["arguments"]?.asList ?? []
-        let names: [JSON] = arguments.flatMap { $0["names"]?.asList ?? [] }
+        let shown: [JSON] = arguments.filter { $0["shouldDisplay"] == true }
+        let names: [JSON] = shown.flatMap { $0["names"]?.asList ?? [] }
         return names.map { (name: JSON) -> String in
             let dashes = name["kind"]?.asText == "long" ? "--" : "-"
             let text: String = name["name"]?.asText ?? ""

@@ -86,6 +86,7 @@ package struct CommandReference {
         | option | variable | meaning |
         |---|---|---|
         | `--server` | `POSTHOUSE_SERVER` | The node's URL, such as `https://10.0.0.1:8680`. |
+        | `--config` | `POSTHOUSE_CONFIG` | The settings file of a node on this machine. |
         | `--token-file` | `POSTHOUSE_TOKEN_FILE` | A file with an API key or the admin token. |
         | `--ca` | `POSTHOUSE_CA` | A PEM file with the CA of the node's certificate. |
 

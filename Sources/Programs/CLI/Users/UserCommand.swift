@@ -29,7 +29,9 @@ struct UserStoreOptions: ParsableArguments {
             throw ValidationError("give --cluster or --file, not both")
         }
         let node = self.server.node
-        if !self.cluster, (node.server ?? node.tokenFile ?? node.ca) != nil {
+        if !self.cluster,
+            [node.server, node.tokenFile, node.ca, node.nodeConfig].contains(where: { $0 != nil })
+        {
             throw ValidationError("only --cluster asks a node; add it")
         }
     }
