@@ -5,7 +5,6 @@
 // Durable   before `store` returns: the file and its final name.
 // Never     follows a link, waits for a FIFO, or reads a file that has a second name.
 
-package import CommandIO
 import Glibc
 import Networking
 import OpenSSL
@@ -14,6 +13,7 @@ import SMTP
 
 package struct DropFolder: Sendable {
     package static let standardPath = "/var/spool/posthouse/drop"
+    package static let variable = "POSTHOUSE_DROP_FOLDER"
     /// Files in one listing; the others wait for a later one.
     private static let listedFilesLimit = 100_000
     /// The writer of an unfinished file of this age is dead.
@@ -46,10 +46,6 @@ package struct DropFolder: Sendable {
     package let path: String
 
     package init(path: String) { self.path = path }
-
-    package init(_ terminal: Terminal) {
-        self.path = terminal.environment("POSTHOUSE_DROP_FOLDER") ?? Self.standardPath
-    }
 
     package func path(_ id: String, _ state: State) -> String {
         "\(self.path)/\(id)\(state.rawValue)"

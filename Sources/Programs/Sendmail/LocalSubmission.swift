@@ -9,7 +9,7 @@ package enum LocalSubmission {
         .usage, "no recipients; name them as arguments, or use -t with a To field")
 
     package static func send(
-        _ options: SendmailOptions, _ terminal: Terminal
+        _ options: SendmailOptions, into folder: DropFolder, _ terminal: Terminal
     ) throws(CommandFailure) {
         // Fail before a person types the message.
         if options.recipients.isEmpty, !options.readsRecipientsFromHeader {
@@ -30,24 +30,24 @@ package enum LocalSubmission {
         let envelope = Envelope(
             sender: sender, recipients: recipients + reported, ret: options.ret,
             envid: options.envid)
-        let id = try Self.store(envelope, message.bytes, terminal)
+        let id = try Self.store(envelope, message.bytes, in: folder)
         for text in mistyped {
             terminal.tell(
                 "posthouse: warning: \(AddressList.invalid(text).message); "
                     + "the other recipients get the message")
         }
         if options.isVerbose, !envelope.recipients.isEmpty {
-            terminal.tell("stored as \(DropFolder(terminal).path(id, .waiting))")
+            terminal.tell("stored as \(folder.path(id, .waiting))")
         }
     }
 
-    package static func speakSMTP(_ options: SendmailOptions, _ terminal: Terminal)
-        throws(CommandFailure)
-    {
+    package static func speakSMTP(
+        _ options: SendmailOptions, into folder: DropFolder, _ terminal: Terminal
+    ) throws(CommandFailure) {
         try SendmailSession(terminal: terminal) { envelope, content throws(CommandFailure) in
             var envelope = envelope
             envelope.recipients = Self.expand(envelope.recipients, options, terminal)
-            return try Self.store(envelope, content, terminal)
+            return try Self.store(envelope, content, in: folder)
         }.run()
     }
 
@@ -90,18 +90,22 @@ package enum LocalSubmission {
     }
 
     private static func store(
-        _ envelope: Envelope, _ content: [UInt8], _ terminal: Terminal
+        _ envelope: Envelope, _ content: [UInt8], in folder: DropFolder
     ) throws(CommandFailure) -> String {
         // All recipients are aliases of /dev/null.
         if envelope.recipients.isEmpty { return "discarded" }
         do {
-            return try DropFolder(terminal).store(envelope, content)
+            return try folder.store(envelope, content)
         } catch {
             let remedy =
                 switch error.code {
                 case ENOSPC, EDQUOT: "free disk space"
                 case EROFS: "make it writable (for a systemd service: ReadWritePaths)"
-                case ENOENT, EACCES: "create it for the relay's user and group with mode 3777"
+                case ENOENT:
+                    "name your relay with POSTHOUSE_DATA or POSTHOUSE_CONFIG, or set its "
+                        + "relay.drop_folder and create it for the relay's user and group with "
+                        + "mode 3777"
+                case EACCES: "create it for the relay's user and group with mode 3777"
                 case _: "check the disk"
                 }
             throw CommandFailure(.tryAgain, Human.safe("\(error); \(remedy), then send again"))

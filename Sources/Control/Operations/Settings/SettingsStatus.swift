@@ -59,6 +59,19 @@ struct SettingsStatus: Sendable {
             node.logger.notice(
                 "the cluster's settings are applied", metadata: ["version": "\(applied)"])
         }
+        if !self.overrides.isEmpty, self.overrides != old.overrides {
+            node.logger.warning(
+                "this node's files or variables win over the cluster's settings",
+                metadata: [
+                    "settings": "\(Self.list(self.overrides))",
+                    "remedy": "for all nodes, remove them here and use posthouse config apply",
+                ])
+        }
+        if !self.differing.isEmpty, self.differing != old.differing {
+            node.logger.warning(
+                "this node's files or variables differ from the cluster, and do not count",
+                metadata: ["settings": "\(Self.list(self.differing))"])
+        }
         if let refusal, !self.awaitsKey, (refusal, self.tried) != (old.refusal, old.tried) {
             node.logger.error(
                 "the cluster's settings cannot be applied",

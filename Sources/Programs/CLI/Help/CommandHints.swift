@@ -19,6 +19,25 @@ package enum CommandHints {
         ["trace", "search", "find"], ["queue", "mailq"], ["site", "provider", "providers"],
         ["cluster", "node", "nodes"], ["key", "apikey", "api-key"],
     ]
+    /// What people look for under another name, and the commands that do it. The first row wins.
+    private static let topics: [(typed: [String], meant: [String])] = [
+        (["cert show", "cert list", "cert check", "cert status", "dns check"], ["doctor"]),
+        (["cert", "certs", "certificate", "tls", "ssl", "renew"], ["config refresh"]),
+        (["dns", "spf", "dmarc", "records"], ["domain show", "doctor"]),
+        (["dkim show", "dkim get", "dkim record", "dkim dns"], ["domain show"]),
+        (["dkim list", "dkim ls"], ["domain list"]), (["dkim rotate"], ["domain rotate"]),
+        (["dkim remove", "dkim delete"], ["domain remove"]),
+        (["passwd", "password", "user passwd", "user password"], ["user add"]),
+    ]
+    private static let serviceVerbs = ["stop", "restart", "shutdown", "quit", "kill", "down"]
+    /// Parts of options that people try with `serve`, and the variables that it reads instead.
+    private static let variables: [(parts: [String], names: String)] = [
+        (
+            ["user", "pass", "login", "auth"],
+            "POSTHOUSE_VIA_USER, and POSTHOUSE_VIA_PASSWORD or POSTHOUSE_VIA_PASSWORD_FILE"
+        ),
+        (["tls", "ssl"], "POSTHOUSE_VIA_TLS"), (["hostname", "helo"], "POSTHOUSE_HOSTNAME"),
+    ]
     private static let hintsMax = 3
 
     /// - Parameter rest: the unknown word, and all that follows it.
@@ -26,6 +45,11 @@ package enum CommandHints {
         _ rest: [String], below parent: CommandPath, root: any ParsableCommand.Type
     ) -> String {
         let typed = Human.safe((parent.words + rest.prefix(1)).joined(separator: " "))
+        if parent.words.isEmpty, Self.serviceVerbs.contains(rest[0].lowercased()) {
+            let verb = rest[0].lowercased() == "restart" ? "restart" : "stop"
+            return "'\(typed)' is not a command. Use 'systemctl \(verb) posthouse' or "
+                + "'docker \(verb)'; Ctrl-C and SIGTERM also end a node cleanly."
+        }
         let meant = Self.guesses(rest, below: parent, all: CommandPath(root).descendants)
         guard (1...Self.hintsMax).contains(meant.count) else {
             return "'\(typed)' is not a command. '\(parent.line)' has these: "
@@ -46,7 +70,15 @@ package enum CommandHints {
             $0.words == pair || $0.words == [String(pair[0].dropLast()), pair[1]]
         }
         let like = Self.kindred.first { $0.contains(word) } ?? [word]
-        let spelling = nearest(word, among: parent.children.map(\.name))
+        // Two wrong letters make another word of a short one.
+        let near = parent.children.map(\.name).filter { (name: String) -> Bool in
+            if word.count > 4 { return true }
+            return editDistance(word, name) <= 1 || word.sorted() == name.sorted()
+        }
+        let spelling = nearest(word, among: near)
+        let line = (parent.words + [word, next, ""]).joined(separator: " ")
+        let topic = Self.topics.first { row in row.typed.contains { line.hasPrefix("\($0) ") } }
+        if let topic { return all.filter { topic.meant.contains($0.words.joined(separator: " ")) } }
         let ranks = [
             swapped,
             parent.children.filter { like.contains($0.name) },
@@ -69,11 +101,16 @@ package enum CommandHints {
         guard parts.count > 1, parts[0] == "Unknown option " else { return error }
         let command = CommandPath(root, arguments: arguments)
         let names = command.options.filter { $0.hasPrefix("--") }.map { String($0.dropFirst(2)) }
-        let hint =
+        let typed = String(parts[1])
+        let variable = Self.variables.first { row in row.parts.contains { typed.contains($0) } }
+        var hint =
             nearest(String(parts[1].drop { $0 == "-" }), among: names).map {
                 "Did you mean '--\($0)'?"
             } ?? "It has these: --\(names.joined(separator: ", --"))"
+        if command.words == ["serve"], let variable {
+            hint = "In its environment, set \(variable.names)."
+        }
         return OptionCheck.refusal(
-            "'\(command.line)' has no option '\(Human.safe(String(parts[1])))'. \(hint)")
+            "'\(command.line)' has no option '\(Human.safe(typed))'. \(hint)")
     }
 }

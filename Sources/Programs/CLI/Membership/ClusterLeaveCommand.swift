@@ -43,7 +43,7 @@ package struct ClusterLeaveCommand: CLICommand {
                 let look = try run.preview(client)
                 // A node that leaves takes no more files, so it does not begin while some wait.
                 if look.value.isDone || look.value.isLeaving != true {
-                    try Self.requireEmpty(DropFolder(terminal), isRemoved: look.value.isDone)
+                    try Self.requireEmpty(.forReading(terminal), isRemoved: look.value.isDone)
                 }
                 if look.value.isDone {
                     return api.show(look) {

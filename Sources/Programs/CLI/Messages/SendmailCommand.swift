@@ -13,7 +13,7 @@ package struct SendmailCommand: CLICommand {
         usage: "sendmail [option ...] [--] [recipient ...]\nmailq\nnewaliases",
         discussion: """
             Reads a message from standard input, applies /etc/aliases (or $POSTHOUSE_ALIASES), and \
-            stores it in \(DropFolder.standardPath) (or $POSTHOUSE_DROP_FOLDER), where it waits \
+            stores it in the relay's drop folder (or $POSTHOUSE_DROP_FOLDER), where it waits \
             for the relay. Exit code 0 means that it is on disk.
 
               -t          Also send to the addresses in To, Cc and Bcc.
@@ -57,9 +57,9 @@ package struct SendmailCommand: CLICommand {
     package func perform(_ terminal: Terminal) throws(CommandFailure) {
         let options = try SendmailOptions(self.arguments)
         switch options.mode {
-        case .send: try LocalSubmission.send(options, terminal)
+        case .send: try LocalSubmission.send(options, into: .forSending(terminal), terminal)
         case .smtp:
-            try LocalSubmission.speakSMTP(options, terminal)
+            try LocalSubmission.speakSMTP(options, into: .forSending(terminal), terminal)
         case .listQueue: try MailqListing.show(APISession(Self.parsed([]), terminal))
         case .retryQueue:
             let retry: QueueRetry = try Self.parsed(["--state", "deferred", "--yes"])

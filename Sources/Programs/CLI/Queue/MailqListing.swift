@@ -22,7 +22,7 @@ struct MailqListing {
         var listing = Self()
         defer { api.terminal.write(listing.text) }
         do {
-            try listing.add(DropFolder(api.terminal))
+            try listing.add(DropFolder.forReading(api.terminal))
         } catch {
             if error.code != ENOENT { throw CommandFailure(.inputOutput, Human.safe("\(error)")) }
         }

@@ -78,6 +78,7 @@ struct ConfigRefreshCommand: APICommand {
             }
             do {
                 bundle.files[name] = try FileAccess.system.read(path)
+                terminal.tell("read \(Human.safe(path))")
             } catch {
                 let what = "\(Human.safe(path)) \(error.text)"
                 guard error == .missing else {

@@ -148,7 +148,7 @@ struct Installation {
     /// Makes the settings file with this name. One that exists stays as it is, and gets a drop-in.
     ///
     /// - Returns: the path of the new file.
-    func write(hostname: String) throws(CommandFailure) -> String {
+    func write(hostname: String, _ terminal: Terminal) throws(CommandFailure) -> String {
         let data = try DataDirectory(self)
         guard self.hasFile || !data.hasIdentity else {
             throw CommandFailure(
@@ -156,6 +156,10 @@ struct Installation {
         }
         var named = self
         named.settings.node.hostname = hostname
+        if !self.hasFile {
+            named.settings.relay.dropFolder = try data.makeDropFolder(
+                isUsual: self.isUsual, terminal)
+        }
         let path = self.hasFile ? self.hostnameFile : self.file
         let dropIn =
             "# Written by posthouse setup.\n[node]\n\(Settings.line("hostname", hostname))\n"
@@ -169,11 +173,13 @@ struct Installation {
     /// A relay for this machine only.
     private var firstFile: String {
         let node = self.settings.node
+        let drop = self.settings.relay.dropFolder
+        let relay = drop.isEmpty ? "" : "\n[relay]\n\(Settings.line("drop_folder", drop))\n"
         return [
             "# All settings: posthouse docs settings. Files in posthouse.d override this one.",
             "[node]", Settings.line("name", node.name), Settings.line("hostname", node.hostname),
             Settings.line("data", node.data), "", "[[listener]]",
             Settings.line("address", self.firstListener), "",
-        ].joined(separator: "\n")
+        ].joined(separator: "\n") + relay
     }
 }

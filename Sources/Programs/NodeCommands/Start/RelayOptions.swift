@@ -68,7 +68,8 @@ package struct RelayOptions: ParsableArguments {
                 "both \(usual) and \(given) describe the relay; remove one, or choose the file "
                     + "with --config, or give a second relay its own --data")
         }
-        for warning in try variables.check() { terminal.tell("warning: \(warning)") }
+        let warnings = try variables.check() + variables.checkForeign(hasVia: self.via != nil)
+        for warning in warnings { terminal.tell("warning: \(warning)") }
         if self.via == nil, variables[.via] == nil, terminal.environment("POSTHOUSE_VIA") != nil {
             throw CommandFailure(
                 .configuration, "POSTHOUSE_VIA is empty; name the smart host, or write mx for none")
@@ -85,7 +86,7 @@ package struct RelayOptions: ParsableArguments {
     private func write(into data: String, _ variables: RelayVariables) throws(CommandFailure)
         -> String
     {
-        let draft = try self.draft(data: data, variables)
+        var draft = try self.draft(data: data, variables)
         let file = SetupFiles.settings(inData: data)
         let folder = SettingsParser.folder(beside: file)
         // Faults and `config show --effective` name the file, and so the variable.
@@ -99,6 +100,11 @@ package struct RelayOptions: ParsableArguments {
             }
             try SetupFiles.makeFolder(SetupFiles.parent(of: file), mode: 0o700)
             try SetupFiles.makeFolder(folder, mode: 0o700)
+            let isUsual =
+                (self.data ?? variables[.data]?.text) == nil || data == Settings().node.data
+            let drop = try DataDirectory(own: data).makeDropFolder(
+                isUsual: isUsual, variables.terminal)
+            draft.add(Settings.line("drop_folder", drop))
             for (path, text) in [(further, variables[.settings]?.text ?? ""), (file, draft.text)] {
                 // A node must start on a full disk too, to deliver its mail.
                 guard try SetupFiles.read(path) != text else { continue }
@@ -124,9 +130,9 @@ package struct RelayOptions: ParsableArguments {
         do {
             faults = try SettingsParser.load(file).warnings.filter(\.isOfOpenRelay)
         } catch {
-            faults = error.faults
+            faults = error.faults.filter { draft.located($0) != $0 }
         }
-        faults = faults.filter { draft.located($0) != $0 }.map(draft.located)
+        faults = faults.map(draft.located)
         if faults.isEmpty { return }
         throw CommandFailure(.configuration, SettingsFaults(path: file, faults: faults).description)
     }
@@ -136,6 +142,7 @@ package struct RelayOptions: ParsableArguments {
         return GivenValue(self.allow.joined(separator: ","), from: "--allow")
     }
 
+    /// It ends within `[relay]`.
     private func draft(data: String, _ variables: RelayVariables) throws(CommandFailure)
         -> SettingsDraft
     {
@@ -146,11 +153,6 @@ package struct RelayOptions: ParsableArguments {
         let usual = GivenValue(own.contains(".") ? own : own + ".localdomain", from: "host name")
         draft.set("hostname", variables[.hostname] ?? usual)
         let networks = self.networks(variables)
-        if let networks {
-            let named = networks.text.split { $0 == "," || $0.isWhitespace }.map(String.init)
-            let all = named + Self.loopback.filter { !named.contains($0) }
-            draft.add("", "[relay]", Settings.line("allow", all), from: networks.source)
-        }
         let listen = GivenValue(self.listen, from: "--listen") ?? variables[.listen]
         if listen != nil || variables[.settings]?.text.contains("[[listener]]") != true {
             let address = Self.address(
@@ -160,7 +162,24 @@ package struct RelayOptions: ParsableArguments {
             if listen != nil { draft.add("mode = \"relay\"") }
         }
         try SmartHost(via: self.via, variables).write(into: &draft)
+        draft.add("", "[relay]")
+        if let networks {
+            let named = networks.text.split { $0 == "," || $0.isWhitespace }.map(Self.network)
+            var seen: Set<String> = []
+            let all = (named + Self.loopback).filter { seen.insert($0).inserted }
+            draft.add(Settings.line("allow", all), from: networks.source)
+        }
         return draft
+    }
+
+    /// Also takes the forms of Postfix's `mynetworks`: "[::1]/128", "[::ffff:10.0.0.0]/104".
+    private static func network(_ given: Substring) -> String {
+        let text = String(given).filter { $0 != "[" && $0 != "]" }
+        let parts = text.split(separator: "/")
+        guard parts.count == 2, text.contains(":"), let base = IPAddress(parts[0]), base.isV4,
+            let bits = Int(parts[1]), bits >= 96
+        else { return text }
+        return "\(base)/\(bits - 96)"
     }
 
     /// Completes "2525", ":2525", "localhost:2525" and "10.0.0.1".

@@ -40,6 +40,16 @@ struct RelayVariables {
         "CA", "CONFIG", "SERVER", "TOKEN_FILE", "ZONE", "ALIASES", "DROP_FOLDER", "RESTARTED",
         "TEST_", "PORT", "SERVICE_",
     ]
+    /// The variables of other relays' images, in upper case, and ours for the same purpose.
+    private static let foreign: [(ours: Name, theirs: [String])] = [
+        (.via, ["RELAYHOST", "RELAY_HOST", "POSTFIX_RELAYHOST", "SMARTHOST", "SMARTHOST_ADDRESS"]),
+        (.user, ["RELAYHOST_USERNAME", "RELAY_USER", "RELAY_USERNAME", "SMARTHOST_USER"]),
+        (.password, ["RELAYHOST_PASSWORD", "RELAY_PASSWORD", "SMARTHOST_PASSWORD"]),
+        (.passwordFile, ["RELAYHOST_PASSWORD_FILE"]), (.tls, ["RELAYHOST_TLS_LEVEL"]),
+        (.allow, ["MYNETWORKS", "POSTFIX_MYNETWORKS", "RELAY_NETWORKS", "SMTP_NETWORKS"]),
+        (.hostname, ["POSTFIX_MYHOSTNAME", "MAILNAME"]),
+        (.settings, ["ALLOWED_SENDER_DOMAINS", "MASQUERADED_DOMAINS", "RELAY_DOMAINS"]),
+    ]
 
     let terminal: Terminal
 
@@ -72,6 +82,26 @@ struct RelayVariables {
             warnings.append(
                 "the quotes around \(password.source) are left out; if they are part of the "
                     + "password, use \(Name.passwordFile.rawValue)")
+        }
+        return warnings
+    }
+
+    /// Refuses to deliver by MX if only another relay's variable names the smart host.
+    ///
+    /// - Returns: warnings.
+    func checkForeign(hasVia: Bool) throws(CommandFailure) -> [String] {
+        let hasRoute = self[.settings]?.text.contains("[[route]]") == true
+        var warnings: [String] = []
+        for name in Self.allNames where self.terminal.variable(name) != nil {
+            let upper = name.uppercased()
+            let ours = Self.foreign.first { $0.theirs.contains(upper) }?.ours
+            // POSTFIX_ precedes a parameter of main.cf, which is in lower case.
+            guard ours != nil || name.hasPrefix("POSTFIX_") && name != upper else { continue }
+            let text = "\(Human.safe(name)) is not read; use \((ours ?? .settings).rawValue)"
+            if ours == .via, !hasVia, !hasRoute, self[.via] == nil {
+                throw CommandFailure(.configuration, "\(text), with mx for no smart host")
+            }
+            warnings.append(text)
         }
         return warnings
     }

@@ -262,7 +262,7 @@ struct SetupPlan {
 
     func writeFiles(_ machine: Installation, _ terminal: Terminal) throws(CommandFailure) {
         guard !machine.hasFile || self.hostname != self.settings.node.hostname else { return }
-        terminal.tell("wrote \(try machine.write(hostname: self.hostname))")
+        terminal.tell("wrote \(try machine.write(hostname: self.hostname, terminal))")
     }
 
     /// Nil if there is nothing to add.

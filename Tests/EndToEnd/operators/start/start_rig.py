@@ -33,6 +33,12 @@ class StartRig(Rig):
         node.is_running = True
         node.wait_until_ready()
 
+    def sendmail(self, recipient: str, **variables: str) -> None:
+        """Sends, and waits until the smart host has the message."""
+        self.expect_mail(recipient)
+        self.ends(0, "sendmail", "-f", "me@shop.test", recipient, **variables)
+        self.smart_host.mail_for(recipient)
+
     def ends(self, code: int, *words: str, says: str = "", **variables: str) -> str:
         """Checks a command's exit code and words, and returns its standard output."""
         ended = subprocess.run(

@@ -61,3 +61,4 @@ def test_reads_nothing_outside_the_named_folder(rig: StartRig):
     assert node.get("/v1/config")["version"] == 1
     node.command("config", "refresh", str(outside))
     assert node.get("/v1/config")["version"] == 2
+    assert f"read {outside}\n" in node.run("config", "refresh").stderr

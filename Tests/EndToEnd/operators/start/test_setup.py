@@ -48,6 +48,14 @@ def test_adds_only_what_is_missing(rig: StartRig):
     assert rig.relay.request("/v1/whoami", headers=key).json["role"] == "admin"
 
 
+def test_its_relay_takes_sendmail_and_misses_no_users(rig: StartRig):
+    pem = write_secret(rig.folder / "tls.pem", Certificate("mail.shop.test").pem())
+    rig.ends(0, *command(rig, "--yes", "--via", rig.via, "--certificate", pem, "--key", pem))
+    rig.serve("--config", str(rig.config))
+    rig.sendmail("ann@far.test", POSTHOUSE_CONFIG=str(rig.config))
+    assert not rig.relay.daemon.find("no user can send")
+
+
 def test_bad_input_writes_nothing(rig: StartRig):
     for code, words, options in (
             (77, "add --yes", ()), (78, "--via: ", ("--yes", "--via", "http://x")),

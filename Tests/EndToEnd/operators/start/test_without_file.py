@@ -4,6 +4,7 @@ import os
 
 import pytest
 
+from kit import sasl
 from kit.messages import MESSAGE
 from kit.node import toml
 from kit.smtp_client import Client
@@ -36,7 +37,8 @@ def test_only_named_networks_relay(rig: StartRig):
     for address in ("10.1.0.1", "10.2.0.1"):
         assert os.system(f"ip address add {address}/32 dev lo") == 0
     options = ("--via", rig.via, "--data", str(rig.relay.data), "--listen", "0.0.0.0:2525")
-    for allow, codes in (("10.1.0.0/16, 10.3.0.0/16 10.4.0.1", [2, 5]), ("", [5, 5])):
+    for allow, codes in (("10.1.0.0/16, 10.3.0.0/16 10.4.0.1", [2, 5]), ("", [5, 5]),
+                         ("[::ffff:127.0.0.0]/104 [::1]/128 [::ffff:10.2.0.0]/112", [5, 2])):
         rig.serve(*options, POSTHOUSE_ALLOW=allow, POSTHOUSE_SETTINGS=rig.dns_settings)
         for source, code in zip(("10.1.0.1", "10.2.0.1"), codes, strict=True):
             with Client(2525, source) as client:
@@ -59,6 +61,10 @@ def test_faults_name_their_source(rig: StartRig):
             ("VIA_TLS", "yes", 78, "POSTHOUSE_VIA_TLS: "),
             ("ALLOW", "0.0.0.0/0", 78, "POSTHOUSE_ALLOW: "),
             ("ALLOW", "0.0.0.0/1,128.0.0.0/1", 78, "open relay"),
+            ("ALLOW", "[::ffff:0.0.0.0]/96", 78, "open relay"),
+            ("SETTINGS", "[relay]\nallow = ['0.0.0.0/1']", 78, "open relay"),
+            ("SETTINGS", "[[listener]]\naddress = '127.0.0.1:25'\nallow = ['0.0.0.0/1']", 78,
+             "open relay"),
             ("HOSTNAME", "a\nb", 78, "POSTHOUSE_HOSTNAME: "),
             ("SETTINGS", "[relay]\nalow = []", 78, "POSTHOUSE_SETTINGS.toml:2"),
             ("DATA", "/dev/null/queue", 74, "POSTHOUSE_DATA"),
@@ -66,6 +72,37 @@ def test_faults_name_their_source(rig: StartRig):
         rig.ends(code, "serve", says=words, **usual | {f"POSTHOUSE_{name}": value})
     rig.ends(78, "serve", says="--via")
     rig.ends(64, "serve", "--config", "x", "--via", rig.via, says="--config or --via")
+
+
+def test_hints(rig: StartRig):
+    for typed, hint in (("stop", "systemctl stop"), ("dns", "domain show"),
+                        ("cert renew", "config refresh"), ("dkim show a.test", "domain show"),
+                        ("queue lsit", "queue list"), ("serve --user me", "POSTHOUSE_VIA_USER"),
+                        ("serve --via mx --password=p@ss", "POSTHOUSE_VIA_PASSWORD")):
+        rig.ends(64, *typed.split(), says=hint)
+    rig.ends(78, "serve", "--data", str(rig.relay.data), RELAYHOST=rig.via,
+             says="RELAYHOST is not read; use POSTHOUSE_VIA")
+
+
+def test_sendmail_finds_the_relay(rig: StartRig):
+    data = str(rig.relay.data)
+    rig.serve("--via", rig.via, "--data", data, POSTHOUSE_SETTINGS=rig.dns_settings,
+              RELAYHOST_PASSWORD=PASSWORD)
+    assert rig.relay.daemon.find("RELAYHOST_PASSWORD is not read")
+    rig.sendmail("ann@far.test", POSTHOUSE_DATA=data)
+    rig.relay.path.write_text(toml(rig.relay.settings))
+    rig.ends(75, "sendmail", "bob@far.test", says="takes no mail from sendmail",
+             POSTHOUSE_CONFIG=str(rig.relay.path))
+
+
+def test_a_device_that_insists_on_a_password(rig: StartRig):
+    listener = f'[[listener]]\naddress = "0.0.0.0:25"\nplain_auth_clients = ["{LOOPBACK}"]\n'
+    rig.serve("--via", rig.via, "--data", str(rig.relay.data),
+              POSTHOUSE_SETTINGS=rig.dns_settings + listener)
+    rig.relay.command("user", "add", "printer", "--cluster", content="a long password\n")
+    with Client(25) as client:
+        client.hello()
+        sasl.plain(client, "printer", "a long password").must_be(235)
 
 
 def test_a_file_expands_no_variables(rig: StartRig):
@@ -111,3 +148,9 @@ def test_grows_into_a_cluster_with_its_queue(rig: StartRig):
     rig.smart_host.replies.clear()
     other.retry()
     assert rig.smart_host.mail_for("ann@far.test").session.login == f"me:{PASSWORD}"
+
+    rig.relay.stop()
+    rig.serve(**variables | {"POSTHOUSE_VIA_PASSWORD": "another"})
+    wait_for("the note on b", lambda: "settings_overridden" in str(other.get("/v1/cluster")))
+    rig.ends(0, "status", says="win over the cluster's settings: route")
+    rig.relay.daemon.wait_for_line("win over the cluster's settings")
