@@ -140,6 +140,9 @@ let package = Package(
             providers: [.apt(["libmimalloc-dev"])]),
         .systemLibrary(name: "CMemoryFile", path: "Sources/System/CMemoryFile"),
         .target(name: "CChecksum", path: "Sources/System/CChecksum"),
+        .target(
+            name: "CDispatchGuard", path: "Sources/System/CDispatchGuard", publicHeadersPath: ".",
+            linkerSettings: [.unsafeFlags(["-Xlinker", "--wrap=open"])]),
         .target(name: "CLines", path: "Sources/System/CLines"),
         .target(name: "CText", path: "Sources/System/CText", publicHeadersPath: "."),
         .target(
@@ -304,7 +307,7 @@ let package = Package(
                 "Primitives", "Settings", "SMTP", "Storage", "OpenSSL", "Networking", "MailPolicy",
                 "NodeAPI", "Cluster", "Operations", "Admission", "Reception", "Delivery",
                 "HTTPServer", "Tenants", "ControlPlane", "API", "CommandIO", "Sendmail", "CLI",
-                "NodeCommands", "Demo", "CMimalloc",
+                "NodeCommands", "Demo", "CDispatchGuard", "CMimalloc",
                 arguments, signals, logging, metrics,
                 nio, nioPosix,
             ],

@@ -1,6 +1,7 @@
 // Posthouse.swift - the `posthouse` command and its subcommands.
 
 import ArgumentParser
+import CDispatchGuard  // links it
 import CLI
 import CMimalloc  // links it, and so replaces malloc
 import CommandIO

@@ -103,6 +103,14 @@ import Testing
         #expect(needs[0] > 0 && needs == [needs[0], needs[0], 0])
     }
 
+    @Test func `a large report leaves room for small ones`() {
+        var room = ReportRoom()
+        room.take(8000)
+        #expect(room.admits(1) && !room.admits(8000))
+        for _ in 0..<80 { room.take(100) }
+        #expect(!room.admits(1))
+    }
+
     @Test func `a packed report gives each line its own verdict back`() {
         let lines = (0..<90).map {
             OwedReport.Line(

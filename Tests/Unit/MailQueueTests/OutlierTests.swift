@@ -77,6 +77,42 @@ import Testing
         #expect(self.opinion(message)?.isWanted == true)
     }
 
+    @Test(arguments: [false, true])
+    func `two of five nodes cannot give up a path that has just worked`(hasWorked: Bool) throws {
+        for name in ["d", "e"] { _ = self.rig.open(name) }
+        if hasWorked {
+            self.rig.queue.outliers.controls.add(self.path, sender: "", at: self.rig.time)
+        }
+        let message = self.rig.enqueue(self.a)
+        for _ in 0..<(hasWorked ? 2 : 1) { _ = try self.fail(message, self.closed) }
+        _ = try self.holder(message)
+        #expect(self.opinion(message)?.isWanted == false)
+    }
+
+    @Test func `a sick node keeps its leases while no other takes work`() throws {
+        let message = self.rig.enqueue(self.a)
+        #expect(try self.holder(message) == self.a)
+        self.rig.send(self.a, .reach(.probeFailed(self.path.allDomains, self.closed)))
+        let usual = self.rig.queue.misplacedLeases(of: "a") { _ in true }
+        let alone = self.rig.queue.misplacedLeases(of: "a") { $0.node == "a" }
+        #expect(usual == [id(message)] && alone.isEmpty)
+    }
+
+    @Test func `mail that waits for a full node holds up no other`() throws {
+        let full = self.rig.open("d", credit: 1)
+        let bound = self.rig.enqueue(full)
+        var verdict = Verdict(.deferred, Reply(450, EnhancedCode(4, 7, 0), "later"))
+        verdict.facts[number: .replyClass] = UInt64(ReplyClass.greylisted.rawValue)
+        let lines = [Outcome.Line(recipient: 0, verdict: verdict)]
+        self.rig.send(
+            full, .outcome(Outcome(delivery: id(bound), attempt: 1, lines: lines, endsLease: true)))
+        #expect(try self.holder(self.rig.enqueue(full)) == full)
+        self.rig.wait(.seconds(3600))
+        _ = self.rig.dispatch()
+        #expect(try self.holder(self.rig.enqueue(full)) != full)
+        #expect(self.rig.state(bound) != .leased)
+    }
+
     @Test func `a missing domain's age counts only with a fresh second denial`() throws {
         let (message, missing) = (self.rig.enqueue(self.a), PathFailure(.missingDomain, ""))
         for _ in 0..<2 { _ = try self.fail(message, missing) }

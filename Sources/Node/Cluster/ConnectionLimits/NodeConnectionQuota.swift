@@ -5,6 +5,7 @@
 // See       ConnectionQuotaCoordinator (what is done when), ConnectionQuotaBoard;
 //           Docs/Internals/Delivery.md#shared-limits.
 
+import Logging
 import MailQueue
 import Networking
 import NodeAPI
@@ -23,6 +24,7 @@ final class NodeConnectionQuota: @unchecked Sendable {
     private(set) var coordinator = ConnectionQuotaCoordinator()
     /// As of the leader's last plan; see `DispatchRules`.
     private(set) var isShutOut: ((SessionID, PaceKey) -> Bool)?
+    private var lapsedAt: Instant?
 
     init(_ context: NodeContext, _ lease: SessionLease) {
         self.context = context
@@ -77,6 +79,11 @@ final class NodeConnectionQuota: @unchecked Sendable {
 
     func adopt(_ answer: RenewalAnswer) {
         let now = SystemClock.bootTime()
+        if let since = self.lapsedAt.take() {
+            self.context.logger.notice(
+                "delivery resumes: the leases are renewed",
+                metadata: ["paused_ms": "\((now - since).inMilliseconds)"])
+        }
         guard self.coordinator.adopt(answer, self.lease.clock.timing, now: now) else { return }
         self.board.use(self.coordinator.table)
         self.context.consumer?.sharesChanged()
@@ -124,6 +131,11 @@ final class NodeConnectionQuota: @unchecked Sendable {
     func tick(_ now: Instant) {
         let lapsesAt = self.lease.clock.lapsesAt
         for action in self.coordinator.tick(self.context.machine, lapsesAt: lapsesAt, now: now) {
+            if case .lapse = action, self.context.phase == .ready {
+                self.lapsedAt = now
+                self.context.logger.warning(
+                    "delivery pauses and closes its connections: the leases were not renewed")
+            }
             self.carryOut(action, now)
         }
     }

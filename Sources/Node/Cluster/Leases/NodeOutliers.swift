@@ -44,7 +44,9 @@ final class NodeOutliers {
         guard self.context.phase == .ready, let consumer = self.context.consumer else { return }
         if let addresses { self.propose(addresses) }
         let (name, now) = (self.context.identity.node, self.now)
-        let misplaced = self.context.machine.queue.misplacedLeases(of: name)
+        let misplaced = self.context.machine.queue.misplacedLeases(of: name) {
+            self.context.memberPeers.takesWork($0.node, $0.incarnation)
+        }
         if !misplaced.isEmpty { consumer.recall(misplaced) }
         let probes = self.schedule.due(for: name, in: self.context.machine.queue, at: now)
         for probe in probes { consumer.run(probe) }

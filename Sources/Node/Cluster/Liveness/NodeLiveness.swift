@@ -93,9 +93,7 @@ final class NodeLiveness {
         vitals.figures[LivenessFigure.stalled] = stalls.stall.map { _ in 1 }
         vitals.figures[LivenessFigure.refusing] = self.breaker.isOpen ? 1 : nil
         self.nameSymptoms(members)
-        let isComparing = ([sync] + progress.compactMap(\.sync)).contains {
-            $0 >= StallDetector.slowSync
-        }
+        let isComparing = stalls.needsSyncs(peers: progress)
         self.disk.probe(at: now, isUrgent: isComparing)
         if isComparing || stalls.latest.stall != nil { vitals.sendNow() }
     }

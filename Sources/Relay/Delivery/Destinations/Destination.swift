@@ -342,7 +342,9 @@ final class Destination {
         HostFinder(
             self.target, routing: self.owner.routing, names: self.owner.names,
             seed: self.owner.draw(), on: self.owner.loop
-        ) { [self] result in
+        ) { [self, owner = self.owner] result in
+            // A lookup may outlast the service.
+            defer { withExtendedLifetime(owner) {} }
             self.isPolicyOutdated = false
             if case .hosts(let hosts) = result, !self.joinSite(of: hosts) {
                 self.plan = .none
@@ -350,6 +352,7 @@ final class Destination {
                 return self.owner.forgetIfUnused(self)
             }
             self.owner.applyTLSPolicy(to: result, for: self) { [self] result in
+                defer { withExtendedLifetime(owner) {} }
                 if self.isPolicyOutdated { self.find() } else { self.found(result) }
             }
         }

@@ -148,9 +148,12 @@ final class SiteQueue {
     func wake(at time: NIODeadline) {
         guard time < self.timer?.at ?? .distantFuture, !self.owner.isStopping else { return }
         self.timer?.task.cancel()
-        let task = self.owner.loop.assumeIsolated().scheduleTask(deadline: time) { [weak self] in
-            self?.timer = nil
-            self?.pump()
+        let task = self.owner.loop.assumeIsolated().scheduleTask(deadline: time) {
+            [weak self, weak owner = self.owner] in
+            // A site and its destinations keep each other, so they may outlast the service.
+            guard let self, let owner else { return }
+            self.timer = nil
+            withExtendedLifetime(owner) { self.pump() }
         }
         self.timer = (task, time)
     }

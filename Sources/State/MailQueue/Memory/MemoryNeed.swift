@@ -7,6 +7,27 @@
 import Primitives
 import Tables
 
+/// How many more recipients the messages of leased reports may have. Small messages have room of
+/// their own, so that a large one does not hold up their reports.
+struct ReportRoom {
+    private static let smallMax = 100
+
+    private var small = MailQueue.unpackedRecipientsMax
+    private var large = MailQueue.unpackedRecipientsMax
+
+    func admits(_ recipients: Int) -> Bool {
+        (recipients <= Self.smallMax ? self.small : self.large) > 0
+    }
+
+    mutating func take(_ recipients: Int) {
+        if recipients <= Self.smallMax {
+            self.small -= recipients
+        } else {
+            self.large -= recipients
+        }
+    }
+}
+
 extension MailQueue {
     /// Bytes that one of each takes with its indexes, besides its texts.
     private enum Cost {
@@ -50,12 +71,11 @@ extension MailQueue {
     /// Bytes for the tables. It visits each table.
     package var memoryForTables: Int { Self.copiesInMemory * self.tables.memoryBytes }
 
-    /// How many more recipients the messages of leased reports may have.
-    var roomForReports: Int {
-        var room = Self.unpackedRecipientsMax
+    var roomForReports: ReportRoom {
+        var room = ReportRoom()
         for id in self.sessions.flatMap(\.reports) {
             let slot = self.queueIDs.find(id.message, in: self.messages)
-            if slot != Slot.none { room -= self.messages[slot].recipientCount }
+            if slot != Slot.none { room.take(self.messages[slot].recipientCount) }
         }
         return room
     }

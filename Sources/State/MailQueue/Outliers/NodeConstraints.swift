@@ -1,6 +1,6 @@
 // NodeConstraints.swift - which nodes a delivery may go to, for their failures and for politeness.
 //
-// Takes     only replicated state, so `apply` may ask too.
+// Takes     for a constraint only replicated state, so `apply` may ask too.
 // Gives     a constraint for the choice of a node; for a lease, what other nodes have found.
 // Never     excludes every node: a rule that would leave none is skipped.
 
@@ -182,12 +182,13 @@ extension MailQueue {
         }
         let isConfirmed = now < record.confirmedUntil
         if isConfirmed { opinion.isWanted = false }
+        let lacksMajority = self.lacksMajority(with: node, on: way)
         for failed in record.failures where !failed.isRefusal {
             if failed.node == node {
                 if failed.excludes(nil), now - failed.since > Self.crossing {
                     opinion.isWanted = false
                 }
-            } else if failed.standing == .suspected || isConfirmed {
+            } else if failed.standing == .suspected && !lacksMajority || isConfirmed {
                 if failed.failure.isStall {
                     opinion.hasStalledElsewhere = true
                 } else {
@@ -199,6 +200,22 @@ extension MailQueue {
             }
         }
         return opinion
+    }
+
+    /// Two nodes may share a fault, so it takes most nodes to give up a path that has just worked.
+    /// Two are enough for a sign-in, since more failures could lock the account.
+    private func lacksMajority(with node: UInt16, on way: Way) -> Bool {
+        guard let record = way.record,
+            self.outliers.controls.hasLatelyAccepted(way.path, at: self.time),
+            !self.remembersSuspension(of: way.path.destination),
+            !record.failures.contains(where: { $0.failure.symptom == .signIn })
+        else { return false }
+        let others = record.failures.count { $0.node != node && $0.standing == .suspected }
+        let untried = self.sessions.indices.count {
+            self.sessions[$0].node != node && way.isSound(self.sessions[$0].node)
+                && self.maySend($0, on: way.path) && !self.isStopped($0, way, self.time)
+        }
+        return untried > others
     }
 
     /// Whether all pending recipients ask for another node now.
@@ -214,10 +231,10 @@ extension MailQueue {
     }
 
     /// Whether the holder of this lease is known to fail where another node succeeds.
-    func isMisplaced(_ slot: UInt32) -> Bool {
+    func isMisplaced(_ slot: UInt32, _ takers: [Int]) -> Bool {
         let (way, node) = (self.way(of: slot, at: self.time), self.deliveries[slot].lastNode)
         guard way.isProvenSick(node), way.record?[node]?.isRefusal != true else { return false }
-        return self.sessions.indices.contains {
+        return takers.contains {
             self.maySend($0, on: way.path) && !way.isProvenSick(self.sessions[$0].node)
                 && !self.isStopped($0, way, self.time)
         }

@@ -7,6 +7,7 @@
 // Durable   nothing.
 
 package import Primitives
+package import Spool
 
 /// A sample of the paths on which mail was delivered, in which no sender crowds out the others.
 struct ControlPaths {
@@ -14,14 +15,26 @@ struct ControlPaths {
         static let interval = Duration.milliseconds(100)
         static let all = 64
         static let perSender = 16
+        static let lately = Duration.seconds(60)
+        /// More than are sampled in that time.
+        static let times = 1024
     }
 
     /// Oldest first.
     private var entries: [(path: MailPath, sender: String)] = []
+    private var acceptedAt: [MailPath: QueueTime] = [:]
     private(set) var nextAt = QueueTime.zero
+
+    func hasLatelyAccepted(_ path: MailPath, at now: QueueTime) -> Bool {
+        self.acceptedAt[path].map { now - $0 < Limit.lately } ?? false
+    }
 
     mutating func add(_ path: MailPath, sender: String, at now: QueueTime) {
         self.nextAt = now + Limit.interval
+        if self.acceptedAt.count >= Limit.times {
+            self.acceptedAt = self.acceptedAt.filter { now - $0.value < Limit.lately }
+        }
+        self.acceptedAt[path] = now
         guard !path.isRoute else { return }
         self.entries.removeAll { $0.path == path }
         if self.entries.count(where: { $0.sender == sender }) >= Limit.perSender,
@@ -134,11 +147,14 @@ extension MailQueue {
     }
 
     /// The node's leases that another node should have.
-    package func misplacedLeases(of name: NodeName) -> [DeliveryID] {
+    ///
+    /// - Parameter isAlive: as for `nextWork`, or the leader would grant them to this node again.
+    package func misplacedLeases(of name: NodeName, isAlive: (Holder) -> Bool) -> [DeliveryID] {
         guard !self.provenFailures(of: name, at: self.time).isEmpty,
             let session = self.session(of: name)
         else { return [] }
-        return self.leases(of: session).filter { self.isMisplaced(self.slot(of: $0)) }
+        let takers = self.sessions.indices.filter { self.takesWork($0, isAlive) }
+        return self.leases(of: session).filter { self.isMisplaced(self.slot(of: $0), takers) }
     }
 
     /// Whether the report would tell the cluster anything.

@@ -20,10 +20,13 @@ package struct DispatchRules {
 extension MailQueue {
     /// How long a flow that no node can send stays out of its ring.
     private static let parking = Duration.milliseconds(500)
+    /// How many deliveries that wait for a certain node one batch looks past.
+    private static let skipsMax = 64
 
     mutating func pickDeliveries(_ batch: inout GrantBatch, _ rules: DispatchRules, now: QueueTime)
     {
         var (picked, aside) = ([UInt32](), [UInt32]())
+        var skips = 0
         while batch.hasRoom, case let sender = self.turns.firstSender, sender != Slot.none {
             let flow = self.turns.senders[sender].firstFlow
             let lane = self.turns.flows[flow].firstLane
@@ -36,7 +39,11 @@ extension MailQueue {
             let slot = self.nextReady(in: lane)
             let mail = self.mailToPlace(slot, at: now)
             let eligible = self.eligibleNodes(for: mail, batch)
-            guard let index = self.chooseNode(for: mail, among: eligible, batch)?.session else {
+            let index = self.chooseNode(for: mail, among: eligible, batch)?.session
+            let isSkipped =
+                index == nil && skips < Self.skipsMax && eligible?.contains(true) == true
+                && self.bindingVerdict(of: slot) != nil
+            guard index != nil || isSkipped else {
                 if eligible?.contains(true) == false {
                     self.park(flow, from: now)
                 } else {
@@ -49,7 +56,10 @@ extension MailQueue {
             if self.turns.lanes[lane].passed == Slot.none { picked.append(lane) }
             self.turns.lanes[lane].passed = slot
             let isExpired = self.expiry(self.deliveries[slot].message) <= now.milliseconds
-            if self.level >= FeatureLevel.lastAttempts || !isExpired {
+            if isSkipped {
+                skips += 1
+                self.turns.flows[flow].firstLane = self.turns.laneRings.next(after: lane)
+            } else if let index, self.level >= FeatureLevel.lastAttempts || !isExpired {
                 batch.add(mail, to: index, self.sessions[index].id) {
                     $0.deliveries.append(self.id(of: slot))
                 }

@@ -109,7 +109,7 @@ extension MailQueue {
             picks: Array(repeating: GrantBatch.Picks(), count: room.count), left: limit)
     }
 
-    private func takesWork(_ index: Int, _ isAlive: (Holder) -> Bool) -> Bool {
+    func takesWork(_ index: Int, _ isAlive: (Holder) -> Bool) -> Bool {
         let node = Int(self.sessions[index].node)
         guard self.sessions[index].isOpen, self.sessions[index].delivers,
             !self.nodes[node].draining
@@ -138,14 +138,17 @@ extension MailQueue {
     }
 
     private func pickReports(_ batch: inout GrantBatch) {
-        var room = self.owed.isEmpty ? 0 : self.roomForReports
-        for offset in 0..<min(self.owed.count, batch.left) where room > 0 {
+        guard !self.owed.isEmpty else { return }
+        var room = self.roomForReports
+        for offset in 0..<min(self.owed.count, batch.left) {
             let id = self.owed[offset]
             guard self.isWaiting(id), let found = self.findReport(id) else { continue }
+            let recipients = self.messages[found.message].recipientCount
+            guard room.admits(recipients) else { continue }
             let mail = MailToPlace(holders: self.holderSets[self.messages[found.message].holders])
             guard let index = self.chooseNode(for: mail, among: nil, batch)?.session else { return }
             batch.add(mail, to: index, self.sessions[index].id) { $0.reports.append(id) }
-            room -= self.messages[found.message].recipientCount
+            room.take(recipients)
         }
     }
 

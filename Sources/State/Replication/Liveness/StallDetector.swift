@@ -96,6 +96,13 @@ package struct StallDetector: Sendable {
         self.stepsAside && self.latest.standstill != nil && self.latest.standstill != .descriptors
     }
 
+    /// Whether even an idle disk should sync for each sample. Disks that are all alike need not.
+    package func needsSyncs(peers: [Peer]) -> Bool {
+        let syncs = [self.latest.sync] + peers.compactMap(\.sync)
+        guard let worst = syncs.max(), worst >= Self.slowSync else { return false }
+        return worst >= Self.hungSync || syncs.contains { $0 * Self.speedFactor <= worst }
+    }
+
     package mutating func record(_ own: Sample, peers: [Peer]) {
         let better = peers.filter { $0.doesBetter(than: own) }
         let isOutlier =

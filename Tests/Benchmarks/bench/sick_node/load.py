@@ -40,6 +40,8 @@ class Load:
         # By a node's name.
         self.last_acceptances: dict[str, float] = {}
         self.refused_probes = 0
+        # The most by which a client began late. This process also plays the hosts and the DNS.
+        self.lag = 0.0
         self._numbers = itertools.count()
         self._is_over = threading.Event()
         in_background(self._run)
@@ -50,6 +52,7 @@ class Load:
     def _run(self) -> None:
         dice, due = random.Random(1), time.monotonic()
         while not self._is_over.wait(due - time.monotonic()):
+            self.lag = max(self.lag, time.monotonic() - due)
             due += 1 / self.rate
             message = Message(time.monotonic())
             is_dead = self.is_rough and dice.random() < DEAD_SHARE

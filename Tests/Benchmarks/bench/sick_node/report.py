@@ -6,6 +6,7 @@ import math
 from sick_node.scene import BUSY, KILLED, RECOVERY_SECONDS, SICKNESSES, Result, Scene
 
 NAMING_SECONDS = 60
+LAG_SECONDS = 1
 
 
 def seconds(value: float, digits: int = 0) -> str:
@@ -33,9 +34,17 @@ def failures(result: Result, results: dict[Scene, Result]) -> list[str]:
     return found
 
 
+def is_spoilt(result: Result, results: dict[Scene, Result]) -> bool:
+    """The benchmark itself was starved, and that may have failed a scene or widened a limit."""
+    if result.lag < LAG_SECONDS or result.lost or result.has_crashed:
+        return False
+    return result.scene.fault == KILLED or bool(failures(result, results))
+
+
 def line(result: Result) -> str:
     text = (f"{result.scene}: {result.accepted} accepted, {result.lost} lost, {result.queued} "
-            f"still queued, {result.duplicates} twice, p99 {seconds(result.delay_p99, 2)}")
+            f"still queued, {result.duplicates} twice, p99 {seconds(result.delay_p99, 2)}, "
+            f"own lag {seconds(result.lag, 1)}")
     if result.scene.fault == BUSY:
         return f"{text}, {result.refused_probes} strangers refused"
     return (f"{text}, named {seconds(result.named_after)} {sorted(result.symptoms)}, "

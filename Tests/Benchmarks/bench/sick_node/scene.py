@@ -5,6 +5,7 @@ import contextlib
 import dataclasses
 import json
 import math
+import multiprocessing
 import time
 import traceback
 from collections.abc import Callable
@@ -28,6 +29,8 @@ DRAIN_SECONDS = 15
 LOOK_SECONDS = 3
 BUSY_FACTOR = 8
 RED = ("impaired", "stopped")
+# Clusters that start together would starve the running scenes.
+STARTING = multiprocessing.get_context("fork").Lock()
 
 
 @dataclasses.dataclass(frozen=True)
@@ -52,6 +55,8 @@ class Result:
     queued: int = 0
     duplicates: int = 0
     refused_probes: int = 0
+    lag: float = 0
+    has_crashed: bool = False
     delay_p99: float = math.inf
     named_after: float = math.inf
     back_after: float = math.inf
@@ -179,14 +184,19 @@ def play(options: argparse.Namespace, scene: Scene) -> Result:
     logs: dict[str, list[str]] = {}
     with own_network(), World(options.program) as world:
         try:
-            world.open(scene.nodes)
+            with STARTING:
+                world.open(scene.nodes)
             trial = Trial(world, result, options)
             logs["story"] = trial.story
-            trial.run()
+            try:
+                trial.run()
+            finally:
+                result.lag = trial.load.lag
             logs["haproxy"] = world.balancer.lines
         except Exception as error:  # The other scenes go on.
             result.errors.append(repr(error))
             logs["error"] = [traceback.format_exc()]
+        result.has_crashed = bool(world.crashes())
         result.errors += world.crashes()[:1]
         for node in world.relays:
             logs[node.name] = [line for daemon in node.runs for line in daemon.lines]

@@ -49,6 +49,16 @@ struct StallDetectorTests {
         }
     }
 
+    @Test mutating func `idle disks are compared only while they differ or hang`() {
+        let alike = [StallDetector.Peer(sync: .milliseconds(350)), .init(sync: nil)]
+        self.run(1, sync: 450, peers: alike)
+        #expect(!self.detector.needsSyncs(peers: alike) && !self.detector.needsSyncs(peers: []))
+        #expect(self.detector.needsSyncs(peers: [Self.quick]))
+        #expect(self.detector.needsSyncs(peers: [.init(sync: .seconds(2))]))
+        self.run(1, sync: 6000, peers: [])
+        #expect(self.detector.needsSyncs(peers: []))
+    }
+
     @Test mutating func `a node steps in again when the others get its fault`() {
         self.run(8, sync: 5) { $0.lacksEntries = true }
         #expect(self.detector.stopsRenewing)

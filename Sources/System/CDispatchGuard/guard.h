@@ -1,0 +1,1 @@
+// guard.h - empty: importing this module only links it. See guard.c.
