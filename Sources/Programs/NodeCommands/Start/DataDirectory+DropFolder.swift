@@ -30,10 +30,9 @@ extension DataDirectory {
     }
 
     private var canUseStandardFolder: Bool {
-        var facts = stat()
-        if stat(DropFolder.standardPath, &facts) == 0 {
-            let user = self.owner?.user ?? geteuid()
-            return (user == 0 || user == facts.st_uid) && access(DropFolder.standardPath, W_OK) == 0
+        if SetupFiles.exists(DropFolder.standardPath) {
+            // Another user's folder is no fault: the relay then has its own.
+            return (try? DropFolder(path: DropFolder.standardPath).checkOwnership()) != nil
         }
         let spool = SetupFiles.parent(of: SetupFiles.parent(of: DropFolder.standardPath))
         // In a container, waiting mail belongs on the queue's volume.

@@ -35,7 +35,6 @@ class StartRig(Rig):
 
     def sendmail(self, recipient: str, **variables: str) -> None:
         """Sends, and waits until the smart host has the message."""
-        self.expect_mail(recipient)
         self.ends(0, "sendmail", "-f", "me@shop.test", recipient, **variables)
         self.smart_host.mail_for(recipient)
 
