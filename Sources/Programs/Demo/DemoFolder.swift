@@ -227,7 +227,14 @@ struct DemoFolder {
     private static func remove(_ path: String) -> Bool {
         // First as a file, so that a symbolic link goes and is not followed.
         if unlink(path) == 0 { return true }
-        guard errno == EISDIR, let folder = opendir(path) else { return false }
+        guard errno == EISDIR else { return false }
+        let isEmpty = Self.names(in: path).allSatisfy { Self.remove(path + "/" + $0) }
+        return isEmpty && rmdir(path) == 0
+    }
+
+    /// Empty if the directory cannot be read.
+    static func names(in path: String) -> [String] {
+        guard let folder = opendir(path) else { return [] }
         var names: [String] = []
         while let entry = readdir(folder) {
             let name = withUnsafePointer(to: &entry.pointee.d_name) {
@@ -236,7 +243,6 @@ struct DemoFolder {
             if name != "." && name != ".." { names.append(name) }
         }
         closedir(folder)
-        let isEmpty = names.allSatisfy { Self.remove(path + "/" + $0) }
-        return isEmpty && rmdir(path) == 0
+        return names
     }
 }

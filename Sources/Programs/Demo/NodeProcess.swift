@@ -81,6 +81,11 @@ final class NodeProcesses: Sendable {
         let flags = O_WRONLY | O_CREAT | O_APPEND
         posix_spawn_file_actions_addopen(&actions, STDERR_FILENO, node.logPath, flags, 0o600)
         posix_spawn_file_actions_adddup2(&actions, STDERR_FILENO, STDOUT_FILENO)
+        // NIO's sockets survive exec. A node would keep open a port that the demo has closed.
+        for file in DemoFolder.names(in: "/proc/self/fd").compactMap({ Int32($0) })
+        where file > STDERR_FILENO {
+            posix_spawn_file_actions_addclose(&actions, file)
+        }
         var attributes = posix_spawnattr_t()
         posix_spawnattr_init(&attributes)
         defer { posix_spawnattr_destroy(&attributes) }
