@@ -27,7 +27,12 @@ actor DropPickup {
     private static let stopCheckInterval = Duration.milliseconds(10)
     /// After a temporary refusal, a file waits as long again as it has, within these.
     private static let retryPauses = Duration.seconds(1)...Duration.seconds(300)
+    /// Mail that is not picked up for this long is a warning in the status.
+    private static let patience = Duration.seconds(25)
+    /// So is a file that cannot be read, for this long, since no sender can be told of it.
+    private static let unreadableMemory = Duration.seconds(900)
 
+    private let node: NodeAccess
     private let messages: MessageService
     private let logger: Logger
     private var settings: Settings
@@ -44,8 +49,14 @@ actor DropPickup {
             [:]
     /// About a file that is removed. No other file is taken until it is queued.
     private var pendingReport: (message: WholeMessage, principal: Principal)?
+    /// When a file or a whole scan was last finished.
+    private var progressAt = ContinuousClock.now
+    private var unreadableAt: ContinuousClock.Instant?
+    /// Why mail waits, if that is known.
+    private var cause: String?
 
-    init(_ settings: Settings, messages: MessageService, logger: Logger) {
+    init(_ settings: Settings, node: NodeAccess, messages: MessageService, logger: Logger) {
+        self.node = node
         self.settings = settings
         self.messages = messages
         self.logger = logger
@@ -73,7 +84,12 @@ actor DropPickup {
     }
 
     private func run() async {
-        defer { self.isRunning = false }
+        self.progressAt = .now
+        let watch = Task { await self.watch() }
+        defer {
+            watch.cancel()
+            self.isRunning = false
+        }
         while !self.isStopping, !self.settings.relay.dropFolder.isEmpty {
             do {
                 try await self.scan(DropFolder(path: self.settings.relay.dropFolder))
@@ -82,6 +98,34 @@ actor DropPickup {
             }
             guard await Self.pause(Self.scanInterval) else { return }
         }
+    }
+
+    /// Runs beside the scans, which may hang.
+    private func watch() async {
+        while await Self.pause(.seconds(2)) {
+            self.node.report(symptoms: self.symptoms, from: "pickup")
+        }
+        self.node.report(symptoms: [], from: "pickup")
+    }
+
+    private var symptoms: [NodeSymptom] {
+        let now = ContinuousClock.now
+        let oldest = self.deferred.values.reduce(self.progressAt) { min($0, $1.since) }
+        let cause: String
+        if now - oldest >= Self.patience {
+            cause = self.cause ?? "the folder, a filter or the queue hangs"
+        } else if let at = self.unreadableAt, now - at < Self.unreadableMemory {
+            cause = "a file could not be read, and was renamed to .refused"
+        } else {
+            return []
+        }
+        let name = self.settings.node.name
+        return [
+            NodeSymptom(
+                "drop_stuck", .warning,
+                "\(name) does not pick up mail from its drop folder: \(cause)",
+                remedy: "look at the log of \(name), and run mailq there")
+        ]
     }
 
     private func scan(_ folder: DropFolder) async throws {
@@ -106,9 +150,13 @@ actor DropPickup {
             } catch let failure as DropFolder.Failure {
                 // One bad file must not hold up the others.
                 self.warn(of: failure)
+                self.deferred[id] = (self.deferred[id]?.since ?? .now, .now)
             }
             try await self.sendPendingReport()
+            self.progressAt = .now
         }
+        self.progressAt = .now
+        if self.deferred.isEmpty { self.cause = nil }
     }
 
     private func sendPendingReport() async throws(NodeError) {
@@ -143,6 +191,8 @@ actor DropPickup {
                 _ = try await self.submit(report, of: principal.reporting)
             }
             (self.deferred[id], refusal) = (nil, verdict.refusal)
+        } else {
+            self.unreadableAt = .now
         }
         self.stuck.insert(id)
         if let refusal {
@@ -169,6 +219,7 @@ actor DropPickup {
             outcome = try await self.submit(whole, of: principal)
         }
         if case .failure(let refusal)? = outcome?.result, refusal.isTemporary, self.postpone(id) {
+            self.cause = refusal.reply.summary
             return nil
         }
         for recipient in message.mistyped {
@@ -204,17 +255,13 @@ actor DropPickup {
     }
 
     private func warn(of error: any Error) {
-        if error is DropFolder.Failure {
-            self.messages.admission.meter.refuse(
-                OfferingClient(.sendmail, Principal.localAddress, name: ""),
-                "the drop folder cannot be used: \(error)")
-        }
-        guard ContinuousClock.now >= self.nextWarning else { return }
-        self.nextWarning = .now + Self.warningInterval
         let reason =
             error is DropFolder.Failure
             ? "\(error); relay.drop_folder must belong to the relay's user, with mode 3777"
             : "the node accepts no mail now; see posthouse cluster status"
+        self.cause = reason
+        guard ContinuousClock.now >= self.nextWarning else { return }
+        self.nextWarning = .now + Self.warningInterval
         self.logger.warning("mail waits in the drop folder", metadata: ["reason": "\(reason)"])
     }
 

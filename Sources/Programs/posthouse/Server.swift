@@ -71,7 +71,8 @@ final class Server: Sendable {
         self.reception = reception
         self.webhooks = webhooks
         self.tokens = tokens
-        self.pickup = DropPickup(settings, messages: services.messages, logger: logger)
+        self.pickup = DropPickup(
+            settings, node: node.access, messages: services.messages, logger: logger)
         (self.admin, self.api) = (admin, api)
         self.started = settings
         self.resolverSettings = Mutex(settings)

@@ -53,6 +53,7 @@ package struct StatusReason: Hashable, Sendable {
         case accountFailing = "account_failing"
         case clientRefused = "client_refused"
         case nodeFailing = "node_failing"
+        case dropStuck = "drop_stuck"
         case certificateExpired = "certificate_expired"
         case certificateExpiring = "certificate_expiring"
         case keyExpiring = "key_expiring"
@@ -120,7 +121,7 @@ package struct StatusReason: Hashable, Sendable {
             .webhookMissing, .oauthFailing, .accountClash, .accountReported, .reportsHeld,
             .reportsDropped, .mailRefused, .mailStuck, .mailFailing, .mailHeld, .accountRefused,
             .accountFailing, .clientRefused, .nodeFailing, .certificateExpired,
-            .certificateExpiring, .keyExpiring, .reloadRefused,
+            .certificateExpiring, .keyExpiring, .reloadRefused, .dropStuck,
         ]
 
         package var isWarning: Bool { Self.warnings.contains(self) }

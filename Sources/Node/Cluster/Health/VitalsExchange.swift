@@ -72,6 +72,9 @@ final class VitalsExchange {
     func eachSecond(_ now: Instant) {
         self.intake = self.context.shared.intakeMeter.totals
         self.peers = self.peers.filter { now - $0.value.at < Self.lifetime }
+        let shutOut: [RefusedClient] = self.peers.values.flatMap { $0.vitals.intake.shutOut }
+        self.intake.acceptedClients =
+            self.context.shared.intakeMeter.accepted(among: Set(shutOut.map(\.client)))
         self.sendPage(now)
     }
 

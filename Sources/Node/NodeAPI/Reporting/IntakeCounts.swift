@@ -60,14 +60,22 @@ struct IntakeCounts {
 
     private var seconds = [(second: Int, accepted: Int, refused: Int)](
         repeating: (0, 0, 0), count: IntakeTotals.windowSeconds)
-    private var known: [OfferingClient: (until: Int, account: String)] = [:]
+    private var known: [OfferingClient: (at: Int, until: Int, account: String)] = [:]
     private var streaks: [OfferingClient: Streak] = [:]
     private var nodeStreak: Streak?
+    private var refusedInARow = 0
     private var lastAccepted: (client: OfferingClient, second: Int)?
 
     /// - Parameter now: in seconds of a monotonic clock.
     mutating func accept(_ client: OfferingClient, account: String, at now: Int) {
         self.seconds[self.place(of: now)].accepted += 1
+        if self.refusedInARow >= IntakeTotals.refusalsMin,
+            now - (self.lastAccepted?.second ?? 0) >= IntakeTotals.patienceSeconds
+        {
+            // An outage is over, and its refusals say nothing of the share that is refused now.
+            for place in self.seconds.indices { self.seconds[place].refused = 0 }
+        }
+        self.refusedInARow = 0
         self.nodeStreak = nil
         if !self.streaks.isEmpty {
             self.streaks[client] = nil
@@ -77,9 +85,9 @@ struct IntakeCounts {
         self.lastAccepted = (client, now)
         // The busy clients are known again at once.
         if self.known.count + 2 > Limit.known { self.known.removeAll(keepingCapacity: true) }
-        self.known[client] = (now + Limit.knownSeconds, account)
+        self.known[client] = (now, now + Limit.knownSeconds, account)
         let span = client.name == "" ? Limit.knownSeconds : Limit.sharedAddressSeconds
-        self.known[client.unnamed] = (now + span, "")
+        self.known[client.unnamed] = (now, now + span, "")
     }
 
     /// - Parameter account: nil unless the client has proved that it may relay; empty without one.
@@ -92,7 +100,10 @@ struct IntakeCounts {
             return
         }
         let reply = String(decoding: reply.utf8.prefix(Limit.replyBytes), as: UTF8.self)
-        if cause != .limit { self.seconds[self.place(of: now)].refused += 1 }
+        if cause != .limit {
+            self.seconds[self.place(of: now)].refused += 1
+            self.refusedInARow += 1
+        }
         if cause == .node {
             self.nodeStreak = self.nodeStreak ?? Streak(first: now)
             self.nodeStreak?.add(reply, cause, at: now)
@@ -134,6 +145,18 @@ struct IntakeCounts {
         let sorted = clients.sorted { ($1.count, $0.client) < ($0.count, $1.client) }
         totals.clients = Array(sorted.prefix(Limit.reported))
         return totals
+    }
+
+    /// Those whose last message was accepted, and lately.
+    func accepted(among clients: Set<String>, at now: Int) -> [String] {
+        guard !clients.isEmpty else { return [] }
+        var found: Set<String> = []
+        for (client, last) in self.known where now - last.at < IntakeTotals.windowSeconds {
+            if self.streaks[client] == nil, clients.contains(client.text) {
+                found.insert(client.text)
+            }
+        }
+        return Array(found.sorted().prefix(Limit.reported))
     }
 
     private mutating func place(of second: Int) -> Int {

@@ -29,6 +29,10 @@ package final class IntakeMeter: Sendable {
 
     package var totals: IntakeTotals { self.counts.withLock { $0.totals(at: self.now) } }
 
+    package func accepted(among clients: Set<String>) -> [String] {
+        self.counts.withLock { $0.accepted(among: clients, at: self.now) }
+    }
+
     package func accept(from principal: Principal) {
         guard principal.mayRelay, !principal.isRelay else { return }
         let (client, now) = (OfferingClient(principal), self.now)

@@ -20,11 +20,24 @@ package struct IntakeTotals: Equatable, Sendable {
     package var replyToAll: String?
     /// The most refused first.
     package var clients: [RefusedClient] = []
+    /// Those of the peers' `shutOut` whose mail this node accepts.
+    package var acceptedClients: [String] = []
 
     package init() {}
 
     package var refusesAll: Bool { self.replyToAll != nil }
     package var isAccepting: Bool { self.secondsSinceAccepted < Self.patienceSeconds }
+
+    /// The clients that this node still refuses, other than for a limit or for its queue.
+    package var shutOut: [RefusedClient] {
+        self.clients.filter { one in
+            guard one.cause == .client || one.cause == .node else { return false }
+            guard self.isAccepting else {
+                return one.secondsSinceLast < min(self.secondsSinceAccepted, Self.windowSeconds)
+            }
+            return one.count >= Self.refusalsMin && one.secondsSinceLast < Self.patienceSeconds
+        }
+    }
 }
 
 /// A client that has got only refusals since its last accepted message.

@@ -13,7 +13,7 @@ package struct NodeVitals: Equatable, Sendable {
 
     private enum Tag: UInt8 {
         case intake = 1
-        case figure, refusedClient, symptom, adminURL
+        case figure, refusedClient, symptom, adminURL, acceptedClient
     }
 
     package var intake = IntakeTotals()
@@ -54,6 +54,7 @@ package struct NodeVitals: Equatable, Sendable {
                 .symptom, numbers: [Int(one.weight.rawValue)],
                 texts: [one.label, one.about, one.sentence, one.remedy, one.host])
         }
+        for client in intake.acceptedClients { add(.acceptedClient, texts: [client]) }
         return out.bytes
     }
 
@@ -79,6 +80,7 @@ package struct NodeVitals: Equatable, Sendable {
             self.intake.secondsSinceAccepted = try number()
             (self.intake.obstacle, self.intake.replyToAll) = (try text(), try text())
         case .adminURL: self.adminURL = try text()
+        case .acceptedClient: self.intake.acceptedClients.append(try record.string())
         case .figure:
             let value = try record.varint()
             self.figures[try record.string()] = value

@@ -3,7 +3,7 @@
 // Takes     what has become of the newest mail, and how each node has answered its clients.
 // Gives     one state for the cluster, and a finding for the cluster, a node or an account.
 // Never     reads a node or a clock, or needs to know a cause.
-// See       DeliveryOutage, IntakeFindings; Docs/Reference/Status.md#mail-flow; FlowVerdictTests.
+// See       DeliveryOutage, IntakeFindings, NodeFindings; Docs/Reference/Status.md#mail-flow.
 
 import API
 import MailQueue
@@ -26,8 +26,6 @@ struct FlowInputs {
 struct FlowVerdict: Sendable {
     /// Findings about accounts and clients, of each kind.
     static let namedMax = 5
-    /// Failures in a minute, from which a node is compared with the others.
-    static let nodeFailuresMin: UInt64 = 20
 
     private(set) var state = FlowState.idle
     private(set) var sentence = ""
@@ -105,24 +103,6 @@ struct FlowVerdict: Sendable {
             self.add(
                 outage: StatusReason(.mailStuck, sentence, remedy: DeliveryOutage.stuckRemedy),
                 isTotal: true)
-        }
-    }
-
-    /// No second node tries mail that has failed for good, so only totals show such a node.
-    private mutating func compareNodes(_ inputs: FlowInputs) {
-        let results = inputs.nodes.map { name, vitals in
-            (
-                name: name, delivered: vitals.figures["delivered_per_minute"] ?? 0,
-                failed: vitals.figures["failed_per_minute"] ?? 0
-            )
-        }
-        guard results.contains(where: { $0.failed < $0.delivered / 10 }) else { return }
-        for node in results where node.failed >= max(Self.nodeFailuresMin, node.delivered) {
-            self.warnings.append(
-                StatusReason(
-                    .nodeFailing, on: node.name,
-                    "most mail fails on \(node.name), while another node delivers",
-                    remedy: DeliveryOutage.failedRemedy))
         }
     }
 }

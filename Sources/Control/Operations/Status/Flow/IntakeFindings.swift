@@ -28,7 +28,7 @@ extension FlowVerdict {
         var sound: [IntakeTotals] = []
         for (name, vitals) in inputs.nodes where vitals.intake.obstacle == nil {
             guard isAccepting, let reply = vitals.intake.replyToAll else {
-                sound.append(vitals.intake)
+                if !self.compare(vitals.intake, of: name, with: all) { sound.append(vitals.intake) }
                 continue
             }
             self.faults.append(
@@ -38,6 +38,29 @@ extension FlowVerdict {
                     remedy: "look at the log of \(name)"))
         }
         self.judgeClients(of: sound, senders: inputs.recent.senders)
+    }
+
+    /// Names a node that refuses clients whose mail another accepts. A client can bring that about,
+    /// so it is only a warning.
+    ///
+    /// - Returns: whether it is an outage, which explains all refusals of the node.
+    private mutating func compare(
+        _ node: IntakeTotals, of name: NodeName, with all: [IntakeTotals]
+    ) -> Bool {
+        let better = all.filter { $0.refused * Self.acceptedPerRefusal < $0.accepted }
+        let accepted = Set(better.flatMap(\.acceptedClients))
+        let clients = node.shutOut.filter { accepted.contains($0.client) }
+        guard let refusals = Self.sentence(about: clients) else { return false }
+        let sentence = "\(name) refuses clients that another node accepts"
+        let remedy = "compare the settings and certificates of \(name) with those of the others"
+        let whole = "\(sentence): \(refusals)"
+        let isOutage = !node.isAccepting
+        if isOutage {
+            self.add(outage: StatusReason(.mailRefused, whole, remedy: remedy), isTotal: false)
+        }
+        self.warnings.append(
+            StatusReason(.nodeFailing, on: name, isOutage ? sentence : whole, remedy: remedy))
+        return isOutage
     }
 
     private mutating func judgeClients(of nodes: [IntakeTotals], senders: [String]) {

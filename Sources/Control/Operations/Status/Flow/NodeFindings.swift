@@ -1,0 +1,88 @@
+// NodeFindings.swift - the part of FlowVerdict that compares the nodes' deliveries.
+//
+// Rule      deferrals count only while new mail is late without an ordinary reason, since one node
+//           may have all retries to a dead domain.
+
+import API
+import MailQueue
+import NodeAPI
+import Primitives
+import SMTP
+
+/// A node's attempts in the last minute.
+private struct NodeResults {
+    let name: NodeName
+    let delivered: Int
+    let deferred: Int
+    let failed: Int
+
+    init(_ name: NodeName, _ figures: [String: UInt64]) {
+        self.name = name
+        self.delivered = Int(Int32(clamping: figures["delivered_per_minute"] ?? 0))
+        self.deferred = Int(Int32(clamping: figures["deferred_per_minute"] ?? 0))
+        self.failed = Int(Int32(clamping: figures["failed_per_minute"] ?? 0))
+    }
+
+    var bad: Int { self.deferred + self.failed }
+}
+
+extension FlowVerdict {
+    /// Failures in a minute, from which a node is compared with the others.
+    private static let nodeFailuresMin = 20
+    /// A node's deferrals are an outage from one for this many of the cluster's deliveries on.
+    private static let deliveredPerDeferral = 10
+    /// Mail and deliveries that are older say nothing of the last minute's attempts.
+    private static let lately = Duration.seconds(120)
+
+    mutating func compareNodes(_ inputs: FlowInputs) {
+        let nodes = inputs.nodes.map { NodeResults($0.name, $0.vitals.figures) }
+        let least = DeliveryOutage.recipientsMin
+        let oneFailsLittle = nodes.contains { $0.failed < $0.delivered / 10 }
+        let oneDelivers = nodes.contains { $0.delivered >= max(least, 4 * $0.bad) }
+        let delivered: Int = nodes.reduce(0) { $0 + $1.delivered }
+        for node in nodes where node.bad >= max(least, node.delivered) {
+            let place = "on \(node.name), while another node delivers"
+            if oneFailsLittle, node.failed >= max(Self.nodeFailuresMin, node.delivered) {
+                self.warnings.append(
+                    StatusReason(
+                        .nodeFailing, on: node.name, "most mail fails \(place)",
+                        remedy: DeliveryOutage.failedRemedy))
+            } else if oneDelivers, node.deferred >= least, let reply = Self.lateReply(inputs) {
+                let sentence = "most mail is deferred \(place)"
+                let remedy = "look at the log of \(node.name); drain it until it is mended"
+                if !self.state.isOutage, node.deferred * Self.deliveredPerDeferral >= delivered {
+                    let outage = StatusReason(
+                        .mailStuck, "\(sentence); most often: \(reply)",
+                        remedy: DeliveryOutage.stuckRemedy)
+                    self.add(outage: outage, isTotal: false)
+                }
+                self.warnings.append(
+                    StatusReason(.nodeFailing, on: node.name, sentence, remedy: remedy))
+            }
+        }
+    }
+
+    /// The most frequent reply to new mail that is late at destinations that have taken mail. Nil
+    /// if there is too little of it.
+    private static func lateReply(_ inputs: FlowInputs) -> String? {
+        var replies: [(String, Int)] = []
+        var destinations: Set<String> = []
+        var isAlive = false
+        for cohort in inputs.recent.all.cohorts
+        where cohort.age >= FlowSurvey.patience && cohort.age < Self.lately {
+            for sample in cohort.samples where sample.state == .deferred {
+                guard sample.replyClass != .greylisted, sample.replyClass != .rateLimited,
+                    let since = sample.sinceDelivery,
+                    let reply = sample.reply?.summary,
+                    // The trouble of one mailbox (RFC 3463 §3.3).
+                    !reply.dropFirst(4).hasPrefix("4.2.")
+                else { continue }
+                replies.append((String(reply.prefix(StatusReason.errorCharactersMax)), 1))
+                destinations.insert(sample.destination)
+                if since < Self.lately { isAlive = true }
+            }
+        }
+        guard isAlive || destinations.count >= DeliveryOutage.destinationsMin else { return nil }
+        return replies.count >= DeliveryOutage.recipientsMin ? mostFrequent(replies) : nil
+    }
+}
