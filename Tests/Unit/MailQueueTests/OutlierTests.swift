@@ -146,6 +146,22 @@ import Testing
         #expect(try self.holder(self.rig.enqueue(self.a)) == self.a)
     }
 
+    @Test func `no node is blamed for a fault that all share`() {
+        let failure = PathFailure(.dns, "SERVFAIL")
+        for session in [self.a, self.c] {
+            self.rig.send(session, .reach(.probeFailed(self.path.allDomains, failure)))
+        }
+        #expect(self.setAside.isEmpty)
+        self.rig.wait(.seconds(11))
+        for name in ["one.example", "two.example"] {
+            let control = MailPath(destination: name, pool: "")
+            self.rig.send(self.b, .reach(.confirmed(control, failure)))
+            #expect(self.setAside == ["a", "c"])
+            self.rig.queue.outliers.controls.add(control, sender: "", at: self.rig.time)
+        }
+        #expect(self.setAside.isEmpty)
+    }
+
     @Test func `a refusal sets a node aside only for the senders that it met`() {
         var record = PathRecord()
         let (refusal, later) = (PathFailure(.refused, ""), QueueTime(milliseconds: 5000))

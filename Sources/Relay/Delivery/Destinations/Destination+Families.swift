@@ -100,6 +100,19 @@ extension Destination {
                 || self.egresses.contains { $0.carries(family) && !$0.isStopped(at: now) })
     }
 
+    /// Whether a block of IPv4 holds only for this node, which states no address. A second node's
+    /// block holds for all, since they may be behind one NAT address.
+    var isFirstBlockedNode: Bool {
+        guard self.approach.opinion.mayHaveOtherAddress, !self.hostOptions.isRouted,
+            self.owner.routing.source.isEmpty, self.owner.routing.pools.all.isEmpty
+        else { return false }
+        let ignored = [self.owner.routing.nodeSource, AddressFamily.v6.rawValue]
+        return !self.site.records.contains {
+            $0.key.senderDomain == nil && !ignored.contains($0.key.source)
+                && self.site.isBlocked($0.key.source)
+        }
+    }
+
     /// Whether a block of this family leaves a way open. If not, the whole egress is paused, so
     /// that the leader holds the mail back. Other domains of the site may have IPv4 hosts.
     func outlastsBlock(of family: AddressFamily) -> Bool {
@@ -139,7 +152,7 @@ extension ClientConnection {
         self.egress.isOverShare(now) || self.gate?.isStopped(at: now) == true
     }
 
-    /// Who reacts to a refusal. Without a pool, a block holds for one stated address or one
+    /// Who reacts to a refusal. Without a pool, a block holds for one stated address, one node or one
     /// family, and a limit for all.
     func egress(for judgement: Judgement) -> Egress {
         guard self.egress.address == nil, case .pause = judgement.action,
@@ -149,6 +162,12 @@ extension ClientConnection {
             let stated = self.owner.routing.source(for: self.host.address)
         {
             return self.egress.makeGate(self.host.family, source: stated.description)
+        }
+        // A bad reputation may be that of a shared address, where more mail would do harm.
+        if self.host.family == .v4, judgement.alerts, !judgement.replyClass.keepsAddress,
+            self.destination.isFirstBlockedNode
+        {
+            return self.egress.makeGate(.v4, source: self.owner.routing.nodeSource)
         }
         guard self.destination.outlastsBlock(of: self.host.family) else { return self.egress }
         return self.egress.makeGate(self.host.family)

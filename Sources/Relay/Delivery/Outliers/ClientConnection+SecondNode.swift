@@ -88,10 +88,18 @@ extension ClientConnection {
                 (isFirst ? NextNode.anotherAtOnce : .another).rawValue
             return verdict
         }
-        guard self.destination.hostOptions.isRouted,
+        if self.destination.hostOptions.isRouted,
             reply.isPermanent || FailureTable.deniesRelay(reply)
+        {
+            return self.owner.refused(verdict, of: lease, isUnsent: isUnsent)
+        }
+        guard !reply.isPermanent, verdict.scope != .source, !lease.keepsAddress,
+            verdict.facts[text: .source].flatMap({ IPAddress($0) }) == nil,
+            piece.lastVerdict?.replyClass?.keepsAddress != true
         else { return verdict }
-        return self.owner.refused(verdict, of: lease, isUnsent: isUnsent)
+        var passed = verdict
+        passed.facts[number: .nextNode] = NextNode.another.rawValue
+        return passed
     }
 }
 

@@ -121,9 +121,10 @@ extension Destination {
 
     /// Defers the mail, bound to this node. A suspension would stop the other addresses too.
     private func keepAddress(after reply: Reply) -> Bool {
-        guard self.approach.opinion.hasOtherAddress, self.host.hop?.fallback == nil else {
-            return false
-        }
+        let isBlockedAlone = self.gate(.v4)?.key.isOfNode == true && self.isFirstBlockedNode
+        guard self.approach.opinion.hasOtherAddress || isBlockedAlone,
+            self.host.hop?.fallback == nil
+        else { return false }
         var verdict = Verdict(.deferred, reply)
         verdict.facts[number: .nextNode] = NextNode.same.rawValue
         for piece in self.takeAll() { self.owner.conclude(piece, verdict) }

@@ -222,7 +222,7 @@ extension Destination {
         let own = self.pool?.own.count ?? 1
         let leaderSees = self.egresses.count { $0.isStopped(at: now) } == own
         let isBlockedAlone = AddressFamily.allCases.compactMap(self.gate).contains {
-            $0.isOfStatedSource && $0.isStopped(at: now)
+            $0.isOfOwnSource && $0.isStopped(at: now)
         }
         var given: [Piece] = []
         var assigned: String?
@@ -234,8 +234,8 @@ extension Destination {
             // Mail that is bound to this node would come back at once.
             let isBound =
                 lease.keepsAddress && !lease.opinion.isAlone && (isBlockedAlone || self.pool != nil)
-            let mayReturn =
-                !isBound && (leaderSees || isBlockedAlone && lease.opinion.hasOtherAddress)
+            let hasOther = lease.opinion.hasOtherAddress || lease.opinion.mayHaveOtherAddress
+            let mayReturn = !isBound && (leaderSees || isBlockedAlone && hasOther)
             if isStopped, own > 0, !mayReturn || !self.isOwnGroup(lease) {
                 self.fileDeferred(piece)
                 self.owner.conclude(piece, self.stopVerdict(lease, now))

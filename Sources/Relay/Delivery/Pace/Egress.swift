@@ -5,7 +5,7 @@
 // Order     after a refusal nothing begins here until the record answers it, whoever changed it.
 // Families  without a pool, IPv4 and IPv6 share one egress and its limits. A block of one family
 //           has a record of its own, and an egress without connections or limits: its gate.
-//           So has a block of a `delivery.source` that other nodes do not share.
+//           So has a block of one node, or of a `delivery.source` that others do not share.
 // Threads   confined to the site's loop.
 // See       ThrottleTuner (decisions), Pacer (spacing), SiteQueue (whose message is next).
 
@@ -271,7 +271,7 @@ extension Egress {
         self.gates.lazy.filter { $0.family == family }.max { $0.stoppedUntil < $1.stoppedUntil }
     }
 
-    var isOfStatedSource: Bool { self.family.map { $0.rawValue != self.key.source } ?? false }
+    var isOfOwnSource: Bool { self.family.map { $0.rawValue != self.key.source } ?? false }
 
     @discardableResult
     func makeGate(_ family: AddressFamily, source: String? = nil) -> Egress {
@@ -286,7 +286,8 @@ extension Egress {
     private func refreshGates(_ pace: any PaceSource, _ now: NIODeadline) {
         guard self.address == nil, self.family == nil else { return }
         self.gates.removeAll { [owner] in
-            $0.isOfStatedSource && !owner.routing.statedSources.contains($0.key.source)
+            if $0.key.isOfNode { return !owner.routing.source.isEmpty }
+            return $0.isOfOwnSource && !owner.routing.statedSources.contains($0.key.source)
         }
         for gate in self.gates { gate.refresh(self.site, now) }
         let records = pace.records(of: self.site.name)
@@ -294,6 +295,10 @@ extension Egress {
             self.makeGate(family)
         }
         guard !records.isEmpty else { return }
+        let node = self.owner.routing.nodeSource
+        if self.owner.routing.source.isEmpty, records[source: node] != nil {
+            self.makeGate(.v4, source: node)
+        }
         for address in self.owner.routing.source where records[source: address.description] != nil {
             self.makeGate(AddressFamily(of: address), source: address.description)
         }

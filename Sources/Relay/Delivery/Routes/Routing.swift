@@ -5,6 +5,7 @@
 // Standard  RFC 5321 §4.1.3 (address literals), §4.5.1 (postmaster), §5.1 (ourselves).
 
 package import MailPolicy
+import MailQueue
 package import OpenSSL
 import Pace
 package import Primitives
@@ -103,6 +104,8 @@ package struct Routing: Sendable {
     var pools: Pools
     /// Local addresses to send from; the first of the host's family is used.
     package var source: [IPAddress]
+    /// What a block of this node is recorded under while `source` is empty.
+    let nodeSource: String
     package var port: Int
     package var connections: Int
     package var recipientsPerTransaction: Int
@@ -128,6 +131,7 @@ package struct Routing: Sendable {
 
     package init(_ settings: Settings, relayIdentity: RelayIdentity) {
         let delivery = settings.delivery
+        self.nodeSource = PaceKey.source(ofNode: settings.node.name)
         self.table = RouteTable(settings)
         self.aliases =
             settings.aliasTable == nil ? nil : RecipientRewriting(settings, local: self.table.local)

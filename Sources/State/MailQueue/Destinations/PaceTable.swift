@@ -10,9 +10,10 @@ package import SMTP
 /// One site, seen from one source address or by one sender domain.
 package struct PaceKey: Hashable, Sendable {
     fileprivate static let senderMark = "from:"
+    fileprivate static let nodeMark = "node "
 
     package var site: String
-    /// A pool's address. Empty: all mail that uses no pool; "IPv4", "IPv6" or a node's
+    /// A pool's address. Empty: all mail that uses no pool; "IPv4", "IPv6", a node or its
     /// `delivery.source`: a block of that part of this mail.
     package var source: String
 
@@ -24,6 +25,11 @@ package struct PaceKey: Hashable, Sendable {
     package init(site: String, senderDomain: String) {
         self.init(site: site, source: Self.senderMark + senderDomain)
     }
+
+    /// Stands for the IPv4 address of a node that states none.
+    package static func source(ofNode name: String) -> String { Self.nodeMark + name }
+
+    package var isOfNode: Bool { self.source.hasPrefix(Self.nodeMark) }
 
     package var senderDomain: Substring? {
         self.source.hasPrefix(Self.senderMark) ? self.source.dropFirst(Self.senderMark.count) : nil
@@ -97,6 +103,10 @@ extension [PaceRecord] {
         self.dropFirst(self.rowIndex(for: PaceKey.senderMark)).first?.key.senderDomain != nil
     }
 
+    var hasNodes: Bool {
+        self.dropFirst(self.rowIndex(for: PaceKey.nodeMark)).first?.key.isOfNode == true
+    }
+
     fileprivate func position(of source: String) -> Int? {
         let index = self.rowIndex(for: source)
         return index < self.count && self[index].key.source == source ? index : nil
@@ -120,6 +130,8 @@ package struct PaceTable: Sendable {
     /// By site; each list ascends by source.
     private var sites: [String: [PaceRecord]] = [:]
     private var count = 0
+    /// How many records are of a node.
+    private(set) var nodeCount = 0
     /// Changes when what the records allow does. Not replicated.
     package private(set) var revision: UInt64 = 0
 
@@ -150,6 +162,7 @@ package struct PaceTable: Sendable {
         if old == nil { self.makeRoom(now) } else { self.remove(new.key) }
         let position = self[site: new.key.site].rowIndex(for: new.key.source)
         self.sites[new.key.site, default: []].insert(record, at: position)
+        if record.key.isOfNode { self.nodeCount += 1 }
         self.count += 1
         self.revision += 1
         return .done
@@ -171,6 +184,7 @@ package struct PaceTable: Sendable {
         guard let index = self[site: key.site].position(of: key.source) else { return }
         self.sites[key.site]?.remove(at: index)
         if self[site: key.site].isEmpty { self.sites[key.site] = nil }
+        if key.isOfNode { self.nodeCount -= 1 }
         self.count -= 1
     }
 
@@ -200,6 +214,7 @@ package struct PaceTable: Sendable {
         while reader.remaining > 0 {
             let record = try PaceRecord(from: &reader)
             self.sites[record.key.site, default: []].append(record)
+            if record.key.isOfNode { self.nodeCount += 1 }
             self.count += 1
         }
     }

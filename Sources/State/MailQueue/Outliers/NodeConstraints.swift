@@ -45,6 +45,8 @@ package struct SecondOpinion: Equatable, Sendable {
     package var isProbe = false
     /// This node states its source address, and a node with another one is not blocked.
     package var hasOtherAddress = false
+    /// This node states none, and another node is not blocked.
+    package var mayHaveOtherAddress = false
     /// See `PathRecord.openingSeconds`.
     package var openingSeconds: UInt8 = 0
     fileprivate var isProvenSick = false
@@ -86,6 +88,7 @@ extension MailQueue {
 
     private var mayExcludeNodes: Bool {
         !self.outliers.paths.isEmpty || !self.outliers.addresses.isEmpty && !self.pace.isEmpty
+            || self.pace.nodeCount > 0
     }
 
     func constraint(
@@ -170,6 +173,7 @@ extension MailQueue {
             guard !way.isProvenSick(other), !self.isStopped(index, way, now) else { continue }
             opinion.isWanted = true
             opinion.hasOtherAddress = own != nil && own != self.outliers.addresses[other]
+            opinion.mayHaveOtherAddress = own == nil
             if own == nil || opinion.hasOtherAddress { break }
         }
         opinion.isWantedForRefusal = opinion.isWanted
@@ -272,18 +276,19 @@ extension MailQueue {
     }
 
     private func isTroubled(_ way: Way) -> Bool {
-        way.record != nil || way.allDomains != nil
+        way.record != nil || way.allDomains != nil || self.pace[site: way.site].hasNodes
             || !self.outliers.addresses.isEmpty && !self.pace[site: way.site].isEmpty
     }
 
-    /// Whether the site has stopped a stated address of the node, or all that it has of the pool.
+    /// Whether the site has stopped an own address of the node, or all that it has of the pool.
     private func isStopped(_ index: Int, _ way: Way, _ now: QueueTime) -> Bool {
         guard !self.pace.isEmpty, case let records = self.pace[site: way.site], !records.isEmpty
         else { return false }
         let node = self.sessions[index].node
         let isStopped = { (source: String) in records[source: source]?.stop(at: now) != nil }
         guard !self.nodes[Int(node)].sources.pools.isEmpty else {
-            return self.outliers.addresses[node]?.contains(where: isStopped) == true
+            return self.outliers.addresses[node]?.contains(where: isStopped)
+                ?? isStopped(PaceKey.source(ofNode: self.nodes[Int(node)].name))
         }
         return self.sources(ofNode: Int(node), in: way.path.pool).allSatisfy(isStopped)
     }

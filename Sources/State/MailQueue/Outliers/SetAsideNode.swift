@@ -52,6 +52,30 @@ package struct SetAsideNode: Equatable, Sendable {
 }
 
 extension MailQueue {
+    /// The other nodes' DNS caches get this long to run out before a node is blamed.
+    private static let cacheGrace = Duration.seconds(10)
+
+    /// Whether every other node fails in the same way at domains that used to accept mail. Their
+    /// successes then came from a cache or an open connection.
+    private func isShared(_ own: NodeFailure, on path: MailPath) -> Bool {
+        guard !path.isRoute else { return false }
+        let others = self.sessions.indices.filter {
+            self.sessions[$0].node != own.node && self.maySend($0, on: path)
+        }
+        for index in others {
+            let (node, symptom) = (self.sessions[index].node, own.failure.symptom)
+            if self.outliers.paths[path.allDomains]?[node]?.failure.symptom == symptom { continue }
+            let enough = ProbeSchedule.Limit.controls.lowerBound
+            let lost = self.outliers.controls.choose(enough) { control in
+                guard let failed = self.outliers.paths[control]?[node] else { return false }
+                return failed.failure.symptom == symptom
+                    && own.since < failed.at + ProbeSchedule.Limit.news
+            }
+            if lost.count < enough { return false }
+        }
+        return !others.isEmpty
+    }
+
     /// One value for each symptom.
     package func setAside(
         _ name: NodeName, at now: QueueTime, where matches: (MailPath) -> Bool = { _ in true }
@@ -62,6 +86,8 @@ extension MailQueue {
         return Symptom.allCases.compactMap { symptom in
             let same = failed.filter { $0.own.failure.symptom == symptom }
             guard let since = same.map(\.own.since).min() else { return nil }
+            if symptom == .dns, now - since < Self.cacheGrace { return nil }
+            if same.allSatisfy({ self.isShared($0.own, on: $0.path) }) { return nil }
             return SetAsideNode(
                 node: name, symptom: symptom, paths: same.map(\.path),
                 reply: same[0].own.failure.reply, since: since)

@@ -18,6 +18,7 @@ from kit.system import LOOPBACK, wait_for
 
 SOURCES = {"a": "127.0.0.11", "b": "127.0.0.12", "c": "127.0.0.13"}
 DENIED = "554 5.7.1 Relay access denied"
+NAMELESS = "550 5.7.25 Client host rejected: cannot find your reverse hostname"
 LISTED = "554 5.7.1 Client host [127.0.0.13] blocked using zen.spamhaus.org"
 
 
@@ -208,3 +209,33 @@ def test_listed_address(rig: Fleet) -> None:
     c.stop()
     a.retry()
     rig.host.wait_for(refused)
+
+
+def test_no_reverse_name(rig: Fleet) -> None:
+    """No node states its address, so the host tells them apart by their EHLO."""
+    rig.cluster()
+    for relay in rig.relays:
+        relay.settings["delivery"] |= {"source": [], "helo": f"{relay.name}.relay.test"}
+    rig.start()
+    a, b, c = rig.relays
+    domain, senders = rig.domain(), (f"app@shop{n}.test" for n in itertools.count())
+    rig.host.script = lambda stage, session: (
+        NAMELESS if stage == "rcpt" and session.helo == "c.relay.test" else None)
+    wait_for("c to be named", lambda: rig.submit(c, domain, sender=next(senders))
+             and "blocks node c" in a.notes("source_blocked"))
+    for relay in rig.relays:
+        rig.pass_through(relay, domain)
+    rig.host.script = lambda stage, _: NAMELESS if stage == "rcpt" else None
+    wait_for("a second block to pause all", lambda: rig.submit(b, domain, sender=next(senders))
+             and "blocks our address" in a.notes("source_blocked"))
+
+
+def test_deferred_mail_changes_node(rig: Fleet) -> None:
+    a, _, c = rig.open()
+    rig.host.script = lambda stage, session: (
+        "451 4.3.0 scanner error" if stage == "dot" and session.source == SOURCES["c"] else None)
+    to = rig.submit(c, rig.domain())
+    wait_for("its deferral", lambda: a.events(to=to, event="deferred"))
+    a.retry()
+    rig.arrived(to)
+    rig.equal("attempts of c", len(c.attempts(to)), 1)
