@@ -8,6 +8,7 @@ import random
 import smtplib
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 from kit.system import LOOPBACK, in_background
 from sick_node.world import dead_domain, good_domain
@@ -16,6 +17,8 @@ SENDER = "app@client.example"
 TIMEOUT_SECONDS = 15
 # Growing and few, so that the clients of a cluster that is down do not starve the other scenes.
 RETRY_SECONDS = (1, 2, 4, 8, 16, 32, 0)
+# Without a limit, a slow moment piles up threads that starve all scenes. The wait counts as delay.
+CLIENTS = 80
 DEAD_SHARE = 0.05
 PROBE_SHARE = 0.2
 # Even when compressed, it needs a large packet.
@@ -51,6 +54,7 @@ class Load:
 
     def _run(self) -> None:
         dice, due = random.Random(1), time.monotonic()
+        clients = ThreadPoolExecutor(CLIENTS)
         while not self._is_over.wait(due - time.monotonic()):
             self.lag = max(self.lag, time.monotonic() - due)
             due += 1 / self.rate
@@ -58,9 +62,10 @@ class Load:
             is_dead = self.is_rough and dice.random() < DEAD_SHARE
             if not is_dead:
                 self.messages.append(message)
-            in_background(self._send, message, (dead_domain if is_dead else good_domain)(dice))
+            clients.submit(self._send, message, (dead_domain if is_dead else good_domain)(dice))
             if self.is_rough and dice.random() < PROBE_SHARE:
-                in_background(self._probe, f"127.9.0.{dice.randrange(1, 255)}")
+                clients.submit(self._probe, f"127.9.0.{dice.randrange(1, 255)}")
+        clients.shutdown(cancel_futures=True)
 
     def _send(self, message: Message, domain: str) -> None:
         for pause in RETRY_SECONDS:
