@@ -12,6 +12,7 @@ import Networking
 import NodeAPI
 import Primitives
 import Replication
+import Spool
 import Storage
 
 final class NodeOutliers {
