@@ -2,6 +2,7 @@
 
 import Primitives
 import SMTP
+import Spool
 import Testing
 
 @testable import MailQueue
