@@ -151,6 +151,32 @@ import Testing
         #expect(said(FlowInputs(queue: (500, 5))) == "idle")
     }
 
+    @Test func `a node is named if it refuses the very clients that another accepts`() {
+        var (bad, good) = (node("a", refused: 5), node("b", accepted: 100))
+        #expect(said(FlowInputs(nodes: [bad, good])) == "idle client_refused")
+        good.vitals.intake.acceptedClients = ["app"]
+        #expect(said(FlowInputs(nodes: [bad, good])) == "impaired mail_refused node_failing")
+        bad = node("a", refused: 5, accepted: 1, ago: 10)
+        #expect(said(FlowInputs(nodes: [bad, good])) == "idle client_refused")
+    }
+
+    @Test func `a node's deferrals count unless the domain is dead or greylists`() {
+        func verdict(_ kind: ReplyClass?, sinceDelivery: Duration?) -> String {
+            var (bad, good) = (self.node("a"), self.node("b"))
+            bad.vitals.figures["deferred_per_minute"] = 20
+            good.vitals.figures["delivered_per_minute"] = 40
+            var late = self.mail(20, to: "far.example", delivered: 40, as: kind)
+            for index in late.samples.indices { late.samples[index].sinceDelivery = sinceDelivery }
+            var all = self.inputs(late, moves: true)
+            all.nodes = [bad, good]
+            return self.said(all)
+        }
+        #expect(verdict(nil, sinceDelivery: .seconds(1)) == "impaired mail_stuck node_failing")
+        #expect(verdict(.greylisted, sinceDelivery: .seconds(1)) == "flowing")
+        #expect(verdict(nil, sinceDelivery: .seconds(120)) == "flowing")
+        #expect(verdict(nil, sinceDelivery: nil) == "flowing")
+    }
+
     @Test func `a node is named if its mail fails where that of another arrives`() {
         var (bad, good) = (node("a"), node("b"))
         bad.vitals.figures["failed_per_minute"] = 20

@@ -36,6 +36,17 @@ import Testing
         #expect(!after.refusesAll && after.clients.isEmpty && after.accepted == 1)
     }
 
+    @Test func `the refusals of an outage stop counting at its end, but not those of one client`() {
+        for (end, expected) in [(9, 5), (10, 0)] {
+            var counts = IntakeCounts()
+            counts.accept(client("ann"), account: "", at: 0)
+            for second in 1...5 { counts.refuse(client(""), account: "", "451", .node, at: second) }
+            counts.accept(client("ann"), account: "", at: end)
+            let totals = counts.totals(at: end)
+            #expect(totals.refused == expected)
+        }
+    }
+
     @Test func `what a client can provoke on any node is no fault of this one`() {
         let provoked = [
             "421 4.7.0 Too many errors, closing", "452 4.5.3 Too many", "450 4.1.1 Cannot verify",
@@ -52,7 +63,7 @@ import Testing
         counts.refuse(client("ann"), account: "shop", "450", .limit, at: 0)
         (vitals.intake, vitals.figures) = (counts.totals(at: 20), ["sync_ms": 1 << 40])
         let fault = NodeSymptom("slow", .fault, about: "b", "b is slow", remedy: "wait")
-        vitals.symptoms = [fault]
+        (vitals.symptoms, vitals.intake.acceptedClients) = ([fault], ["app"])
         #expect(try NodeVitals(bytes: [200, 2, 7, 7] + vitals.bytes) == vitals)
         let note = NodeSymptom("long", .note, String(repeating: "€", count: 999), remedy: "")
         vitals.symptoms = Array(repeating: note, count: 99) + [fault]

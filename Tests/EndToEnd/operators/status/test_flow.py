@@ -251,6 +251,33 @@ def test_all_nodes_agree(rig: FlowRig) -> None:
     wait_for("the same after a restart", lambda: b.notes("mail_stuck") == a.notes("mail_stuck"))
 
 
+def test_one_node_shuts_mail_out(rig: FlowRig) -> None:
+    """c refuses for good what a accepts, and b has lost its drop folder."""
+    rig.cluster()
+    a, b, c = rig.relays
+    (folder := rig.folder / "drop").mkdir()
+    folder.chmod(0o3777)
+    b.settings["relay"]["drop_folder"] = str(folder)
+    c.settings["access"] = [{"to": ["*@far.test"], "do": "refuse"}]
+    rig.start()
+    moved = folder.rename(rig.folder / "moved")
+
+    def is_named() -> bool:
+        rig.offer(a.port)
+        rig.offer(c.port)
+        return "c refuses clients" in b.notes("node_failing") and flow(b) == "impaired"
+
+    wait_for("c to be named", is_named)
+    rig.check("no fault", "node_refusing" not in c.get("/v1/cluster")["nodes"][2]["symptoms"])
+    wait_for("b to be named", lambda: "b does not pick up" in a.notes("drop_stuck"))
+    moved.rename(folder)
+    del c.settings["access"]
+    c.reload()
+    wait_for("c to accept", lambda: rig.offer(c.port) == 250)
+    wait_for("the end of both", lambda: flow(a) == "flowing"
+             and not a.notes("node_failing") + a.notes("drop_stuck"))
+
+
 def test_full_disk(rig: FlowRig) -> None:
     if os.geteuid() != 0:
         pytest.skip("mounting a small disk needs root")
