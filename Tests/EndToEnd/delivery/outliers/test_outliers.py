@@ -181,6 +181,7 @@ def test_smart_host_refuses_all(rig: Fleet) -> None:
     wait_for("a second refusal", lambda: len(a.events(to=first, event="deferred")) == 2)
     second = rig.submit(a, "routed.test")
     wait_for("its deferral", lambda: a.events(to=second, event="deferred"))
+    wait_for("its line in a log", lambda: any(relay.attempts(second) for relay in rig.relays))
     rig.equal("nodes that have tried it", [r.name for r in rig.relays if r.attempts(second)], ["a"])
 
 
