@@ -102,7 +102,7 @@ def blocked(rig: ConsoleRig) -> None:
     wait_for("the block", lambda: send(rig, "bigmail.test", 4) and rig.relay.get(
         "/v1/why?domain=bigmail")["sources"][0]["state"] == "blocked", 0.5)
     page = rig.open("", "read")
-    page.shows("#flow", "Some mail is held up")
+    page.shows("#flow", "A problem needs you")  # No outage: the other address delivers.
     page.shows("#problems li:first-child", f"bigmail blocks {LISTED_ADDRESS}")
     page.choose("See the provider", "#problems li:first-child")
     page.shows("#why", f"bigmail blocks {LISTED_ADDRESS}", "zen.spamhaus.org", "delisted")
