@@ -152,8 +152,8 @@ extension ClientConnection {
         self.egress.isOverShare(now) || self.gate?.isStopped(at: now) == true
     }
 
-    /// Who reacts to a refusal. Without a pool, a block holds for one stated address, one node or one
-    /// family, and a limit for all.
+    /// Who reacts to a refusal. Without a pool, a block holds for one stated address, one node or
+    /// one family, and a limit for all.
     func egress(for judgement: Judgement) -> Egress {
         guard self.egress.address == nil, case .pause = judgement.action,
             judgement.scope == .source, judgement.replyClass != .rateLimited

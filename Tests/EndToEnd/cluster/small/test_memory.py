@@ -76,8 +76,9 @@ class MemoryRig(Rig):
 
     def offer_list(self, node: Node, length: int, name: str) -> Reply:
         number = next(self.numbers)
-        lines = [f"RCPT TO:<{name}.{number}.{n}@students.school{n % 300}.example.org>{self.parameters}"
-                 for n in range(length)]
+        lines = [
+            f"RCPT TO:<{name}.{number}.{n}@students.school{n % 300}.example.org>{self.parameters}"
+            for n in range(length)]
         with Client(node.port) as client:
             client.hello()
             if (reply := client.say(f"MAIL FROM:<{SENDER}>")).code != 250:
