@@ -544,8 +544,6 @@ spec:
               exec:
                 command: [bash, /chart/pod, stop]
           resources:
-            limits:
-              memory: 1Gi
             requests:
               cpu: 500m
               memory: 1Gi

@@ -73,8 +73,8 @@ struct GuestTests {
         // As one batch: there is work for all connections when the host is found.
         bench.service.deliver((0..<7).map { .delivery(DeliveryBench.delivery($0)) })
         for _ in 0..<7 { _ = try await bench.outcome() }
-        try await wait { server.seen.open == 1 }
-        #expect(server.seen.openMost > 1)
+        // A busy server counts the further connections only after the first has done all the work.
+        try await wait { server.seen.openMost > 1 && server.seen.open == 1 }
         // The one that is left is good for more.
         let opened = server.seen.connections
         bench.take(DeliveryBench.delivery(7))

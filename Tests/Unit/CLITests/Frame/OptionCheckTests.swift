@@ -41,7 +41,7 @@ import Testing
         }
         #expect(
             overridden.sorted().joined(separator: " ") == """
-                advertise base ca config description expires file fingerprint hash interval \
+                advertise base ca config description dir expires file fingerprint hash interval \
                 join-token-file keys limit max-queued-bytes max-queued-messages output overlap \
                 password-file pool priority rate reason seal-key secrets server sort step timeout \
                 token-file ttl wait
