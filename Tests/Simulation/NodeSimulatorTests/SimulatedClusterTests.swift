@@ -35,6 +35,9 @@ struct SimulatedClusterTests {
     @Test func `mail goes neither early nor late under faults`() throws {
         let lines = try self.tool.lines(["--seeds", "16..25", "--jobs", "1", "--seconds", "20"])
         #expect(lines.allSatisfy { $0.contains("broken 0:") && $0.contains("limitsReached") })
+        // The backlog of seed 15 has a test of its own.
+        let others = ["--seeds", "14..15", "--jobs", "1", "--seconds", "20", "--drill", "hungDisk"]
+        #expect(try self.tool.lines(others).first?.hasPrefix("seeds 2, broken 0:") == true)
     }
 
     @Test(arguments: ["portRefused", "hungDisk", "backlog"])
