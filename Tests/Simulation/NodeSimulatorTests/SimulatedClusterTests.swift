@@ -33,11 +33,8 @@ struct SimulatedClusterTests {
     }
 
     @Test func `mail goes neither early nor late under faults`() throws {
-        let lines = try self.tool.lines(["--seeds", "16..25", "--jobs", "1", "--seconds", "20"])
+        let lines = try self.tool.lines(["--seeds", "14..23", "--jobs", "1", "--seconds", "20"])
         #expect(lines.allSatisfy { $0.contains("broken 0:") && $0.contains("limitsReached") })
-        // The backlog of seed 15 has a test of its own.
-        let others = ["--seeds", "14..15", "--jobs", "1", "--seconds", "20", "--drill", "hungDisk"]
-        #expect(try self.tool.lines(others).first?.hasPrefix("seeds 2, broken 0:") == true)
     }
 
     @Test(arguments: ["portRefused", "hungDisk", "backlog"])
@@ -48,9 +45,11 @@ struct SimulatedClusterTests {
         #expect(line.contains(drill == "backlog" ? "backlogs 1" : "sickNodes 1"))
     }
 
-    @Test(.disabled("fails: one of six nodes idles while a provider allows another connection"))
-    func `a backlog uses all the connections that the nodes share`() throws {
-        let lines = try self.tool.lines(["--seed", "15", "--seconds", "20"])
+    @Test(arguments: [("15", "20"), ("107", "20"), ("31", "60"), ("47", "60"), ("63", "60")])
+    func `a backlog uses all the connections that the nodes share`(seed: String, seconds: String)
+        throws
+    {
+        let lines = try self.tool.lines(["--seed", seed, "--seconds", seconds])
         #expect(lines.first?.contains(": sound,") == true)
     }
 

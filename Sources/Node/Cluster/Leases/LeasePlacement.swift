@@ -20,6 +20,8 @@ struct LeasePlacement {
     fileprivate var view: (spreading: Spreading, until: Instant)?
     /// This node's leases of a second ago.
     fileprivate var earlierLeases: Set<DeliveryID> = []
+    /// Those that Delivery was asked to give back. If they stay, it has begun them.
+    fileprivate var shedLeases: Set<DeliveryID> = []
     /// See LateArrivals.swift.
     var lateArrivals: Set<QueueID> = []
 
@@ -69,14 +71,16 @@ extension NodeContext {
         guard self.mesh != nil, self.phase == .ready else { return }
         let (session, earlier) = (self.machine.session, self.placement.earlierLeases)
         self.placement.earlierLeases = Set(self.machine.queue.leases(of: session))
+        let shed = self.placement.shedLeases.intersection(self.placement.earlierLeases)
+        self.placement.shedLeases = []
         guard !earlier.isEmpty else { return }
         var rules = DispatchRules()
         rules.spreading = self.spreading(at: now)
         let moves = self.machine.queue.leasesToMove(
             from: session, rules: rules, now: self.machine.queueTime(at: now)
-        ) { earlier.contains($0) }
+        ) { earlier.contains($0) && !shed.contains($0) }
         guard !moves.isEmpty else { return }
-        self.placement.earlierLeases.subtract(moves)
+        self.placement.shedLeases = shed.union(moves)
         self.consumer?.shed(moves)
     }
 }

@@ -193,14 +193,15 @@ final class Egress {
 
     /// Asks the leader for a share that it cannot foresee from the leases.
     ///
-    /// - Parameter counted: the name under which the leader counts the waiting lease.
+    /// - Parameter counted: the name under which the leader counts the waiting lease; nil for a
+    ///   probe.
     func requestShare(counted: String?, _ now: NIODeadline) {
         guard now >= self.requestsFrom, !self.isStopped(at: now) else { return }
         if PaceShare.isOwn(self.quota) {
             guard self.share == 0 || self.pacer.interval == nil else { return }
             self.requestsFrom = now + Limit.firstRequests
             self.requestOwnShares()
-        } else if self.isFull, let counted, counted != self.quota {
+        } else if self.isFull, counted != self.quota, counted != nil || self.share == 0 {
             self.requestsFrom = now + Limit.requests
             self.owner.leaseSource.requestConnections(to: self.quota)
         }

@@ -240,27 +240,35 @@ extension MailQueue {
 
     // Lists.
 
-    mutating func linkReady(_ slot: UInt32) {
+    /// - Parameter previous: nil for the end of the list.
+    mutating func linkReady(_ slot: UInt32, after previous: UInt32? = nil) {
         let destination = self.deliveries[slot].destination
         let lane = self.deliveries[slot].lane
-        let last = self.turns.lanes[lane].readyLast
+        let last = previous ?? self.turns.lanes[lane].readyLast
+        let next = last == Slot.none ? Slot.none : self.deliveries[last].next
         self.deliveries[slot].flags.insert(.ready)
         self.deliveries[slot].previous = last
-        self.deliveries[slot].next = Slot.none
+        self.deliveries[slot].next = next
         if last == Slot.none {
             self.turns.lanes[lane].readyFirst = slot
         } else {
             self.deliveries[last].next = slot
         }
-        self.turns.lanes[lane].readyLast = slot
+        if next == Slot.none {
+            self.turns.lanes[lane].readyLast = slot
+        } else {
+            self.deliveries[next].previous = slot
+        }
+        self.turns.lanes[lane].isParked = false
         self.turns.lanes[lane].ready += 1
         self.destinations[destination].ready += 1
         self.sums.ready += 1
         if self.destinations[destination].isSuspended { self.sums.readySuspended += 1 }
     }
 
-    private mutating func unlinkReady(_ slot: UInt32) {
+    mutating func unlinkReady(_ slot: UInt32) {
         let row = self.deliveries[slot]
+        if row.flags.contains(.inRun) { self.leaveRun(slot) }
         if row.previous == Slot.none {
             self.turns.lanes[row.lane].readyFirst = row.next
         } else {

@@ -199,6 +199,8 @@ struct DeliveryFlags: OptionSet {
     static let deferredNow = DeliveryFlags(rawValue: 8)
     /// In its lane's ready list. Not replicated.
     static let ready = DeliveryFlags(rawValue: 16)
+    /// See BoundMail.swift. Not replicated.
+    static let inRun = DeliveryFlags(rawValue: 32)
     /// See Confinement.swift.
     static let heldBySender = DeliveryFlags(rawValue: 128)
     static let replicated: DeliveryFlags = [

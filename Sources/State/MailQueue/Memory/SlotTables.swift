@@ -176,6 +176,7 @@ struct WakeHeap {
     private var entries: [(key: UInt64, slot: UInt32)] = []
 
     var first: UInt64? { self.entries.first?.key }
+    var count: Int { self.entries.count }
 
     mutating func insert(_ key: UInt64, _ slot: UInt32) {
         self.entries.append((key, slot))

@@ -20,13 +20,15 @@ package struct DispatchRules {
 extension MailQueue {
     /// How long a flow that no node can send stays out of its ring.
     private static let parking = Duration.milliseconds(500)
-    /// How many deliveries that wait for a certain node one batch looks past.
-    private static let skipsMax = 64
+    /// How many deliveries one batch adds to runs. A flow with more goes on in the next batch.
+    private static let newSkipsMax = 256
+    /// How many lanes with nothing but skipped mail stay in their rings. The others are parked.
+    private static let skippedLanesMax = 64
 
     mutating func pickDeliveries(_ batch: inout GrantBatch, _ rules: DispatchRules, now: QueueTime)
     {
         var (picked, aside) = ([UInt32](), [UInt32]())
-        var skips = 0
+        var (newSkips, skippedLanes) = (0, 0)
         while batch.hasRoom, case let sender = self.turns.firstSender, sender != Slot.none {
             let flow = self.turns.senders[sender].firstFlow
             let lane = self.turns.flows[flow].firstLane
@@ -41,8 +43,8 @@ extension MailQueue {
             let eligible = self.eligibleNodes(for: mail, batch)
             let index = self.chooseNode(for: mail, among: eligible, batch)?.session
             let isSkipped =
-                index == nil && skips < Self.skipsMax && eligible?.contains(true) == true
-                && self.bindingVerdict(of: slot) != nil
+                eligible?.contains(true) == true && self.bindingVerdict(of: slot) != nil
+                && index.map { self.crowdsOutOthers(mail, at: $0, batch) } != false
             guard index != nil || isSkipped else {
                 if eligible?.contains(true) == false {
                     self.park(flow, from: now)
@@ -54,12 +56,23 @@ extension MailQueue {
                 continue
             }
             if self.turns.lanes[lane].passed == Slot.none { picked.append(lane) }
+            if isSkipped {
+                if self.skip(slot) {
+                    newSkips += 1
+                    if newSkips > Self.newSkipsMax {
+                        self.park(flow, from: now, for: .milliseconds(1))
+                    }
+                }
+                if self.nextReady(in: lane) == Slot.none {
+                    skippedLanes += 1
+                    if skippedLanes > Self.skippedLanesMax { self.park(lane: lane, from: now) }
+                }
+                self.updateRings(lane)
+                continue
+            }
             self.turns.lanes[lane].passed = slot
             let isExpired = self.expiry(self.deliveries[slot].message) <= now.milliseconds
-            if isSkipped {
-                skips += 1
-                self.turns.flows[flow].firstLane = self.turns.laneRings.next(after: lane)
-            } else if let index, self.level >= FeatureLevel.lastAttempts || !isExpired {
+            if let index, self.level >= FeatureLevel.lastAttempts || !isExpired {
                 batch.add(mail, to: index, self.sessions[index].id) {
                     $0.deliveries.append(self.id(of: slot))
                 }
@@ -101,9 +114,21 @@ extension MailQueue {
         for lane in lanes { self.updateRings(lane) }
     }
 
-    private mutating func park(_ flow: UInt32, from now: QueueTime) {
+    private mutating func park(
+        _ flow: UInt32, from now: QueueTime, for time: Duration = MailQueue.parking
+    ) {
         self.turns.flows[flow].isParked = true
-        self.turns.parkedFlows.insert((now + Self.parking).milliseconds, flow)
+        self.turns.parkedFlows.insert((now + time).milliseconds, flow)
+    }
+
+    /// However many lanes are parked, about one comes back each millisecond.
+    private mutating func park(lane: UInt32, from now: QueueTime) {
+        self.turns.lanes[lane].isParked = true
+        guard !self.turns.lanes[lane].hasWake else { return }
+        self.turns.lanes[lane].hasWake = true
+        let wake = (now + Self.parking).milliseconds + UInt64(self.turns.parkedLanes.count)
+        // In steps, so that one batch looks at many.
+        self.turns.parkedLanes.insert(wake - wake % 100, lane)
     }
 
     private mutating func parkIfOverRate(

@@ -103,6 +103,10 @@ struct LaneRow {
     var readyLast = Slot.none
     /// While the leader picks: the last ready delivery that it has passed.
     var passed = Slot.none
+    /// All its ready mail waits for certain nodes.
+    var isParked = false
+    /// It is in `parkedLanes`.
+    var hasWake = false
 }
 
 struct Turns {
@@ -117,7 +121,10 @@ struct Turns {
     /// All lanes of each destination.
     var destinationLanes = Rings()
 
-    /// When parked flows and senders are looked at again.
+    /// The last delivery of each run, by lane and node; see BoundMail.swift. Never iterated.
+    var runEnds: [UInt64: UInt32] = [:]
+    /// When parked lanes, flows and senders are looked at again.
+    var parkedLanes = WakeHeap()
     var parkedFlows = WakeHeap()
     var parkedSenders = WakeHeap()
     var rates = AccountRates()
@@ -255,6 +262,7 @@ extension MailQueue {
         let row = self.turns.lanes[lane]
         let belongs =
             self.nextReady(in: lane) != Slot.none && !self.destinations[row.destination].isSuspended
+            && !row.isParked
         self.turns.laneRings.place(lane, in: &self.turns.flows[row.flow].firstLane, if: belongs)
         self.updateRings(flow: row.flow)
     }
@@ -276,6 +284,11 @@ extension MailQueue {
 
     /// A wake-up may be for an earlier user of the slot. That costs only another look.
     mutating func unpark(upTo now: UInt64) {
+        while let lane = self.turns.parkedLanes.popFirst(upTo: now)?.slot {
+            self.turns.lanes[lane].isParked = false
+            self.turns.lanes[lane].hasWake = false
+            if self.turns.lanes[lane].live > 0 { self.updateRings(lane) }
+        }
         while let flow = self.turns.parkedFlows.popFirst(upTo: now)?.slot {
             self.turns.flows[flow].isParked = false
             if self.turns.flows[flow].lanes > 0 { self.updateRings(flow: flow) }

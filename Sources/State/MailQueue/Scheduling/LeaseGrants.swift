@@ -132,6 +132,7 @@ extension MailQueue {
         if let first = self.due.first { wake = min(wake, first.key) }
         if let first = self.openReports.first { wake = min(wake, first.dueAt) }
         if let first = self.destinations.resumes.first { wake = min(wake, first) }
+        if let first = self.turns.parkedLanes.first { wake = min(wake, first) }
         if let first = self.turns.parkedFlows.first { wake = min(wake, first) }
         if let first = self.turns.parkedSenders.first { wake = min(wake, first) }
         return wake == .max ? nil : QueueTime(milliseconds: wake)

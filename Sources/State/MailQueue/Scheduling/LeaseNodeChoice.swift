@@ -169,7 +169,7 @@ extension MailQueue {
     }
 
     /// By session: whether it has a source address that may send the mail now. Nil: all have.
-    private func nodesWithSource(for mail: MailToPlace, _ batch: GrantBatch) -> [Bool]? {
+    func nodesWithSource(for mail: MailToPlace, _ batch: GrantBatch) -> [Bool]? {
         let (rules, now) = (batch.rules, batch.now)
         let hasPools = self.nodes.contains { !$0.sources.pools.isEmpty }
         guard hasPools || !self.pace.isEmpty || rules.isShutOut != nil else { return nil }

@@ -36,7 +36,7 @@ struct NodeOffer: Equatable {
     var isSpared = false
 
     /// The delivery's place in line, at each of the node's addresses.
-    fileprivate var queueLength: Double {
+    var queueLength: Double {
         Double(self.siteLeases + 1) / Double(max(1, self.addresses))
     }
 
@@ -76,8 +76,8 @@ struct NodeChoice {
             offers.sort { $0.rank(for: shared.key) > $1.rank(for: shared.key) }
             offers.removeLast(offers.count - max(1, shared.connections))
         }
-        let shortest = offers.reduce(Double.infinity) { min($0, $1.queueLength) }
-        offers.prefer { $0.queueLength <= 1.25 * shortest + Double(self.queueSlack) }
+        let longest = self.longestLine(among: offers)
+        offers.prefer { $0.queueLength <= longest }
         if self.isBusy {
             offers.prefer { !$0.isSpared }
             // Twice, since a node that accepts all mail distorts the first mean.
@@ -89,6 +89,11 @@ struct NodeChoice {
         return offers.max {
             ($0.affinity, -$0.load / Self.loadStep) < ($1.affinity, -$1.load / Self.loadStep)
         }
+    }
+
+    /// The greatest `queueLength` that still counts as shortest.
+    func longestLine(among offers: [NodeOffer]) -> Double {
+        1.25 * offers.reduce(Double.infinity) { min($0, $1.queueLength) } + Double(self.queueSlack)
     }
 
     /// - Parameter percent: of the mean load.

@@ -43,6 +43,8 @@ package struct ConnectionQuotaAllocator: Sendable {
         var name: String
         /// Target share per session; never iterated.
         var wanted: [SessionID: UInt32] = [:]
+        /// Each session's lease count, and since when it has had that many; never iterated.
+        var counts: [SessionID: (leases: UInt32, since: Instant)] = [:]
         /// Since when no session has needed more than the base share.
         var quietSince: Instant?
         /// The row's own limit, if it is a `PaceShare`.
@@ -71,6 +73,10 @@ package struct ConnectionQuotaAllocator: Sendable {
     /// The longest `SessionTiming.leaderEnd` seen, including that of forgotten sessions. At least
     /// that of the default settings.
     private var endMax = SessionTiming(holdDown: .seconds(2)).leaderEnd
+
+    /// Whether sessions lend unused shares. Before `FeatureLevel.placement`, a node may not know
+    /// how to ask for a connection without a lease.
+    var lendsShares = true
 
     package init() {}
 
@@ -372,13 +378,32 @@ package struct ConnectionQuotaAllocator: Sendable {
         } else if self.rows[index].quietSince == nil {
             self.rows[index].quietSince = now
         }
+        let steady = self.noteCounts(leases, of: present, in: index, now)
         if self.isQuiet(self.rows[index], now) {
             shares = present.map { _ in base }
         } else {
-            shares = ConnectionQuotaPlan.moved(limit: self.limit, leases: leases, shares: shares)
+            shares = ConnectionQuotaPlan.moved(
+                limit: self.limit, leases: leases, shares: shares, steady: steady)
         }
         self.rows[index].wanted = [:]
         for (session, share) in zip(present, shares) { self.rows[index].wanted[session] = share }
+    }
+
+    /// - Returns: the places of the sessions whose counts are steady.
+    private mutating func noteCounts(
+        _ leases: [UInt32], of present: [SessionID], in index: Int, _ now: Instant
+    ) -> [Int] {
+        guard self.lendsShares else { return [] }
+        if self.rows[index].counts.count > present.count { self.rows[index].counts = [:] }
+        var steady: [Int] = []
+        for (place, session) in present.enumerated() {
+            if let last = self.rows[index].counts[session], last.leases == leases[place] {
+                if now >= last.since + ShareTiming.quiet { steady.append(place) }
+            } else {
+                self.rows[index].counts[session] = (leases[place], now)
+            }
+        }
+        return steady
     }
 
     /// If all rows are in use, a quiet row expires at once to make room.

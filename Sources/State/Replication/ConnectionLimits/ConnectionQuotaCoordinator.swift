@@ -196,6 +196,7 @@ package struct ConnectionQuotaCoordinator: Sendable {
         }
         let needs = machine.queue.leaseCounts(
             above: self.allocator.base(limit: limit), and: self.allocator.destinations)
+        self.allocator.lendsShares = machine.queue.level >= FeatureLevel.placement
         self.allocator.plan(limit: limit, needs, now: now, ownLimit: ownLimit)
         return true
     }

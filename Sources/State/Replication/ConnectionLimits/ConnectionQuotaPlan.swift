@@ -5,21 +5,28 @@
 //           here can break invariant 11.
 // Rules     1 Each session gets one connection if the limit allows, so a first message never waits.
 //           2 The rest is divided in proportion to leases. 3 A share that no other session needs is
-//           kept, because lowering it closes connections.
+//           kept, because lowering it closes connections. 4 A session whose lease count is steady
+//           lends what it does not use, even the connection of rule 1 (invariant 18).
 
 enum ConnectionQuotaPlan {
-    /// Shortfalls below limit / `stepDivisor` move nothing, unless a session has no share at all.
+    /// Shortfalls below limit / `stepDivisor` take no share that may be in use, unless a session
+    /// has none at all.
     private static let stepDivisor: UInt32 = 8
 
     /// Each session's ideal share for its leases. The sum is at most `limit`.
-    static func targets(limit: UInt32, leases: [UInt32]) -> [UInt32] {
+    ///
+    /// - Parameter steady: the sessions whose lease counts have not changed for some time.
+    static func targets(limit: UInt32, leases: [UInt32], steady: [Int] = []) -> [UInt32] {
         let least: UInt32 = leases.count <= Int(limit) ? 1 : 0
+        let idle = steady.filter { leases[$0] == 0 }
         var targets = leases.map { _ in least }
-        var rest = limit - least * UInt32(leases.count)
+        for index in idle { targets[index] = 0 }
+        var rest = limit - targets.reduce(0, +)
         let requests = leases.map { UInt64($0 - min($0, least)) }
         let sum = requests.reduce(0, +)
         guard sum > UInt64(rest) else {
             for index in targets.indices { targets[index] += UInt32(requests[index]) }
+            for index in idle.prefix(Int(rest) - Int(sum)) { targets[index] = least }
             return targets
         }
         let total = UInt64(rest)
@@ -40,8 +47,10 @@ enum ConnectionQuotaPlan {
     }
 
     /// Adjusts `shares` towards the targets.
-    static func moved(limit: UInt32, leases: [UInt32], shares: [UInt32]) -> [UInt32] {
-        let targets = Self.targets(limit: limit, leases: leases)
+    static func moved(limit: UInt32, leases: [UInt32], shares: [UInt32], steady: [Int] = [])
+        -> [UInt32]
+    {
+        let targets = Self.targets(limit: limit, leases: leases, steady: steady)
         let sum = shares.reduce(UInt64(0)) { $0 + UInt64($1) }
         guard sum <= UInt64(limit) else { return targets }
         let missing = zip(targets, shares).map { target, share in target - min(target, share) }
@@ -52,6 +61,8 @@ enum ConnectionQuotaPlan {
         guard
             needed <= free || missing.contains(where: { $0 >= step })
                 || zip(missing, shares).contains(where: { $0 > 0 && $1 == 0 })
+                || steady.contains(where: { shares[$0] > max(leases[$0], targets[$0]) })
+                || free > 0 && !steady.isEmpty
         else { return shares }
         var moved = zip(shares, missing).map { $0 + $1 }
         var over = needed - min(needed, free)

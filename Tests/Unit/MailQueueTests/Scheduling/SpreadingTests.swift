@@ -74,6 +74,32 @@ private final class Fleet {
         }
     }
 
+    /// One message is greylisted at this node.
+    func bind(to node: Int, _ destination: String = "big.example") {
+        let session = self.sessions[node]
+        var message = self.planned([destination], at: node)
+        message.plan = nil
+        self.rig.send(session, .enqueue(message))
+        var verdict = Verdict(.deferred, Reply(450, EnhancedCode(4, 7, 0), "later"))
+        verdict.facts[number: .replyClass] = UInt64(ReplyClass.greylisted.rawValue)
+        let lines = [Outcome.Line(recipient: 0, verdict: verdict)]
+        for lease in self.rig.queue.leases(of: session) {
+            let outcome = Outcome(delivery: lease, attempt: 1, lines: lines, endsLease: true)
+            self.rig.send(session, .outcome(outcome))
+        }
+    }
+
+    /// Grants now, and whenever the leader would wake within `time`.
+    func dispatch(for time: Duration = .milliseconds(10)) {
+        let end = self.rig.time + time
+        for _ in 0..<100 {
+            self.rig.dispatch(rules: self.rules)
+            guard let wake = self.rig.queue.nextWake, wake <= end else { return }
+            self.rig.time = max(wake, self.rig.time)
+        }
+        Issue.record("the leader never rests")
+    }
+
     /// - Returns: how many leases were given back.
     func move() -> Int {
         var count = 0
@@ -164,6 +190,40 @@ struct SpreadingTests {
         fleet.rules.spreading?.routes["n0"] = 1
         #expect(fleet.move() == leases[0])
         #expect(fleet.leases == leases)
+    }
+
+    @Test(arguments: [1, 150])
+    func `any amount of mail that waits for full nodes holds up no other`(domains: Int) throws {
+        let fleet = Fleet(3, credit: 10)
+        for number in 0..<600 { fleet.bind(to: number % 2, "d\(number / 2 % domains)") }
+        for number in 0..<domains { fleet.rig.assign(fleet.sessions[0], "d\(number)", to: "site") }
+        fleet.rig.wait(.seconds(1800))
+        for _ in 0..<5 { fleet.bind(to: 2, "d0") }
+        fleet.rig.wait(.seconds(1800))
+        fleet.dispatch()
+        #expect(fleet.leases == [10, 10, 5])
+        try fleet.rig.expectSound()
+        for _ in 0..<40 {
+            fleet.deliver()
+            fleet.dispatch(for: .seconds(1))
+        }
+        #expect(fleet.delivered == [300, 300, 5])
+        let runs = fleet.rig.queue.turns.runEnds
+        #expect(runs.isEmpty)
+    }
+
+    @Test(arguments: [(true, [80, 30]), (false, [160, 0])])
+    func `bound mail leaves other addresses their part of the window`(
+        hasPool: Bool, leases: [Int]
+    ) throws {
+        let fleet = Fleet(2, hasPool: hasPool)
+        for _ in 0..<400 { fleet.bind(to: 0) }
+        fleet.rig.wait(.seconds(1800))
+        for _ in 0..<30 { fleet.bind(to: 1) }
+        fleet.rig.wait(.seconds(1800))
+        fleet.dispatch()
+        #expect(fleet.leases == leases)
+        try fleet.rig.expectSound()
     }
 
     @Test func `a site with one connection does not wait for a node that has none free`() {

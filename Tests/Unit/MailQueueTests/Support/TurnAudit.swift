@@ -24,7 +24,7 @@ extension MailQueue {
             let destination = self.destinations[lane.destination]
             if self.turns.flows[lane.flow].site != destination.site { return "site of a lane" }
             if lane.ready != counts.ready { return "ready of a lane" }
-            let belongs = counts.ready > 0 && !destination.isSuspended
+            let belongs = counts.ready > 0 && !destination.isSuspended && !lane.isParked
             if belongs != self.turns.laneRings.contains(slot) { return "ring of lanes" }
             flows[lane.flow, default: 0] += counts.leased
             ready[lane.destination, default: 0] += counts.ready

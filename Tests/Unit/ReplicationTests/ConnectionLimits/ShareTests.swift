@@ -318,6 +318,17 @@ struct ShareTests {
         }
     }
 
+    @Test func `steady sessions lend what they do not use, and only what is needed`() {
+        func moved(_ leases: [UInt32], _ shares: [UInt32], steady: [Int]) -> [UInt32] {
+            ConnectionQuotaPlan.moved(limit: 20, leases: leases, shares: shares, steady: steady)
+        }
+        #expect(moved([100, 0, 0], [18, 1, 1], steady: [2]) == [19, 1, 0])
+        #expect(moved([18, 0, 0], [20, 0, 0], steady: [1, 2]) == [18, 1, 1])
+        #expect(moved([11, 3], [10, 10], steady: []) == [10, 10])
+        #expect(moved([11, 3], [10, 10], steady: [1]) == [11, 9])
+        #expect(moved([55, 45], [10, 10], steady: [0, 1]) == [10, 10])
+    }
+
     // MARK: The model.
 
     @Test func `the limit holds whatever is lost, late, killed or elected`() {
@@ -354,10 +365,15 @@ struct ShareTests {
             }
             world.elect(2)
             world.run(.seconds(40))
-            #expect(world.shares("x.test") == [1, 18, 1], "seed \(seed)")
+            #expect(world.shares("x.test") == [0, 20, 0], "seed \(seed)")
             #expect(world.shares("other.test") == [6, 6, 6], "seed \(seed)")
+            // A node that has lent its connection gets it back for its first message.
+            world.members[0].leases = ["x.test": 1]
+            world.run(.seconds(4))
+            #expect(world.shares("x.test") == [1, 19, 0], "seed \(seed)")
             #expect(world.violations == 0)
             // Work that has ended leaves nothing behind.
+            world.members[0].leases = [:]
             world.members[1].leases = [:]
             world.run(.seconds(15))
             #expect(world.members[0].holder.table == ConnectionQuotaTable(base: 6), "seed \(seed)")

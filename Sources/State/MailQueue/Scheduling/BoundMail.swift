@@ -1,0 +1,59 @@
+// BoundMail.swift - ready mail that waits for a certain node holds up no other mail.
+//
+// State     in a lane's ready list, the skipped deliveries of one `lastNode` stand together, as a
+//           run. While its first must wait, the leader skips the run in one step. `apply` reads
+//           neither the runs nor the order of the list.
+// See       DeliveryChoice.swift; NodeConstraints.swift (what binds mail).
+
+import Primitives
+
+extension MailQueue {
+    /// Whether a node that sends from its own addresses has its part of the site's window, and so
+    /// long a line that it gets no other mail. More leases there would leave the others none.
+    func crowdsOutOthers(_ mail: MailToPlace, at index: Int, _ batch: GrantBatch) -> Bool {
+        let able = self.nodesWithSource(for: mail, batch)
+        let (choice, offers) = self.offers(for: mail, among: able, batch)
+        guard choice.spreads, choice.shared == nil,
+            let own = offers.first(where: { $0.session == index })
+        else { return false }
+        let addresses = offers.reduce(0) { $0 + $1.addresses }
+        return own.siteLeases * addresses >= Int(self.window(of: mail.site)) * own.addresses
+            && own.queueLength > choice.longestLine(among: offers)
+    }
+
+    /// Passes over the lane's next delivery, and over the rest of its run.
+    ///
+    /// - Returns: whether the delivery is new in that run.
+    mutating func skip(_ slot: UInt32) -> Bool {
+        let row = self.deliveries[slot]
+        let end = self.turns.runEnds[row.runKey]
+        if let end, row.flags.contains(.inRun) {
+            self.turns.lanes[row.lane].passed = end
+            return false
+        }
+        if let end, end != row.previous {
+            self.unlinkReady(slot)
+            self.linkReady(slot, after: end)
+        } else {
+            self.turns.lanes[row.lane].passed = slot
+        }
+        self.deliveries[slot].flags.insert(.inRun)
+        self.turns.runEnds[row.runKey] = slot
+        return true
+    }
+
+    mutating func leaveRun(_ slot: UInt32) {
+        let row = self.deliveries[slot]
+        self.deliveries[slot].flags.remove(.inRun)
+        guard self.turns.runEnds[row.runKey] == slot else { return }
+        let hasMore =
+            row.previous != Slot.none && self.deliveries[row.previous].flags.contains(.inRun)
+            && self.deliveries[row.previous].lastNode == row.lastNode
+        self.turns.runEnds[row.runKey] = hasMore ? row.previous : nil
+    }
+}
+
+extension DeliveryRow {
+    /// It cannot change while the delivery is ready.
+    fileprivate var runKey: UInt64 { Turns.key(self.lane, UInt32(self.lastNode)) }
+}
