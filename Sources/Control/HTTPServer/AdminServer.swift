@@ -161,7 +161,10 @@ private struct AdminChannel: ServerChildChannel {
             if let meters = clients.meters {
                 let watch = SlowClientHandler(
                     timeout: portPolicy.api.clientTimeout, expectsRequest: peer != .forwarder
-                ) { meters.count(.slow) }
+                ) {
+                    meters.count(.slow)
+                    self.port.countTimeout(of: channel, from: address)
+                }
                 try pipeline.addHandler(watch, position: .after(decoder))
             }
             // Last, since another loop may order the connection's eviction from now on.

@@ -159,6 +159,9 @@ package final class Storage: Sendable {
 
     // MARK: Reading and upkeep.
 
+    /// Identifies the read of a body that waits for the disk now; nil if none does.
+    package var runningRead: UInt64? { self.core.reader.runningRead }
+
     /// Reads a body as a whole; `answer` is called once, on the reader's thread. Blocks are
     /// checked; the digest is the caller's to check.
     package func readBody(

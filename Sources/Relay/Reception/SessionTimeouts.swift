@@ -9,18 +9,15 @@ import Primitives
 import SMTP
 
 extension SessionHandler {
-    /// A filter may take minutes. For the status, each such time without an answer is a refusal.
+    /// Timeouts take minutes. For the status, a message that stands still this long is refused.
     private static let silence = TimeAmount.seconds(10)
 
     /// One task per connection, which sleeps until the next deadline could have passed.
     func arm(_ context: ChannelHandlerContext) {
         self.timer?.cancel()
-        var deadline = self.idleDeadline
+        var deadline = min(self.idleDeadline, context.eventLoop.now + Self.silence)
         if !self.isOverdue { deadline = min(deadline, self.sessionDeadline) }
         if self.session.hasTransaction { deadline = min(deadline, self.transactionDeadline) }
-        if self.admission?.hasFilters == true {
-            deadline = min(deadline, context.eventLoop.now + Self.silence)
-        }
         if self.isEnding { deadline = context.eventLoop.now + Self.lastReplyTime }
         let loop = context.eventLoop.assumeIsolated()
         self.timer = loop.scheduleTask(deadline: deadline) {
@@ -54,9 +51,7 @@ extension SessionHandler {
                 self.close(context)
             }
         }
-        if self.session.isAwaitingAnswer, now - self.lastReadAt >= Self.silence {
-            self.countRefusal(IntakeMeter.noAnswer)
-        }
+        self.countSilence(now - self.lastReadAt)
         // The delay is ours, not the client's. Queue and filters have their own timeouts.
         if self.session.isAwaitingAnswer || self.isQueueFull { self.lastReadAt = now }
         if self.session.isAwaitingVerdict || self.isQueueFull {
@@ -67,6 +62,17 @@ extension SessionHandler {
             self.expire(.sessionTooLong, context)
         }
         if !self.isEnding { self.arm(context) }
+    }
+
+    private func countSilence(_ time: TimeAmount) {
+        guard time >= Self.silence else { return }
+        if self.session.isAwaitingAnswer {
+            self.countRefusal(IntakeMeter.noAnswer)
+        } else if time < Self.silence * 2, !self.isQueueFull, self.session.unfinishedMessage != nil
+        {
+            // Only once, since a single connection that hangs is no outage.
+            self.countRefusal(IntakeMeter.noContent)
+        }
     }
 
     private func expire(_ reply: ServerReply, _ context: ChannelHandlerContext) {

@@ -108,7 +108,7 @@ class Machine(contextlib.ExitStack):
         self.node = node
         self._folder = node.path.with_suffix(".machine")
         (self._folder / "certs").mkdir(parents=True)
-        for name, content in ("sick.so", preload()), ("disk", bytes(12)), ("clock", bytes(4)):
+        for name, content in ("sick.so", preload()), ("disk", bytes(16)), ("clock", bytes(4)):
             (self._folder / name).write_bytes(content)
         self._trust_files = [self._folder / "certs" / name
                              for name in ("all.crt", hashed_name(PUBLIC_CA.chain))]
@@ -170,6 +170,10 @@ class Machine(contextlib.ExitStack):
                                                if "cluster" in node.settings])
             case Sickness.NO_DESCRIPTORS:
                 self._take_descriptors()
+
+    def hang_reads(self) -> None:
+        """It is no `Sickness`, since a node that delivers from memory never meets it."""
+        self._control("disk", 0, 0, 0, -1)
 
     def end(self) -> None:
         """Ends all faults, and tells the node nothing."""

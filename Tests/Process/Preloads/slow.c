@@ -4,11 +4,11 @@
 //           machine's order, which another process changes at any time: milliseconds that each
 //           fsync and fdatasync takes longer, and each pwrite and pwritev. -1: it hangs until the
 //           number is another. A third number, if there is one and it is not 0, is the errno with
-//           which all those calls fail.
+//           which all those calls fail. A fourth is the delay of each pread.
 // Gives     the call itself, behind the delay: nothing is lost, as on a disk that has to read a
 //           sector many times, or on storage whose path is being switched.
 // Use       cc -O2 -shared -fPIC -o slow.so slow.c; LD_PRELOAD=slow.so PROGRAM (64 bits only).
-// Never     delays reads, open, fallocate, mapped memory, write and ftruncate.
+// Never     delays other reads, open, fallocate, mapped memory, write and ftruncate.
 
 #include <errno.h>
 #include <fcntl.h>
@@ -26,7 +26,7 @@ __attribute__((constructor)) static void map_delays(void) {
     const char *path = getenv("POSTHOUSE_SLOW_FILE");
     int file = path == NULL ? -1 : open(path, O_RDONLY | O_CLOEXEC);
     if (file < 0) _exit(71);
-    void *map = mmap(NULL, 12, PROT_READ, MAP_SHARED, file, 0);
+    void *map = mmap(NULL, 16, PROT_READ, MAP_SHARED, file, 0);
     if (map == MAP_FAILED) _exit(71);
     delays = map;
     close(file);
@@ -45,6 +45,11 @@ static int delay(int which) {
     int code = delays[2];
     if (code != 0) errno = code;
     return code != 0;
+}
+
+ssize_t pread(int file, void *bytes, size_t count, off_t offset) {
+    if (delays != NULL && delays[3] != 0) delay(3);
+    return syscall(SYS_pread64, file, bytes, count, offset);
 }
 
 int fsync(int file) {

@@ -83,6 +83,41 @@ import Testing
         #expect(said(inputs(mail(50, delivered: 50), moves: true)) == "flowing")
     }
 
+    /// Each site has a cohort, in which `stuck` recipients wait.
+    private func said(
+        stuck: [Int], delivered: Int, since: Duration? = .seconds(60), as kind: ReplyClass? = nil,
+        then newer: [Cohort] = []
+    ) -> String {
+        var all = self.inputs(self.mail(0, age: 31, delivered: delivered), moves: true)
+        for (site, count) in stuck.enumerated() {
+            var late = self.mail(count, to: "\(site).example", as: kind)
+            for index in late.samples.indices { late.samples[index].sinceDelivery = since }
+            // Other mail arrives all along.
+            late.delivered = 1
+            all.recent.all.cohorts[site].delivered -= 1
+            all.recent.all.cohorts.insert(late, at: 0)
+        }
+        all.recent.all.cohorts.insert(contentsOf: newer, at: 0)
+        return self.said(all)
+    }
+
+    @Test func `a fifth of the mail is an outage if it stands still at many sites`() {
+        #expect(said(stuck: [5, 5, 5], delivered: 40) == "impaired mail_stuck")
+        #expect(said(stuck: [5, 5, 5], delivered: 41) == "flowing")
+        #expect(said(stuck: [15, 15], delivered: 40) == "flowing")
+        #expect(said(stuck: [90, 3, 3], delivered: 100) == "flowing")
+        #expect(said(stuck: [5, 5, 5], delivered: 40, since: .seconds(1)) == "flowing")
+        for kind in [ReplyClass.greylisted, .rateLimited, .mailboxFull] {
+            #expect(said(stuck: [5, 5, 5], delivered: 40, as: kind) == "flowing")
+        }
+        let mended = [mail(0, age: 1, delivered: 1)]
+        #expect(said(stuck: [5, 5, 5], delivered: 40, then: mended) == "flowing")
+        let unknown = [Int](repeating: 1, count: 19)
+        #expect(said(stuck: unknown, delivered: 40, since: nil) == "flowing")
+        #expect(said(stuck: unknown + [1], delivered: 40, since: nil) == "impaired mail_stuck")
+        #expect(said(stuck: unknown + [1], delivered: 380, since: nil) == "flowing")
+    }
+
     @Test func `greylisting that does not end is an outage`() {
         #expect(said(inputs(mail(9, age: 899, as: .greylisted))) == "idle")
         #expect(said(inputs(mail(9, age: 900, as: .greylisted))) == "stopped mail_stuck")
@@ -132,8 +167,11 @@ import Testing
         #expect(said(node("a", refused: 5, accepted: 21)) == "idle client_refused")
         #expect(said(node("a", refused: 500, .limit)) == "idle client_refused")
         #expect(said(node("a", refused: 9, ago: 121), node("b", accepted: 1)) == "idle")
-        #expect(said(node("a", refused: 9, .node), node("b", accepted: 1)) == "idle node_refusing")
-        #expect(said(node("a", refused: 9, .node), node("b")) == "stopped mail_refused")
+        var sick = node("a", refused: 9, .node)
+        #expect(said(sick, node("b", accepted: 1)) == "impaired mail_refused")
+        sick.vitals.symptoms = [NodeSymptom("node_refusing", .fault, "", remedy: "")]
+        #expect(said(sick, node("b", accepted: 1)) == "idle")
+        #expect(said(sick, node("b")) == "stopped mail_refused")
     }
 
     @Test func `mail has stopped when no node can accept any`() {

@@ -23,6 +23,43 @@ import Testing
         }
     }
 
+    @Test func `a restart keeps a client for the rest of its day`() throws {
+        var (old, new) = (IntakeCounts(), IntakeCounts())
+        old.accept(client("ann"), account: "shop", at: 5000)
+        let bytes = old.known.bytes(at: 5100, wallSeconds: 70_000)
+        new.known.add(older: try KnownClients(bytes: bytes, at: 0, wallSeconds: 70_300))
+        for second in [85_999, 86_000] {
+            new.refuse(client("ann"), account: nil, "535", .client, at: second)
+        }
+        let totals = new.totals(at: 86_010)
+        #expect(totals.refused == 1 && totals.clients.map(\.account) == ["shop"])
+        #expect(throws: CodecError.self) {
+            try KnownClients(bytes: Array(bytes.dropLast()), at: 0, wallSeconds: 0)
+        }
+    }
+
+    @Test func `one sender among others cannot put a node at fault`() {
+        /// The lists have the accounts of the clients 0, 1 and so on.
+        func isAtFault(refused: [String], acceptedByPeer: [String]) -> Bool {
+            var (node, peer) = (IntakeCounts(), IntakeCounts())
+            for (number, account) in refused.enumerated() {
+                node.refuse(self.client("\(number)"), account: account, "451", .node, at: 0)
+            }
+            for (number, account) in acceptedByPeer.enumerated() {
+                peer.accept(self.client("\(number)"), account: account, at: 5)
+            }
+            let own = node.totals(at: 10)
+            var told = IntakeTotals()
+            (told.acceptedClients, told.hasNoOtherSenders) =
+                peer.accepted(among: Set(own.shutOut.map(\.client)), at: 10)
+            return node.isAtFault(own, peers: [told], at: 10)
+        }
+        #expect(isAtFault(refused: ["shop"], acceptedByPeer: ["shop"]))
+        #expect(isAtFault(refused: ["shop", "club"], acceptedByPeer: ["shop", "club", "bank"]))
+        #expect(!isAtFault(refused: ["shop", "shop"], acceptedByPeer: ["shop", "shop", "bank"]))
+        #expect(!isAtFault(refused: ["shop", "club"], acceptedByPeer: []))
+    }
+
     @Test func `refusals in a row end with an accepted message`() {
         var counts = IntakeCounts()
         for second in 0...10 {
@@ -64,6 +101,7 @@ import Testing
         (vitals.intake, vitals.figures) = (counts.totals(at: 20), ["sync_ms": 1 << 40])
         let fault = NodeSymptom("slow", .fault, about: "b", "b is slow", remedy: "wait")
         (vitals.symptoms, vitals.intake.acceptedClients) = ([fault], ["app"])
+        vitals.intake.hasNoOtherSenders = true
         #expect(try NodeVitals(bytes: [200, 2, 7, 7] + vitals.bytes) == vitals)
         let note = NodeSymptom("long", .note, String(repeating: "€", count: 999), remedy: "")
         vitals.symptoms = Array(repeating: note, count: 99) + [fault]

@@ -41,6 +41,15 @@ extension Call {
     }
 }
 
+extension PortState {
+    /// Pools open connections that they never use, so silence counts only with lost packets.
+    func countTimeout(of channel: any Channel, from peer: IPAddress?) {
+        guard PathQuality(of: channel)?.hasMissedPackets == true else { return }
+        let address = self.clients.proxiedAddress(of: channel) ?? peer
+        self.intakeMeter.refuse(OfferingClient(.http, address, name: nil), IntakeMeter.noContent)
+    }
+}
+
 /// Stands behind the TLS handler.
 final class HandshakeFailureHandler: ChannelInboundHandler {
     typealias InboundIn = NIOAny

@@ -73,7 +73,7 @@ final class VitalsExchange {
         self.intake = self.context.shared.intakeMeter.totals
         self.peers = self.peers.filter { now - $0.value.at < Self.lifetime }
         let shutOut: [RefusedClient] = self.peers.values.flatMap { $0.vitals.intake.shutOut }
-        self.intake.acceptedClients =
+        (self.intake.acceptedClients, self.intake.hasNoOtherSenders) =
             self.context.shared.intakeMeter.accepted(among: Set(shutOut.map(\.client)))
         self.sendPage(now)
     }

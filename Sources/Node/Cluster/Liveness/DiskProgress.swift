@@ -1,4 +1,4 @@
-// DiskProgress.swift - measures the journal's syncs, also the one that does not end.
+// DiskProgress.swift - measures syncs and reads, also those that do not end.
 //
 // Why       it times single syncs, not the wait behind others, so a busy disk is not a slow one.
 
@@ -20,6 +20,8 @@ final class DiskProgress {
     private let last = Mutex((end: SystemClock.bootTime(), took: Duration.zero))
     /// A position that the journal was told to sync.
     private var awaited: (position: UInt64, since: Instant)?
+    /// The read that ran at the last measurement, and when it was first seen.
+    private var read: (number: UInt64?, since: Instant) = (nil, .zero)
 
     init(_ context: NodeContext, _ stores: PendingStores) {
         self.context = context
@@ -40,6 +42,13 @@ final class DiskProgress {
         let since = min(self.awaited?.since ?? now, self.stores.first?.since ?? now)
         let sync = max(last.took, now - max(since, last.end))
         return (sync, now - last.end < Self.freshness || sync >= StallDetector.slowSync)
+    }
+
+    /// For how long one and the same read of a body has been seen running.
+    func measureRead(at now: Instant) -> Duration {
+        let number = self.context.storage.runningRead
+        if number == nil || number != self.read.number { self.read = (number, now) }
+        return now - self.read.since
     }
 
     /// Makes sure that the next measurement has a sync to go by.

@@ -17,6 +17,13 @@ extension NodeSymptom {
                     "the disk of \(node) syncs far more slowly than the others",
                     "check its volume's limits and what else uses it (iostat -x)"
                 )
+            case .reads:
+                ("reads from the disk of \(node) hang", "check its volume and the kernel's log")
+            case .frozen:
+                (
+                    "\(node) freezes again and again",
+                    "check its machine for swapping, CPU limits and stolen time (vmstat 1)"
+                )
             case .descriptors:
                 (
                     "\(node) has no free file descriptors",
@@ -26,6 +33,11 @@ extension NodeSymptom {
                 (
                     "\(node) reaches its peers, but bodies do not get through, as with a wrong MTU",
                     "check whether its network loses large packets"
+                )
+            case .slowNetwork:
+                (
+                    "the network of \(node) is very slow",
+                    "check its link's speed, and what else uses it (ss -ti)"
                 )
             case .applying:
                 (

@@ -45,7 +45,11 @@ extension Node {
 
 /// Confined to the node's loop.
 final class NodeLiveness {
+    /// A loop that is busy for this much of the time is late because of its own work.
+    private static let busyLoopPercent = 50
+
     let disk: DiskProgress
+    var pauses = PauseMeter()
     fileprivate var probe: IntakeProbe = { $0.makeSucceededFuture(true) }
     /// The node accepts and delivers no mail.
     private(set) var isAside = false
@@ -81,10 +85,11 @@ final class NodeLiveness {
         let progress = peers.map(self.context.progress)
         let working = zip(peers, progress).filter { $1.takesMail }.map { $0.0 }
         let (sync, isFresh) = self.disk.measure(at: now)
-        self.context.stalls.record(self.sample(sync, peers), peers: progress)
+        self.context.stalls.record(self.sample(sync, peers, at: now), peers: progress)
         let stalls = self.context.stalls
         // Slow delivery is better than none.
-        self.isAside = stalls.stepsAside && (stalls.stall != .slowDisk || self.canDeliver(working))
+        let isSlow = stalls.stall?.isOnlySlow == true
+        self.isAside = stalls.stepsAside && (!isSlow || self.canDeliver(working))
         self.reviewIntake(working)
         self.unreadySince = self.isAside || self.breaker.isOpen ? self.unreadySince ?? now : nil
 
@@ -98,12 +103,18 @@ final class NodeLiveness {
         if isComparing || stalls.latest.stall != nil { vitals.sendNow() }
     }
 
-    private func sample(_ sync: Duration, _ peers: [PeerEntry]) -> StallDetector.Sample {
+    private func sample(
+        _ sync: Duration, _ peers: [PeerEntry], at now: Instant
+    ) -> StallDetector.Sample {
         let index = self.context.machine.applied.index
         var sample = StallDetector.Sample()
         sample.sync = sync
+        sample.read = self.disk.measureRead(at: now)
+        let loopPercent = NodeLoad(figures: self.context.vitals.figures)?.loop ?? 0
+        sample.wasPaused = self.pauses.wasPaused(at: now) && loopPercent < Self.busyLoopPercent
         sample.lacksDescriptors = FileQuota.isExhausted
         sample.lacksTransfers = 2 * peers.count { !$0.hasBulk } > peers.count
+        sample.roundTrips = peers.compactMap { self.context.mesh?.roundTrip(to: $0.name) }
         sample.lacksEntries = index == self.applied.own && self.applied.peers > index
         self.applied = (index, peers.compactMap { $0.status?.applied.index }.max() ?? 0)
         return sample
@@ -129,9 +140,14 @@ final class NodeLiveness {
         self.refusal = own.replyToAll ?? self.refusal
         let ready = peers.filter { !self.context.isRefusing($0.name) }
             .compactMap { self.context.vitals[$0.name]?.intake }.filter { $0.obstacle == nil }
-        if self.breaker.record(totals(own), peers: ready.map(totals)) == .probe {
+        if own.refusesAll, self.context.shared.intakeMeter.isAtFault(own, peers: ready) {
+            self.breaker.confirmFault()
+        }
+        let action = self.breaker.record(totals(own), peers: ready.map(totals))
+        if action != .wait {
             self.probe(self.context.loop).assumeIsolated().whenSuccess { works in
-                if works { self.breaker.beginTrial() }
+                if action == .check, !works { self.breaker.confirmFault() }
+                if action == .probe, works { self.breaker.beginTrial() }
             }
         }
         self.context.shared.isRefusing.store(self.breaker.isOpen, ordering: .relaxed)

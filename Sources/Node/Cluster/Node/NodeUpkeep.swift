@@ -21,7 +21,9 @@ extension Node {
             self.loop.scheduleRepeatedTask(
                 initialDelay: .zero, delay: .nanoseconds(pace.inNanoseconds)
             ) { _ in
-                if self.lease.isDue(SystemClock.bootTime(), pace: pace) { self.renew() }
+                let now = SystemClock.bootTime()
+                self.liveness.pauses.tick(at: now, nextIn: pace)
+                if self.lease.isDue(now, pace: pace) { self.renew() }
             })
         self.timers.append(
             self.loop.scheduleRepeatedTask(initialDelay: .seconds(1), delay: .seconds(1)) { _ in

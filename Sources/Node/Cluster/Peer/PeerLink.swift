@@ -94,6 +94,7 @@ final class PeerLink: ChannelInboundHandler, RemovableChannelHandler {
     /// Ticks since the Hello was accepted; 0 before that.
     var ageTicks: Int { self.isGreeted ? self.stateTicks : 0 }
     var closeFuture: EventLoopFuture<Void>? { self.context?.channel.closeFuture }
+    var roundTrip: Duration? { self.context.flatMap { PathQuality(of: $0.channel)?.roundTrip } }
     var queuedBytes: Int { self.outbox.queuedBytes }
     /// For logs: the peer's name as far as it is known, else its address.
     var who: String { self.hello?.node ?? self.dialed ?? self.remote }

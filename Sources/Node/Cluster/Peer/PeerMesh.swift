@@ -209,6 +209,8 @@ package final class PeerMesh {
         return link.send(message)
     }
 
+    func roundTrip(to node: NodeName) -> Duration? { self.records[node]?.links.control?.roundTrip }
+
     package func isUp(_ node: NodeName, _ kind: PeerLinkKind) -> Bool {
         self.records[node]?.links[kind]?.isUp ?? false
     }

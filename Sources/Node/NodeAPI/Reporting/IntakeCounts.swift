@@ -18,7 +18,12 @@ package struct OfferingClient: Hashable, Sendable {
         (self.method, self.address, self.name) = (method, address, name)
     }
 
-    fileprivate var unnamed: Self { Self(self.method, self.address, name: nil) }
+    var unnamed: Self { Self(self.method, self.address, name: nil) }
+
+    /// All clients of an account, or of a user without one, are one sender.
+    fileprivate func sender(of account: String) -> String {
+        [account, self.name ?? ""].first { !$0.isEmpty } ?? self.address?.description ?? ""
+    }
 
     fileprivate var text: String {
         let who = [self.name ?? "", self.address?.description ?? ""].filter { !$0.isEmpty }
@@ -28,14 +33,11 @@ package struct OfferingClient: Hashable, Sendable {
 
 struct IntakeCounts {
     enum Limit {
-        static let known = 8192
         static let streaks = 1024
         static let reported = 8
         static let replyBytes = 200
-        /// A client is no stranger for this long after its last accepted message.
-        static let knownSeconds = 86_400
-        /// The same for the address of a client that signs in, which strangers may share.
-        static let sharedAddressSeconds = 120
+        /// A sender counts as present for this long after its last accepted message.
+        static let senderSeconds = 900
         /// A client's refusals are forgotten this long after the last one.
         static let streakSeconds = 600
     }
@@ -60,7 +62,7 @@ struct IntakeCounts {
 
     private var seconds = [(second: Int, accepted: Int, refused: Int)](
         repeating: (0, 0, 0), count: IntakeTotals.windowSeconds)
-    private var known: [OfferingClient: (at: Int, until: Int, account: String)] = [:]
+    var known = KnownClients()
     private var streaks: [OfferingClient: Streak] = [:]
     private var nodeStreak: Streak?
     private var refusedInARow = 0
@@ -83,11 +85,7 @@ struct IntakeCounts {
         }
         if let last = self.lastAccepted, last.second == now, last.client == client { return }
         self.lastAccepted = (client, now)
-        // The busy clients are known again at once.
-        if self.known.count + 2 > Limit.known { self.known.removeAll(keepingCapacity: true) }
-        self.known[client] = (now, now + Limit.knownSeconds, account)
-        let span = client.name == "" ? Limit.knownSeconds : Limit.sharedAddressSeconds
-        self.known[client.unnamed] = (now, now + span, "")
+        self.known.add(client, account: account, at: now)
     }
 
     /// - Parameter account: nil unless the client has proved that it may relay; empty without one.
@@ -95,7 +93,7 @@ struct IntakeCounts {
         _ client: OfferingClient, account: String?, _ reply: String, _ cause: RefusedClient.Cause,
         at now: Int
     ) {
-        let known = self.known[client].flatMap { now < $0.until ? $0.account : nil }
+        let known = self.known.entries[client].flatMap { now < $0.until ? $0.account : nil }
         guard let account = account ?? known ?? self.ongoingAccount(of: client) else {
             return
         }
@@ -147,16 +145,34 @@ struct IntakeCounts {
         return totals
     }
 
-    /// Those whose last message was accepted, and lately.
-    func accepted(among clients: Set<String>, at now: Int) -> [String] {
-        guard !clients.isEmpty else { return [] }
+    /// Those whose last message was accepted, and lately; and whether no other sender is present.
+    func accepted(among clients: Set<String>, at now: Int) -> (clients: [String], areAll: Bool) {
+        guard !clients.isEmpty else { return ([], false) }
         var found: Set<String> = []
-        for (client, last) in self.known where now - last.at < IntakeTotals.windowSeconds {
-            if self.streaks[client] == nil, clients.contains(client.text) {
-                found.insert(client.text)
+        var (present, asked) = (Set<String>(), Set<String>())
+        for (client, last) in self.known.entries where now - last.at < Limit.senderSeconds {
+            let (text, sender) = (client.text, client.sender(of: last.account))
+            if client.name != nil { present.insert(sender) }
+            guard clients.contains(text) else { continue }
+            asked.insert(sender)
+            if self.streaks[client] == nil, now - last.at < IntakeTotals.windowSeconds {
+                found.insert(text)
             }
         }
-        return Array(found.sorted().prefix(Limit.reported))
+        return (Array(found.sorted().prefix(Limit.reported)), present.isSubset(of: asked))
+    }
+
+    /// Whether this node defers two senders whose mail its peers accept, or the only one there is.
+    /// One sender among others proves nothing: it may have sent its bad mail here.
+    func isAtFault(_ own: IntakeTotals, peers: [IntakeTotals], at now: Int) -> Bool {
+        let clients = Set(own.shutOut.map(\.client)).intersection(peers.flatMap(\.acceptedClients))
+        var senders: Set<String> = []
+        for (client, streak) in self.streaks where streak.cause == .node {
+            if clients.contains(client.text) { senders.insert(client.sender(of: streak.account)) }
+        }
+        guard senders.count == 1 else { return senders.count > 1 }
+        return peers.allSatisfy(\.hasNoOtherSenders)
+            && self.accepted(among: clients, at: now).areAll
     }
 
     private mutating func place(of second: Int) -> Int {

@@ -9,6 +9,8 @@ import Synchronization
 package final class IntakeMeter: Sendable {
     /// In place of a reply.
     package static let noAnswer = "no answer, since a filter or the queue hangs"
+    package static let noContent =
+        "the message stops arriving, as when large packets are lost (MTU)"
     private static let limitReplies = [IntakeRefusal.userLimit, .accountQuota].map(\.reply.summary)
     /// A client can bring these about on any node, so they must take none out of a balancer.
     private static let provokedReplies =
@@ -29,9 +31,34 @@ package final class IntakeMeter: Sendable {
 
     package var totals: IntakeTotals { self.counts.withLock { $0.totals(at: self.now) } }
 
-    package func accepted(among clients: Set<String>) -> [String] {
+    package func accepted(among clients: Set<String>) -> (clients: [String], areAll: Bool) {
         self.counts.withLock { $0.accepted(among: clients, at: self.now) }
     }
+
+    /// See `IntakeCounts.isAtFault`.
+    package func isAtFault(_ own: IntakeTotals, peers: [IntakeTotals]) -> Bool {
+        self.counts.withLock { $0.isAtFault(own, peers: peers, at: self.now) }
+    }
+
+    /// The known clients, for `restore` in the next process. Nil if there is nothing to save.
+    ///
+    /// - Parameter onlyNews: also nil if the last result is still good enough.
+    package func save(onlyNews: Bool) -> [UInt8]? {
+        let known = self.counts.withLock { counts -> KnownClients? in
+            defer { counts.known.hasNews = false }
+            let isWanted = onlyNews ? counts.known.hasNews : !counts.known.entries.isEmpty
+            return isWanted ? counts.known : nil
+        }
+        return known?.bytes(at: self.now, wallSeconds: Self.wallSeconds)
+    }
+
+    package func restore(_ bytes: [UInt8]) throws {
+        let known = try KnownClients(bytes: bytes, at: self.now, wallSeconds: Self.wallSeconds)
+        self.counts.withLock { $0.known.add(older: known) }
+    }
+
+    /// The machine's own, since a starting node does not know the majority's yet.
+    private static var wallSeconds: Int { Int(SystemClock.machineTime().milliseconds / 1000) }
 
     package func accept(from principal: Principal) {
         guard principal.mayRelay, !principal.isRelay else { return }

@@ -22,6 +22,8 @@ package struct IntakeTotals: Equatable, Sendable {
     package var clients: [RefusedClient] = []
     /// Those of the peers' `shutOut` whose mail this node accepts.
     package var acceptedClients: [String] = []
+    /// Peers shut clients out, and this node has lately had no other senders than theirs.
+    package var hasNoOtherSenders = false
 
     package init() {}
 

@@ -13,7 +13,7 @@ package struct NodeVitals: Equatable, Sendable {
 
     private enum Tag: UInt8 {
         case intake = 1
-        case figure, refusedClient, symptom, adminURL, acceptedClient
+        case figure, refusedClient, symptom, adminURL, acceptedClient, noOtherSenders
     }
 
     package var intake = IntakeTotals()
@@ -55,6 +55,7 @@ package struct NodeVitals: Equatable, Sendable {
                 texts: [one.label, one.about, one.sentence, one.remedy, one.host])
         }
         for client in intake.acceptedClients { add(.acceptedClient, texts: [client]) }
+        if intake.hasNoOtherSenders { add(.noOtherSenders, texts: []) }
         return out.bytes
     }
 
@@ -81,6 +82,7 @@ package struct NodeVitals: Equatable, Sendable {
             (self.intake.obstacle, self.intake.replyToAll) = (try text(), try text())
         case .adminURL: self.adminURL = try text()
         case .acceptedClient: self.intake.acceptedClients.append(try record.string())
+        case .noOtherSenders: self.intake.hasNoOtherSenders = true
         case .figure:
             let value = try record.varint()
             self.figures[try record.string()] = value

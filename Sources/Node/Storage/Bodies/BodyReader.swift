@@ -60,10 +60,17 @@ final class BodyReader: Sendable {
     private let bodies: Bodies
     private let files: any FileSystem
     private let monitor = Monitor(State())
+    /// Counts the starts and the ends of reads, so it is odd during one.
+    private let readSteps = Atomic<UInt64>(0)
 
     init(bodies: Bodies, files: any FileSystem) {
         self.bodies = bodies
         self.files = files
+    }
+
+    var runningRead: UInt64? {
+        let steps = self.readSteps.load(ordering: .relaxed)
+        return steps.isMultiple(of: 2) ? nil : steps
     }
 
     func read(
@@ -244,6 +251,8 @@ final class BodyReader: Sendable {
             let length = Int(place.extent.length)
             let memory = UnsafeMutableRawBufferPointer.allocate(byteCount: length, alignment: 8)
             defer { memory.deallocate() }
+            self.readSteps.wrappingAdd(1, ordering: .relaxed)
+            defer { self.readSteps.wrappingAdd(1, ordering: .relaxed) }
             do {
                 let count = try self.files.read(
                     place.file.descriptor, into: memory, at: Int(place.extent.offset))

@@ -3,22 +3,30 @@
 // Takes     one sample a second: this node's progress, and that of the peers that it reaches.
 // Gives     the stall to name; whether to leave mail, leases and leadership to the others.
 // Never     steps aside for a fault that most peers share. It counts samples, not seconds, so a
-//           process that was paused or starved draws no conclusion from that.
+//           process that was paused once draws no conclusion from that.
 // See       NodeLiveness (the driver), Docs/Internals/Consensus.md#liveness.
 
 /// Raw values are the labels in the status.
 package enum Stall: String, CaseIterable, Sendable {
     case disk = "disk_stalled"
     case slowDisk = "disk_slow"
+    case reads = "reads_stalled"
+    case frozen = "node_frozen"
     case descriptors = "no_descriptors"
     case transfers = "transfers_stalled"
     case applying = "apply_stalled"
+    case slowNetwork = "network_slow"
+
+    /// The node still gets its work done.
+    package var isOnlySlow: Bool { self == .slowDisk || self == .frozen || self == .slowNetwork }
 }
 
 package struct StallDetector: Sendable {
     /// A message waits for about four syncs, so slower ones cost it seconds.
     package static let slowSync = Duration.milliseconds(400)
     package static let hungSync = Duration.seconds(5)
+    /// As long as the shortest election timeout, and longer than any path on the earth.
+    package static let slowRoundTrip = Duration.milliseconds(500)
     /// A peer's disk is better if it is this many times as fast.
     package static let speedFactor = 4
     /// Bad samples must outnumber good ones by this many to begin a stall, and good ones to end it.
@@ -27,21 +35,33 @@ package struct StallDetector: Sendable {
     package struct Sample: Sendable {
         /// The time of the last sync, or of the running one if that is longer.
         package var sync = Duration.zero
+        /// The time of the running read of a body.
+        package var read = Duration.zero
+        /// See `PauseMeter`.
+        package var wasPaused = false
         package var lacksDescriptors = false
         /// No bodies can travel to most of the peers that are reached.
         package var lacksTransfers = false
         /// Nothing was applied since the last sample, although a peer was ahead.
         package var lacksEntries = false
+        /// To each peer that is reached.
+        package var roundTrips: [Duration] = []
 
         package init() {}
 
         /// What is wrong whatever the peers do.
         package var standstill: Stall? {
+            // A pause makes all else look slow.
+            if self.wasPaused { return .frozen }
             if self.sync >= StallDetector.hungSync { return .disk }
+            if self.read >= StallDetector.hungSync { return .reads }
             if self.lacksDescriptors { return .descriptors }
             if self.lacksTransfers { return .transfers }
             // A node applies only what it has synced.
-            return self.lacksEntries && self.sync < StallDetector.slowSync ? .applying : nil
+            if self.lacksEntries, self.sync < StallDetector.slowSync { return .applying }
+            // One slow path does not tell which of its ends is at fault.
+            let slow = self.roundTrips.count { $0 >= StallDetector.slowRoundTrip }
+            return slow > 1 && 2 * slow > self.roundTrips.count ? .slowNetwork : nil
         }
 
         package var stall: Stall? {
@@ -90,10 +110,11 @@ package struct StallDetector: Sendable {
 
     package var stepsAside: Bool { self.aside.isOn }
 
-    /// Whether to let the node session expire. A slow node can give its leases back, which risks
-    /// no duplicate. So can one without descriptors, and it could not open another session.
+    /// Whether to let the node session expire. A slow or frozen node can give its leases back,
+    /// which risks no duplicate. So can one without descriptors, which could open no new session.
     package var stopsRenewing: Bool {
-        self.stepsAside && self.latest.standstill != nil && self.latest.standstill != .descriptors
+        guard self.stepsAside, let standstill = self.latest.standstill else { return false }
+        return standstill != .descriptors && !standstill.isOnlySlow
     }
 
     /// Whether even an idle disk should sync for each sample. Disks that are all alike need not.

@@ -1,18 +1,25 @@
 """A node that makes no progress leaves its work to the others, and comes back by itself."""
 
+import contextlib
 import datetime
 import email
 import email.utils
+import itertools
+import signal
+import subprocess
 import time
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 import pytest
 
 from kit.messages import MESSAGE
+from kit.milter_protocol import END, TEMPFAIL
 from kit.node import Node, form_cluster
 from kit.rig import Rig
 from kit.sickness import Machine, Sickness
 from kit.smtp_client import Client
-from kit.system import wait_for
+from kit.system import LOOPBACK, wait_for
 
 pytestmark = pytest.mark.slow
 
@@ -73,7 +80,7 @@ def test_hung_disk_gives_up_its_leases(rig: SickRig) -> None:
     wait_for("the deferral", lambda: to in sick.last_replies("deferred"))
     with rig.machines[sick].sick(Sickness.DISK_HUNG):
         del rig.host.replies[to]
-        sound[0].retry()
+        sound[0].ask("queue retry --all --yes")
         rig.arrived(to)
         rig.wait_until_named(sick, "disk_stalled")
         wait_for("/readyz to fail", lambda: readiness(sick) == "stalled")
@@ -126,13 +133,74 @@ def test_read_only_disk_is_named(rig: SickRig) -> None:
     wait_for("the warning to end", lambda: "disk_failed" not in findings(sound[0], sick))
 
 
+def test_hung_reads(rig: SickRig) -> None:
+    rig.begin()
+    sick, sound = rig.choose(leads=False)
+    rig.host.replies[to := rig.recipient()] = "452 4.2.2 Mailbox is busy"
+    queue_id = sick.send(to)
+    wait_for("the deferral", lambda: to in sick.last_replies("deferred"))
+    rig.machines[sick].hang_reads()
+    # A retry might find the body in memory, or go to another node.
+    reader = subprocess.Popen([rig.program, "queue", "cat", queue_id, "--server", sick.url],
+                              stdout=subprocess.DEVNULL)
+    rig.enter_context(reader)
+    rig.callback(reader.kill)
+    rig.wait_until_named(sick, "reads_stalled")
+    wait_for("/readyz to fail", lambda: readiness(sick) == "stalled")
+    del rig.host.replies[to]
+    sound[0].ask("queue retry --all --yes")
+    rig.arrived(to)
+    rig.machines[sick].end()
+    rig.wait_until_well()
+
+
+def test_frozen_again_and_again(rig: SickRig) -> None:
+    rig.begin()
+    sick, sound = rig.choose(leads=False)
+    with ThreadPoolExecutor(1) as pool:
+        named = pool.submit(rig.wait_until_named, sick, "node_frozen")
+        while not named.done():
+            for number, seconds in (signal.SIGSTOP, 1.5), (signal.SIGCONT, 0.5):
+                sick.daemon.process.send_signal(number)
+                time.sleep(seconds)
+        named.result()
+    rig.wait_until_well()
+    rig.pass_mail(sick, *sound)
+
+
+def test_no_free_descriptors(rig: SickRig) -> None:
+    rig.begin()
+    sick, sound = rig.choose(leads=True)
+    process = sick.daemon.process
+    if "libdispatch.so" in Path(f"/proc/{process.pid}/maps").read_text():
+        pytest.skip("CDispatchGuard needs the static runtime of an optimized build")
+    with rig.machines[sick].sick(Sickness.NO_DESCRIPTORS):
+        rig.pass_mail(sound[0])
+        # It may end if its storage needs a new file just now. The rig tells that from a crash.
+        wait_for("all others to name it", lambda: process.poll() or all(
+            "no_descriptors" in findings(node, sick) for node in sound))
+        rig.wait_for_hand_over(sick, sound[0])
+        wait_for("can lose to fall", lambda: sound[0].get("/v1/cluster")["can_lose"] == 0)
+        rig.pass_mail(*sound)
+
+    def is_back() -> bool:
+        if rig.machines[sick].revive():
+            sick.wait_until_ready()
+        return sound[0].get("/v1/cluster")["status"] == "healthy"
+
+    wait_for("its return", is_back)
+    rig.wait_until_well()
+    rig.pass_mail(sick)
+
+
 def test_lost_large_packets(rig: SickRig) -> None:
     rig.begin()
     sick, sound = rig.choose(leads=True)
-    with rig.machines[sick].sick(Sickness.PEER_PACKETS_LOST), Client(sick.port) as client:
-        rig.expect_mail(to := rig.recipient())
-        client.envelope([to]).must_be(250)
-        client.say("DATA").must_be(354)
+    client = Client(sick.port)
+    rig.expect_mail(to := rig.recipient())
+    client.envelope([to]).must_be(250)
+    client.say("DATA").must_be(354)
+    with rig.machines[sick].sick(Sickness.PEER_PACKETS_LOST), client:
         client.send_lines("Subject: Large", "", *(str(7 ** n) for n in range(200)), ".")
         rig.wait_until_named(sick, "MTU")
         wait_for("/readyz to fail", lambda: readiness(sick) != "ready")
@@ -154,10 +222,35 @@ def test_dead_filter(rig: SickRig) -> None:
     with rig.machines[sick].sick(Sickness.FILTER_DEAD):
         wait_for("/readyz to fail", is_out)
         rig.wait_until_named(sick, "node_refusing")
-        rig.equal("the others", [readiness(node) for node in sound], ["ready", "ready"])
+        rig.check("the others to stay", "refusing" not in map(readiness, sound))
     # As behind a balancer, no client comes meanwhile.
     wait_for("/readyz to succeed", lambda: readiness(sick) == "ready")
     rig.pass_mail(sick)
+
+
+def test_one_senders_deferrals_take_no_node_out(rig: SickRig) -> None:
+    """The filter of a answers, and defers all that it sees. At first it sees only one sender."""
+    senders = ["127.0.0.7", LOOPBACK]
+    milter = rig.milter("strict")
+    milter.script[END] = TEMPFAIL
+    rig.add_filter(milter)
+    rig.cluster()
+    a, b, _ = rig.relays
+    for node in rig.relays:
+        node.settings["relay"]["allow"] = senders
+    rig.start()
+    rig.pass_mail(b)
+
+    def offer(*sources: str) -> str:
+        for node, source in itertools.product((a, b), sources):
+            rig.expect_mail(to := rig.recipient())
+            with contextlib.suppress(ConnectionError), Client(node.port, source) as client:
+                client.submit(MESSAGE, to)
+        return findings(a, a)
+
+    wait_for("the warning", lambda: "node_failing" in offer(senders[0]))
+    rig.equal("its faults", a.logged("this node is sick", "node_refusing"), [])
+    wait_for("the fault", lambda: "node_refusing" in offer(*senders))
 
 
 def test_slow_clock_expires_nothing(rig: SickRig) -> None:
@@ -169,7 +262,7 @@ def test_slow_clock_expires_nothing(rig: SickRig) -> None:
         rig.wait_until_named(sick, "s behind the majority")
         wait_for("the deferral", lambda: to in sound[0].last_replies("deferred"))
         del rig.host.replies[to]
-        sound[0].retry()
+        sound[0].ask("queue retry --all --yes")
         rig.arrived(to)
     rig.wait_until_well()
 

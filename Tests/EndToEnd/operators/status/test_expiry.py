@@ -17,7 +17,6 @@ def test_expiry(rig: Rig) -> None:
     a.add_listener(tls="starttls", certificate=files["smtp"], key=files["smtp"])
     a.add_api(certificate=files["api"], key=files["api"])
     rig.start()
-    a.ask("key create brief --role read --expires 20s")
     check = subprocess.run([rig.program, "check", "config", "--config", a.path], text=True,
                            capture_output=True, timeout=PATIENCE_SECONDS)
     for use, file in files.items():
@@ -26,6 +25,8 @@ def test_expiry(rig: Rig) -> None:
             f'certificate_not_after_seconds{{file="{file}",use="{use}"}}'))
         rig.check("check config to name it", f"{file} expired" in check.stdout + check.stderr)
     b.command("cluster", "health", "--wait", "60s")
+    # Its warning ends 20 s after it has expired.
+    a.ask("key create brief --role read --expires 20s")
     rig.check("the key", "brief" in wait_for("its warning", lambda: b.notes("key_expiring")))
 
     a.path.write_text("[nonsense")

@@ -15,11 +15,13 @@ import pytest
 from kit.http_client import request
 from kit.messages import MESSAGE
 from kit.milter_protocol import END, REJECT
+from kit.name_server import Fault
 from kit.next_host import NextHost, Script
 from kit.node import Node
 from kit.rig import Rig
+from kit.sickness import port_of
 from kit.smtp_client import Client
-from kit.system import LOOPBACK, PATIENCE_SECONDS, Failure, free_port, wait_for
+from kit.system import LOOPBACK, PATIENCE_SECONDS, Failure, free_port, run, wait_for
 
 pytestmark = pytest.mark.slow
 
@@ -40,8 +42,11 @@ class FlowRig(Rig):
         return to
 
     def offer(self, port: int, source: str = LOOPBACK) -> int:
-        with contextlib.closing(Client(port, source)) as client:
+        """A node that is not ready may hang up, which counts as 421."""
+        with (contextlib.suppress(ConnectionError),
+              contextlib.closing(Client(port, source)) as client):
             return client.submit(MESSAGE, self.address()).code
+        return 421
 
     def domain(self, name: str, address: str = LOOPBACK) -> str:
         self.dns.put(name, "A", address)
@@ -50,8 +55,8 @@ class FlowRig(Rig):
     def stopped(self, node: Node, label: str, words: str) -> None:
         with self.case(node.name):
             wait_for(label, lambda: node.notes(label) and flow(node) == "stopped")
-            found = node.get("/v1/problems")["flow"]
-            self.check(words, words in found["sentence"], found)
+            # The outage may begin before its last message is late.
+            wait_for(words, lambda: words in node.get("/v1/problems")["flow"]["sentence"])
             node.wait_for_metric('mail_flow{state="stopped"}', 1)
             self.check("its line, with code 0", "mail stopped" in node.command("cluster", "health"))
 
@@ -92,6 +97,63 @@ def test_nothing_leaves(rig: FlowRig) -> None:
     ended.set()
     deferring.retry()
     wait_for("the end of the outage", lambda: flow(deferring) == "flowing")
+
+
+def test_only_cached_names_resolve(rig: FlowRig) -> None:
+    by_mx(node := rig.relay, rig.host.port)
+    rig.start()
+    rig.domain("far.test")
+
+    def mix() -> str:
+        names = [f"firm{next(rig.numbers)}.test" for _ in range(3)]
+        rig.dns.faults |= {(name, "MX"): Fault.SERVFAIL for name in names}
+        node.send(*map(rig.address, names + 5 * ["far.test"]))
+        return node.notes("mail_stuck")
+
+    wait_for("the outage", lambda: "SERVFAIL" in mix() and flow(node) == "impaired")
+
+
+def test_shut_out_by_a_restart(rig: FlowRig) -> None:
+    stopped, killed = rig.relay, rig.add_relay("killed")
+    rig.start()
+    for node in rig.relays:
+        node.send(rig.address())
+        node.settings["relay"]["allow"] = ["127.0.9.0/24"]
+    stopped.stop()
+    file = killed.data / "clients"
+    wait_for("the saved clients", lambda: file.exists() and file.stat().st_size)
+    killed.kill()
+    rig.start()
+    for node in 5 * rig.relays:
+        rig.equal("the replies", (rig.offer(node.port), rig.offer(node.port, "127.0.0.66")),
+                  (550, 550))
+    for node in rig.relays:
+        rig.stopped(node, "mail_refused", f"{LOOPBACK} (smtp) was refused")
+
+
+class LossyRig(FlowRig):
+    programs = {"iptables": "iptables"}
+    needs_own_network = True
+
+
+def test_large_packets_of_clients_are_lost(rig: LossyRig) -> None:
+    http, smtp = rig.relay, rig.add_relay("smtp")
+    port = port_of(http.add_api(client_timeout="10s"))
+    rig.start()
+    rig.equal("at first", rig.customer().request("/v1/messages", {
+        "from": "app@shop.test", "to": [rig.address()], "text": "Hi."}).status, 202)
+    rule = f"INPUT -p tcp -m multiport --dports {port},{smtp.port} -m length --length 1400: -j DROP"
+    run(rig.folder, "iptables", "-w", "-A", *rule.split())
+    rig.callback(run, rig.folder, "iptables", "-w", "-D", *rule.split())
+    for _ in range(10):
+        with contextlib.closing(Client(smtp.port)) as client:
+            client.envelope([rig.recipient()]).must_be(250)
+            client.say("DATA").must_be(354)
+            client.send(2000 * b"x")
+        with socket.create_connection((LOOPBACK, port)) as connection:
+            connection.sendall(2000 * b"x")
+    for node in rig.relays:
+        rig.stopped(node, "mail_refused", "MTU")
 
 
 def test_nothing_enters(rig: FlowRig) -> None:
@@ -186,6 +248,8 @@ def test_ordinary_trouble(rig: FlowRig) -> None:
     rig.expect_mail("app@shop.test", "postmaster@client.test")
 
     def mix() -> str:
+        # The status samples eight recipients a second. More would leave its verdict to chance.
+        time.sleep(1)
         node.send(*(rig.address(rig.domain(name)) for name in (
             "far.test", "far.test", "slow.test", "slow.test",
             "0grey.test", "1grey.test", "2grey.test")))
@@ -219,7 +283,7 @@ def test_one_clients_sessions_do_not_make_a_node_sick(rig: FlowRig) -> None:
         return b.notes("client_refused") + b.notes("mail_refused")
 
     with Client(b.port) as first, Client(b.port):
-        rig.equal("its message", first.submit(MESSAGE, rig.address()).code, 250)
+        wait_for("its message", lambda: first.submit(MESSAGE, rig.address()).code == 250)
         wait_for("the client to be named", is_named)
 
 

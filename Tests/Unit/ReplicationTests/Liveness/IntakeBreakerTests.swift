@@ -8,16 +8,20 @@ struct IntakeBreakerTests {
     private var breaker = IntakeBreaker()
     private var age = 0
     private var probes = 0
+    private var isAtFault = true
+    private var checks = 0
 
     private mutating func run(
         _ seconds: Int, refuses: Bool, peerAge: Int = 0, peerRefuses: Bool = false
     ) {
         for _ in 0..<seconds {
             self.age += 1
+            if self.isAtFault { self.breaker.confirmFault() }
             let action = self.breaker.record(
                 .init(refusesAll: refuses, secondsSinceAccepted: self.age),
                 peers: [.init(refusesAll: peerRefuses, secondsSinceAccepted: peerAge)])
             if action == .probe { self.probes += 1 }
+            if action == .check { self.checks += 1 }
         }
     }
 
@@ -28,6 +32,16 @@ struct IntakeBreakerTests {
         #expect(self.breaker.isOpen)
         self.run(1, refuses: true, peerRefuses: true)
         #expect(!self.breaker.isOpen)
+    }
+
+    @Test mutating func `it stays in until these very refusals prove to be its fault`() {
+        self.run(1, refuses: false)
+        self.isAtFault = false
+        self.run(10, refuses: true)
+        #expect(!self.breaker.isOpen && self.checks == 2)
+        self.breaker.confirmFault()
+        self.run(1, refuses: true)
+        #expect(self.breaker.isOpen)
     }
 
     @Test mutating func `one accepted message brings it back`() {

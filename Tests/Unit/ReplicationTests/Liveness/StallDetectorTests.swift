@@ -1,5 +1,6 @@
 // StallDetectorTests.swift - which node steps aside, and when.
 
+import Primitives
 import Replication
 import Testing
 
@@ -34,6 +35,43 @@ struct StallDetectorTests {
         #expect(self.detector.stall == nil)
         self.run(8, sync: 400)
         #expect(self.detector.stall == .slowDisk)
+        #expect(self.detector.stepsAside && !self.detector.stopsRenewing)
+    }
+
+    @Test mutating func `a read that hangs ends the session, though syncs work`() {
+        self.run(60, sync: 5) { $0.read = .milliseconds(4999) }
+        #expect(self.detector.stall == nil)
+        self.run(8, sync: 5) { $0.read = .seconds(5) }
+        #expect(self.detector.stall == .reads && self.detector.stopsRenewing)
+    }
+
+    @Test mutating func `a slow network belongs to the node whose paths are mostly slow`() {
+        for times in [[900], [1, 900], [499, 900], [1, 1, 900, 900], [500, 500]] {
+            #expect(self.detector.stall == nil)
+            self.run(8, sync: 5) { $0.roundTrips = times.map { .milliseconds($0) } }
+        }
+        #expect(self.detector.stall == .slowNetwork)
+        #expect(self.detector.stepsAside && !self.detector.stopsRenewing)
+    }
+
+    /// - Parameter gaps: the milliseconds between the runs of a timer of one second.
+    private mutating func isEverFrozen(gaps: [Int]) -> Bool {
+        var (meter, now) = (PauseMeter(), Instant.zero)
+        for step in 0..<60 {
+            now = now + .milliseconds(gaps[step % gaps.count])
+            let wasPaused = meter.wasPaused(at: now)
+            meter.tick(at: now, nextIn: .seconds(1))
+            self.run(1, sync: 5) { $0.wasPaused = wasPaused }
+            if self.detector.stall == .frozen { return true }
+        }
+        return false
+    }
+
+    @Test mutating func `only pauses in close succession are a stall`() {
+        let found = [[1499], [600_000, 1000, 1000, 1000], [1500]].map {
+            self.isEverFrozen(gaps: $0)
+        }
+        #expect(found == [false, false, true])
         #expect(self.detector.stepsAside && !self.detector.stopsRenewing)
     }
 

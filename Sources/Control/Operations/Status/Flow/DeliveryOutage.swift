@@ -1,7 +1,8 @@
-// DeliveryOutage.swift - finds that most of the newest mail, or of an account's, does not arrive.
+// DeliveryOutage.swift - finds that much of the newest mail, or of an account's, does not arrive.
 //
 // Rule      mail is bad if it has failed, or is late without an ordinary reason. An outage is bad
 //           mail that is the majority of a window, or all mail since the last that was delivered.
+//           A smaller share is one if it stands still at more sites than dead domains explain.
 // See       FlowVerdict, of which it is a part.
 
 import API
@@ -18,6 +19,10 @@ struct DeliveryOutage {
     static let destinationsMin = 3
     /// A window has at least this much time, and this many recipients if there are as many.
     static let window = (span: Duration.seconds(15), recipients: 10)
+    /// Mail that stands still at many sites is an outage from one of this many recipients on.
+    static let recipientsPerStuck = 5
+    /// As `destinationsMin`, while most mail arrives and these sites have never taken any.
+    static let unknownSitesMin = 20
 
     static let heldRemedy = "see posthouse queue list --state held; then posthouse queue release"
     static let stuckRemedy = "see where it waits: posthouse queue summary; then posthouse why SITE"
@@ -47,12 +52,45 @@ struct DeliveryOutage {
         let found =
             Self.majority(of: ripe, atLeast: Self.recipientsMin) ?? Self.streak(of: ripe, inputs)
             ?? (inputs.hasKnownCause ? Self.majority(of: cohorts[...], atLeast: 1) : nil)
-        guard let found else { return nil }
         // The outage is over once newer mail arrives, though its own mail waits for a retry.
         let young = Self.total(cohorts.prefix { $0.age < FlowSurvey.patience })
         let newer = young.all > 0 ? young : Self.total(cohorts.prefix { $0.bad == 0 })
-        guard 2 * newer.delivered <= newer.all else { return nil }
-        (self.sum, self.isTotal) = (found, !Self.isRecent(series.sinceDelivery))
+        if let found, 2 * newer.delivered <= newer.all {
+            (self.sum, self.isTotal) = (found, !Self.isRecent(series.sinceDelivery))
+        } else if 2 * Self.recipientsPerStuck * newer.bad >= newer.all,
+            let part = Self.standstill(in: ripe.prefix { $0.age < FlowSurvey.memory })
+        {
+            (self.sum, self.isTotal) = (part, false)
+        } else {
+            return nil
+        }
+    }
+
+    /// Deferred mail whose destinations have taken nothing since it came. Caches and open
+    /// connections can keep the busiest destinations going while no other is reached.
+    private static func standstill(in cohorts: ArraySlice<Sum>) -> Sum? {
+        var sum = Sum()
+        var sites: [String: Int] = [:]
+        var lostSites: Set<String> = []
+        for cohort in cohorts {
+            sum.all += cohort.all
+            for (sample, count) in cohort.weighted where sample.state == .deferred {
+                guard sample.reply != nil, sample.replyClass != .mailboxFull,
+                    sample.sinceDelivery ?? cohort.age >= cohort.age
+                else { continue }
+                let site = sample.site.isEmpty ? sample.destination : sample.site
+                sites[site, default: 0] += count
+                if sample.sinceDelivery != nil { lostSites.insert(site) }
+                sum.bad += count
+                sum.weighted.append((sample, count))
+            }
+        }
+        guard lostSites.count >= Self.destinationsMin || sites.count >= Self.unknownSitesMin
+        else { return nil }
+        // One dead site is no outage, however much mail it gets.
+        let largest = sites.values.max() ?? 0
+        let (bad, all) = (sum.bad - largest, sum.all - largest)
+        return bad >= Self.recipientsMin && bad * Self.recipientsPerStuck >= all ? sum : nil
     }
 
     private static func majority(of cohorts: ArraySlice<Sum>, atLeast least: Int) -> Sum? {

@@ -27,15 +27,12 @@ extension FlowVerdict {
         let isAccepting = all.contains { $0.isAccepting && !$0.refusesAll }
         var sound: [IntakeTotals] = []
         for (name, vitals) in inputs.nodes where vitals.intake.obstacle == nil {
-            guard isAccepting, let reply = vitals.intake.replyToAll else {
-                if !self.compare(vitals.intake, of: name, with: all) { sound.append(vitals.intake) }
-                continue
+            // Such a node has named itself, and balancers send its clients to the others.
+            let isOut = vitals.symptoms.contains {
+                $0.label == StatusReason.Label.nodeRefusing.rawValue
             }
-            self.faults.append(
-                StatusReason(
-                    .nodeRefusing, on: name,
-                    "\(name) refuses all mail, while another node accepts it: \(reply)",
-                    remedy: "look at the log of \(name)"))
+            if isAccepting, isOut { continue }
+            if !self.compare(vitals.intake, of: name, with: all) { sound.append(vitals.intake) }
         }
         self.judgeClients(of: sound, senders: inputs.recent.senders)
     }
