@@ -26,8 +26,8 @@ extension MailQueue {
     mutating func screen(_ slot: UInt32, _ effects: inout [Effect]) -> Bool {
         let message = self.deliveries[slot].message
         guard self.mayStop(message, lane: self.deliveries[slot].lane) else { return true }
-        let envelope = self.messages[message].contents.envelope
-        let stopped = self.stopped(self.pendingRecipients(of: slot), of: envelope)
+        let envelope = self.messages[message].head.envelope
+        let stopped = self.stopped(self.pendingEntries(of: slot), of: envelope)
         self.suppress(stopped, of: slot, &effects)
         let isDeferred = self.simulate(slot, envelope, &effects)
         if !isDeferred {
@@ -42,7 +42,9 @@ extension MailQueue {
     func stoppedOnArrival(_ message: UInt32, _ envelope: Envelope) -> [Stopped]? {
         let lane = self.deliveries[self.messages[message].deliverySlot(0)].lane
         guard self.mayStop(message, lane: lane) || envelope.facts.has(.skipped) else { return nil }
-        let all = envelope.recipients.indices.map(UInt16.init)
+        let all = envelope.recipients.enumerated().map {
+            DeliveryWork.Entry(index: UInt16($0), recipient: $1)
+        }
         let stopped = self.stopped(all, of: envelope, skipped: envelope.skipped)
         return stopped.isEmpty && envelope.simulation == nil ? nil : stopped
     }
@@ -61,8 +63,8 @@ extension MailQueue {
     }
 
     func hasStoppedRecipient(_ slot: UInt32) -> Bool {
-        let envelope = self.messages[self.deliveries[slot].message].contents.envelope
-        return !self.stopped(self.pendingRecipients(of: slot), of: envelope).isEmpty
+        let envelope = self.messages[self.deliveries[slot].message].head.envelope
+        return !self.stopped(self.pendingEntries(of: slot), of: envelope).isEmpty
     }
 
     private func mayStop(_ message: UInt32, lane: UInt32) -> Bool {
@@ -85,7 +87,7 @@ extension MailQueue {
 
     /// - Parameter skipped: what admission has found.
     private func stopped(
-        _ indexes: [UInt16], of envelope: Envelope, skipped: [SuppressionCause?] = []
+        _ entries: [DeliveryWork.Entry], of envelope: Envelope, skipped: [SuppressionCause?] = []
     ) -> [Stopped] {
         // Reports and strangers' mail are not an account's to stop.
         guard envelope.isTrusted else { return [] }
@@ -94,8 +96,8 @@ extension MailQueue {
         let list = facts[text: .list]
         let obeysOperator = Self.obeysOperator(facts.has)
         let roles = RecipientRoles(in: facts)
-        return indexes.filter { roles[Int($0)] != .copy }.compactMap { index in
-            let address = envelope.recipients[Int(index)].address
+        return entries.filter { roles[Int($0.index)] != .copy }.compactMap { entry in
+            let (index, address) = (entry.index, entry.recipient.address)
             let cause =
                 if Int(index) < skipped.count, let found = skipped[Int(index)] {
                     SuppressionCause?.some(found)

@@ -20,8 +20,8 @@ extension MailQueue {
         var ended = EndedRecipients(
             delivery: self.id(of: slot), recipients: [], cause: .simulated, by: "")
         var isDeferred = false
-        for index in self.pendingRecipients(of: slot).map(Int.init) {
-            let address = envelope.recipients[index].address
+        for entry in self.pendingEntries(of: slot) {
+            let (index, address) = (Int(entry.index), entry.recipient.address)
             guard let result = simulation.result(for: address) else { continue }
             let (kind, verdict) = result.answer(isFirst: row.attempts == 0)
             var details = EventDetails()

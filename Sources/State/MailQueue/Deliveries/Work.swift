@@ -82,16 +82,8 @@ extension MailQueue {
         let slot = self.slot(of: id)
         guard slot != Slot.none, self.deliveries[slot].state == .leased else { return nil }
         let row = self.deliveries[slot]
-        var contents = self.messages[row.message].contents
-        var recipients: [DeliveryWork.Entry] = []
-        recipients.reserveCapacity(Int(row.pending))
-        for (index, recipient) in contents.envelope.recipients.enumerated()
-        where self.messages[row.message].delivery(of: index) == row.index
-            && self.messages[row.message].status(index) == .pending
-        {
-            recipients.append(DeliveryWork.Entry(index: UInt16(index), recipient: recipient))
-        }
-        contents.envelope.recipients = []
+        let contents = self.messages[row.message].head
+        let recipients = self.pendingEntries(of: slot)
         let timing = contents.timing
         return DeliveryWork(
             id: id, attempt: row.attempts + 1, destination: self.destinations[row.destination].name,
@@ -103,6 +95,13 @@ extension MailQueue {
             isReport: self.messages[row.message].flags.contains(.isReport),
             survivesFailure: self.messages[row.message].isPostmasterReport
                 || self.messages[row.message].isReportToSender(at: self.level))
+    }
+
+    /// Decodes no other recipient: a message to a list has hundreds of deliveries.
+    func pendingEntries(of slot: UInt32) -> [DeliveryWork.Entry] {
+        let indexes = self.pendingRecipients(of: slot)
+        let recipients = self.messages[self.deliveries[slot].message].recipients(at: indexes)
+        return zip(indexes, recipients).map { DeliveryWork.Entry(index: $0, recipient: $1) }
     }
 
     private func pacing(of slot: UInt32, recipient: UInt16?) -> Pacing {

@@ -85,7 +85,7 @@ extension MailQueue {
     func counted(_ report: Enqueue, about message: UInt32) -> Enqueue {
         guard self.entryLevel >= FeatureLevel.managedAccounts,
             self.tables.count(of: ManagedAccount.table) > 0,
-            case let facts = self.messages[message].contents.envelope.facts,
+            case let facts = self.messages[message].head.envelope.facts,
             facts.has(.managedAccount)
         else { return report }
         var report = report
