@@ -9,9 +9,10 @@ import NIOCore
 struct ConnectionSurge {
     enum Limit {
         /// A surge begins with so many new connections within one tick, while so many pieces wait.
-        static let connections = 32
-        static let waitingAtStart = 500
-        static let waitingAtEnd = 50
+        /// A loop has only its part of a backlog, which all nodes and their loops share.
+        static let connections = 16
+        static let waitingAtStart = 100
+        static let waitingAtEnd = 20
         /// Mail that waits for throttled sites must not prolong it for ever.
         static let ticks = 30
         /// During a surge, so many pieces may wait for each connection, and for so long.

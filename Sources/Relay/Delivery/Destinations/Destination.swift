@@ -398,10 +398,12 @@ final class Destination {
         !self.connections.contains { self.fits(piece, $0) }
     }
 
-    /// Whether this connection should close so that moved work can connect to another host.
+    /// Whether this connection should close so that moved work can connect to another host. It
+    /// takes its own moved work first, or two pieces could close each other's connections for ever.
     func wantsSlot(of connection: ClientConnection) -> Bool {
         guard self.moved.contains(where: { self.isStranded($0) }),
-            self.egresses.allSatisfy(\.isFull)
+            self.egresses.allSatisfy(\.isFull),
+            !self.moved.contains(where: { self.fits($0, connection) })
         else { return false }
         return self.connections.first { !$0.isOpening } === connection
     }

@@ -37,6 +37,9 @@ package struct ConnectionQuotaCoordinator: Sendable {
     package private(set) var plansFrom = Instant.zero
     /// When this node last sent a renewal.
     private var askedAt = Instant.zero
+    /// The same, while that renewal has no answer. Further requests would only make a slow leader
+    /// slower, until the leases lapse.
+    private var unansweredAt: Instant?
     /// Until this time the node renews more often, because it has work but no share.
     private var requestsUntil = Instant.zero
     /// When connections awaiting a verdict close too; based on the last answered renewal.
@@ -65,6 +68,7 @@ package struct ConnectionQuotaCoordinator: Sendable {
         let allocation = self.holder.ask(session, term: term)
         let held = report(allocation == 0)
         self.askedAt = sentAt
+        self.unansweredAt = sentAt
         return Renewal(
             session: session, sentAt: sentAt, term: term, allocation: allocation, base: held.base,
             baseOpen: held.baseOpen, shares: held.rows)
@@ -78,6 +82,7 @@ package struct ConnectionQuotaCoordinator: Sendable {
         _ answer: RenewalAnswer, _ timing: SessionTiming, now: Instant
     ) -> Bool {
         self.endsAt = max(self.endsAt ?? .zero, answer.sentAt + timing.holderEnd)
+        if answer.sentAt == self.unansweredAt { self.unansweredAt = nil }
         self.hasLapsed = false
         self.isEnding = false
         return self.holder.adopt(answer, timing, now: now)
@@ -141,7 +146,7 @@ package struct ConnectionQuotaCoordinator: Sendable {
         }
         if now < self.requestsUntil, now >= self.askedAt + Self.requestInterval {
             self.askedAt = now
-            actions.append(.ask)
+            if self.unansweredAt == nil { actions.append(.ask) }
         }
         return actions
     }

@@ -160,6 +160,22 @@ def test_growth(rig: ShortcutRig) -> None:
     rig.check("at most 5 connections", len(first.sessions) <= 5, len(first.sessions))
 
 
+def test_crossed_hosts(rig: ShortcutRig) -> None:
+    """Two recipients need different hosts after one transaction, and have only one connection."""
+    rig.relay.settings["delivery"]["connections_per_destination"] = 1
+    replies = iter([None, "451 4.3.0 Try later", "452 4.5.3 Too many recipients"])
+    first = rig.add_host(script=lambda stage, _: next(replies, None) if stage == "rcpt" else None)
+    second = rig.add_host()
+    rig.dns.put(first.name, "MX", f"1 {first.name}.", f"2 {second.name}.")
+    taken, deferred, surplus = (rig.recipient(first.name) for _ in range(3))
+    second.replies[surplus] = "451 4.3.0 Try later"
+    rig.start()
+    rig.relay.send(taken, deferred, surplus)
+    for host, to in ((first, taken), (first, surplus), (second, deferred)):
+        rig.delivered(host, to)
+    rig.equal("connections", (len(first.sessions), len(second.sessions)), (1, 1))
+
+
 def test_message_limits(rig: ShortcutRig) -> None:
     """A host takes one message on each connection."""
     rig.start()

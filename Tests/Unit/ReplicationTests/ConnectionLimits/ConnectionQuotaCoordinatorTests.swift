@@ -106,6 +106,18 @@ struct ConnectionQuotaCoordinatorTests {
         #expect(asks == [[.ask], [], [.ask], [], [.ask], [.ask], []])
     }
 
+    @Test func `it asks again only once the leader has answered`() throws {
+        let (_, group) = try self.group()
+        var coordinator = ConnectionQuotaCoordinator()
+        coordinator.request(now: group.now)
+        let sent = self.renewal(&coordinator, group, 0, ConnectionQuotaCounter())
+        let (later, lapse) = (group.now + .seconds(1), group.now + .seconds(3))
+        #expect(self.tick(&coordinator, group, lapsesAt: lapse, now: later) == [])
+        let answer = RenewalAnswer(session: sent.session, sentAt: sent.sentAt, term: sent.term)
+        #expect(!self.take(&coordinator, answer, later))
+        #expect(self.tick(&coordinator, group, lapsesAt: lapse, now: later + .seconds(1)) == [.ask])
+    }
+
     @Test func `a session that is let go is not renewed, another is`() {
         var coordinator = ConnectionQuotaCoordinator()
         let (old, new) = (SessionID(raw: 1), SessionID(raw: 2))
