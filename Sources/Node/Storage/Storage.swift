@@ -157,6 +157,9 @@ package final class Storage: Sendable {
     /// Below this much free space, `level` is low.
     package var lowWaterBytes: Int { self.core.pool.lowWaterBytes }
 
+    /// Rows that no checkpoint has saved must fit into the reserve. Nil: it has its full size.
+    package var unsavedBytesMax: Int? { self.core.pool.options.segmentRange?.upperBound }
+
     // MARK: Reading and upkeep.
 
     /// Identifies the read of a body that waits for the disk now; nil if none does.

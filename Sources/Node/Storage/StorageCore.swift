@@ -167,7 +167,7 @@ final class StorageCore: @unchecked Sendable {
             do throws(FileFault) {
                 return try file.write(record)
             } catch {
-                guard error.isFull, try self.pool.releaseReserve() else { throw error }
+                guard error.isFull, try self.pool.reserve.release() else { throw error }
             }
         }
     }

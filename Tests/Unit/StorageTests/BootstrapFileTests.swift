@@ -130,16 +130,16 @@ struct BootstrapFileTests {
         let directory = TemporaryDirectory()
         let files = FaultyFiles()
         let (storage, _) = try self.open(directory, files: files)
-        #expect(storage.core.pool.reserveBytes > 0)
+        #expect(storage.core.pool.reserve.bytes > 0)
         files.plan = FaultyFiles.Plan(call: .write, nth: files.count(.write) + 1, errno: ENOSPC)
         try storage.keepBootstrap(self.record)
-        #expect(storage.core.pool.reserveBytes == 0)
+        #expect(storage.core.pool.reserve.bytes == 0)
         storage.close()
 
         let second = TemporaryDirectory()
         let full = FaultyFiles()
         let (other, _) = try self.open(second, files: full)
-        while try other.core.pool.releaseReserve() {}
+        while try other.core.pool.reserve.release() {}
         full.plan = FaultyFiles.Plan(call: .write, nth: full.count(.write) + 1, errno: ENOSPC)
         let refusal = #expect(throws: StorageError.self) { try other.keepBootstrap(self.record) }
         guard case .full? = refusal else {

@@ -62,7 +62,7 @@ struct CheckpointTests {
     {
         let rig = try Rig()
         let pool = rig.storage.core.pool
-        #expect(rig.told.until { _ in pool.reserveBytes == smallOptions().reserveBytes })
+        #expect(rig.told.until { _ in pool.reserve.bytes == smallOptions().reserveBytes })
         let file = CheckpointFile(directory: rig.directory.path)
         let connection = try file.open()
         let writer = CheckpointWriter(file: file, connection: connection, pool: pool)
@@ -75,7 +75,10 @@ struct CheckpointTests {
         var steps = 0
         var answer = writer.take(RowBatch([RowChange(key: [1], row: nil)]), nil)
         while answer == .next || answer == .again {
-            if answer == .again { steps += 1 }
+            if answer == .again {
+                steps += 1
+                #expect(pool.reserve.bytes == 0)
+            }
             answer = writer.take(big, nil)
         }
         guard case .failed(.full) = answer else {
@@ -83,7 +86,7 @@ struct CheckpointTests {
             return
         }
         #expect(steps > 0)
-        #expect(pool.reserveBytes == 0)
+        #expect(pool.reserve.bytes == smallOptions().reserveBytes)
         // What stood stands.
         #expect(try connection.number("SELECT count(*) FROM row") == 1)
         #expect(try file.meta(connection) == first)
@@ -161,7 +164,7 @@ struct SpaceTests {
         #expect(
             first.told.until { _ in
                 first.storage.core.pool.spareCount == 2
-                    && first.storage.core.pool.reserveBytes == smallOptions().reserveBytes
+                    && first.storage.core.pool.reserve.bytes == smallOptions().reserveBytes
             })
         first.body(1, 2000)
         #expect(first.durable(first.entry(1)))

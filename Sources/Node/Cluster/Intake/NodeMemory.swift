@@ -141,6 +141,9 @@ extension Node {
         scale(&limits.log.keptBytesMax)
         scale(&limits.log.snapshotBytesMax)
         scale(&limits.checkpointBytes)
+        if let most = self.storage.unsavedBytesMax {
+            limits.checkpointBytes = min(limits.checkpointBytes, UInt64(most))
+        }
         self.snapshots.limits = limits
         self.bodies.recent.capacity = limit.scaled(BodyCache.bytesMax)
         self.tables.recent.stepBytes = limit.scaled(self.tables.recent.stepBytes)

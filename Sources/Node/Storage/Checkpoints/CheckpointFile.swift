@@ -180,10 +180,11 @@ struct CheckpointFile {
         }
     }
 
-    /// The file size, including free pages.
+    /// The file size, less its free pages.
     func byteCount(_ connection: SQLiteConnection) throws(SQLiteFault) -> Int {
         let pages = try connection.number("PRAGMA page_count") ?? 0
-        return Int(pages * (try connection.number("PRAGMA page_size") ?? 0))
+        let free = try connection.number("PRAGMA freelist_count") ?? 0
+        return Int((pages - free) * (try connection.number("PRAGMA page_size") ?? 0))
     }
 
     /// Writes all rows and the meta into a new file. SQLite does not sync it.

@@ -249,6 +249,17 @@ final class CheckpointWriter: @unchecked Sendable {
 
     /// Writes one part. On the checkpoint thread only.
     func take(_ rows: RowBatch, _ last: CheckpointMeta?) -> CheckpointAnswer {
+        let answer = self.write(rows, last)
+        guard answer != .next, answer != .again else { return answer }
+        do {
+            try self.pool.reserve.takeBack(from: .checkpoint)
+        } catch {
+            if answer == .saved { return .failed(error.storageError) }
+        }
+        return answer
+    }
+
+    private func write(_ rows: RowBatch, _ last: CheckpointMeta?) -> CheckpointAnswer {
         if let fault = self.interruption.take() { return self.undo(fault) }
         do {
             if !self.connection.isInTransaction { try self.file.begin(self.connection) }
@@ -276,7 +287,8 @@ final class CheckpointWriter: @unchecked Sendable {
         }
         guard fault.isFull else { return .failed(fault.storageError(path: self.file.path)) }
         do {
-            return try self.pool.releaseReserve() ? .again : .failed(.full(path: self.file.path))
+            return try self.pool.reserve.release(to: .checkpoint)
+                ? .again : .failed(.full(path: self.file.path))
         } catch {
             return .failed(error.storageError)
         }

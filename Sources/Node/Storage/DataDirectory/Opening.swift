@@ -118,7 +118,7 @@ struct Opening {
                 node: node, incarnation: incarnation, cluster: cluster,
                 hasData: file.exists || !self.generations().isEmpty
                     || self.files.list(pool.journal).contains { $0.hasSuffix(".seg") })
-        _ = try pool.fillReserve(to: pool.fullReserveBytes)
+        try pool.reserve.open(atLeast: pool.fullReserveBytes)
 
         let bodies = Bodies()
         let old = OldFiles(
@@ -156,6 +156,7 @@ struct Opening {
         try self.dropOthers(than: rows)
         self.dropDeadStreams(bodies)
         try self.recycleEmpty(pool, bodies, appliedIndex: checkpoint?.appliedIndex ?? 0)
+        try pool.reserve.open(atLeast: pool.fullReserveBytes)
         let storage = Storage(
             core: StorageCore(
                 pool: pool, bodies: bodies,
@@ -198,7 +199,7 @@ struct Opening {
                 try self.files.syncDirectory(self.directory)
                 return connection
             } catch let fault as SQLiteFault {
-                guard fault.isFull, try pool.releaseReserve() else { throw fault }
+                guard fault.isFull, try pool.reserve.release() else { throw fault }
             }
         }
     }

@@ -76,23 +76,32 @@ final class JournalCompactor: @unchecked Sendable {
     func run() {
         while !self.isClosing {
             do throws(FileFault) {
-                try self.dropReplaced()
-                try self.lookAfterSpace()
-                try self.evacuateSegments()
-                try self.lookAfterOldFiles()
+                while try self.runRound(), !self.isClosing {}
+                try self.pool.reserve.takeBack(from: .compaction)
             } catch {
-                if error.isFull {
-                    self.full()
-                } else {
-                    self.core.fault(error.storageError)
-                    return
-                }
+                return self.core.fault(error.storageError)
             }
             _ = self.wake.wait(timeout: self.pool.options.upkeepInterval) { w -> Bool? in
                 guard w.wanted || w.closing else { return nil }
                 w.wanted = false
                 return true
             }
+        }
+    }
+
+    /// Does all that is due. Returns true if the disk was full, and the reserve has made room.
+    private func runRound() throws(FileFault) -> Bool {
+        do throws(FileFault) {
+            try self.dropReplaced()
+            try self.lookAfterSpace()
+            try self.evacuateSegments()
+            try self.lookAfterOldFiles()
+            return false
+        } catch {
+            guard error.isFull else { throw error }
+            self.isFull = true
+            try self.old.giveUp()
+            return try self.pool.reserve.release(to: .compaction)
         }
     }
 
@@ -117,15 +126,10 @@ final class JournalCompactor: @unchecked Sendable {
                 break
             }
         }
+        try self.pool.reserve.takeBack()
         let free = try self.core.measureSpace()
-        let reserve = self.pool.fullReserveBytes
-        if self.pool.reserveBytes < reserve, !isShort,
-            free > self.pool.lowWaterBytes + reserve - self.pool.reserveBytes
-        {
-            _ = try self.pool.fillReserve(to: reserve)
-        }
         let level: SpaceLevel =
-            if self.pool.reserveBytes < reserve {
+            if self.pool.reserve.isInUse {
                 .reserve
             } else if isShort || free < self.pool.lowWaterBytes || self.isFull {
                 .low
@@ -134,16 +138,6 @@ final class JournalCompactor: @unchecked Sendable {
             }
         if free >= self.pool.lowWaterBytes { self.isFull = false }
         self.core.set(level, self.events)
-    }
-
-    private func full() {
-        self.isFull = true
-        do throws(FileFault) {
-            try self.old.giveUp()
-            _ = try self.pool.releaseReserve()
-        } catch {
-            self.core.fault(error.storageError)
-        }
     }
 
     // MARK: Segments.

@@ -1,4 +1,4 @@
-// SegmentPool.swift - the journal's files: preallocated spares, sealed segments, the reserve.
+// SegmentPool.swift - the journal's files: preallocated spares and sealed segments.
 //
 // Takes     the writer's requests for a new file; files that the compactor has emptied.
 // Gives     preallocated files; a level when space runs out.
@@ -22,7 +22,6 @@ final class SegmentPool: Sendable {
         var spares: [SpareFile] = []
         var sealed: [SealedSegment] = []
         var nextSpare = 1
-        var reserveBytes = 0
         var sizing: SegmentSizing
         /// The size of new segments.
         var segmentBytes: Int
@@ -32,6 +31,7 @@ final class SegmentPool: Sendable {
     let journal: String
     let options: StorageOptions
     let files: any FileSystem
+    let reserve: DiskReserve
     private let monitor: Monitor<State>
 
     init(directory: String, options: StorageOptions, files: any FileSystem) {
@@ -39,6 +39,7 @@ final class SegmentPool: Sendable {
         self.journal = directory + "/journal"
         self.options = options
         self.files = files
+        self.reserve = DiskReserve(directory: directory, files: files)
         let sizing = SegmentSizing(options)
         self.monitor = Monitor(State(sizing: sizing, segmentBytes: sizing.wantedBytes))
     }
@@ -57,9 +58,14 @@ final class SegmentPool: Sendable {
 
     var segmentBytes: Int { self.monitor.withLock { $0.segmentBytes } }
 
+    private var checkpointBytes: Int { self.monitor.withLock { $0.sizing.checkpointBytes } }
+
     /// Below this much free space no new bodies are taken.
-    var lowWaterBytes: Int {
-        self.options.lowWaterBytes(checkpoint: self.monitor.withLock { $0.sizing.checkpointBytes })
+    var lowWaterBytes: Int { self.options.lowWaterBytes(checkpoint: self.checkpointBytes) }
+
+    /// What the reserve should have, with segments and checkpoint of the present size.
+    var fullReserveBytes: Int {
+        self.options.reserveBytes(forSegments: self.segmentBytes, checkpoint: self.checkpointBytes)
     }
 
     func noteFilled(_ bytes: Int, in time: Duration) {
@@ -72,7 +78,13 @@ final class SegmentPool: Sendable {
     /// node keeps what it has: another process might take what it gave up.
     func resize() throws(FileFault) {
         let room = try self.files.space(self.directory).free - self.lowWaterBytes
-        guard room > 0 else { return }
+        guard room > 0 else {
+            // The reserve of a queue that has left must not keep new mail out.
+            let needed = self.fullReserveBytes
+            guard needed > 0, room + self.reserve.bytes > needed else { return }
+            _ = try self.reserve.resize(to: needed)
+            return
+        }
         let (old, wanted) = self.monitor.withLock { ($0.segmentBytes, $0.sizing.wantedBytes) }
         let count = self.options.youngSegments + self.options.spareSegments + 2
         var bytes = wanted
@@ -81,12 +93,14 @@ final class SegmentPool: Sendable {
         {
             bytes = max(old, bytes / 2)
         }
-        let reserve = self.options.reserveBytes(forSegments: bytes)
-        if bytes > old, try !self.fillReserve(to: reserve) { return }
+        let reserve = self.options.reserveBytes(
+            forSegments: bytes, checkpoint: self.checkpointBytes)
+        let held = self.reserve.goalBytes
+        if reserve > held, try !self.reserve.resize(to: min(reserve, held + room)) { return }
         self.monitor.withLock { $0.segmentBytes = bytes }
         // A command that reserves no space leaves the node's files alone.
         guard reserve > 0, bytes == wanted || bytes > old else { return }
-        if bytes == wanted, self.reserveBytes > reserve { try self.cutReserve(to: reserve) }
+        if bytes == wanted, held > reserve { _ = try self.reserve.resize(to: reserve) }
         for _ in 0..<self.monitor.withLock({ $0.spares.count { $0.bytes != bytes } }) {
             guard try self.makeSpare(), let spare = self.takeSpare(where: { $0.bytes != bytes })
             else { return }
@@ -187,13 +201,19 @@ final class SegmentPool: Sendable {
             while taken == nil {
                 if try self.makeSpare() {
                     taken = self.takeSpare()
-                } else if try !self.releaseReserve() {
-                    throw StorageError.full(path: self.journal)
+                } else if try !self.reserve.release() {
+                    break
                 }
             }
-            guard let spare = taken else { throw StorageError.full(path: self.journal) }
-            while least > spare.bytes, try !self.extend(spare.descriptor, spare.bytes, to: least) {
-                guard try self.releaseReserve() else { throw StorageError.full(path: self.journal) }
+            guard let spare = taken ?? self.takeSpare() else {
+                throw StorageError.full(path: self.journal)
+            }
+            while least > spare.bytes,
+                try !self.files.extend(spare.descriptor, from: spare.bytes, to: least)
+            {
+                guard try self.reserve.release() else {
+                    throw StorageError.full(path: self.journal)
+                }
             }
             let path = self.journal + "/" + Self.segmentName(number)
             try self.files.rename(spare.path, to: path)
@@ -220,52 +240,7 @@ final class SegmentPool: Sendable {
         }
     }
 
-    /// Returns false, and leaves the file at its `size`, if the disk is full.
-    private func extend(_ descriptor: Int32, _ size: Int, to bytes: Int) throws(FileFault) -> Bool {
-        do {
-            try self.files.allocate(descriptor, bytes: bytes)
-            return true
-        } catch {
-            guard error.isFull else { throw error }
-            try self.files.truncate(descriptor, bytes: size)
-            return false
-        }
-    }
-
     deinit {
         for spare in self.monitor.withLock({ $0.spares }) { self.files.close(spare.descriptor) }
-    }
-
-    // MARK: The reserve.
-
-    private var reservePath: String { self.directory + "/reserve" }
-    var reserveBytes: Int { self.monitor.withLock { $0.reserveBytes } }
-    /// What the reserve should have, with segments of the present size.
-    var fullReserveBytes: Int { self.options.reserveBytes(forSegments: self.segmentBytes) }
-
-    /// Makes the reserve at least this large. False: no space.
-    func fillReserve(to bytes: Int) throws(FileFault) -> Bool {
-        let descriptor = try self.files.open(self.reservePath, .createIfMissing)
-        defer { self.files.close(descriptor) }
-        var size = try self.files.size(descriptor)
-        if size < bytes, try self.extend(descriptor, size, to: bytes) { size = bytes }
-        self.monitor.withLock { $0.reserveBytes = size }
-        return size >= bytes
-    }
-
-    /// Releases the room for one segment. Returns false if none is left.
-    func releaseReserve() throws(FileFault) -> Bool {
-        let left = self.reserveBytes
-        guard left > 0 else { return false }
-        let step = max(self.segmentBytes, StorageOptions.segmentBytesLeast, left / 4)
-        try self.cutReserve(to: max(0, left - step))
-        return true
-    }
-
-    private func cutReserve(to bytes: Int) throws(FileFault) {
-        let descriptor = try self.files.open(self.reservePath, .readWrite)
-        defer { self.files.close(descriptor) }
-        try self.files.truncate(descriptor, bytes: bytes)
-        self.monitor.withLock { $0.reserveBytes = bytes }
     }
 }

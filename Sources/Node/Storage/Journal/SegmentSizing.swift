@@ -9,7 +9,7 @@ struct SegmentSizing {
     private static let lifetime = Duration.seconds(60)...Duration.seconds(3600)
 
     let range: ClosedRange<Int>
-    /// A checkpoint may rewrite its whole file, and the reserve must have room for that.
+    /// To free a segment, a checkpoint may have to rewrite this much.
     var checkpointBytes = 0
     private var forLoad: Int
 
@@ -46,7 +46,7 @@ extension StorageOptions {
         return options
     }
 
-    /// Journal, reserve and low-water mark together take at most a third of a small volume.
+    /// With a short queue, journal, reserve and mark take at most a third of a small volume.
     func fitted(toVolume bytes: Int) -> StorageOptions {
         guard let range = self.segmentRange else { return self }
         let most = max(range.lowerBound, ((bytes / 64) >> 20) << 20)
@@ -57,14 +57,16 @@ extension StorageOptions {
         return options
     }
 
-    /// On a small volume, the mark rises with the checkpoint: if all mail is deferred, its rows
-    /// grow, and SQLite keeps the old pages until the commit.
+    /// On a small volume, the mark rises with the checkpoint, so that a snapshot has room.
     func lowWaterBytes(checkpoint bytes: Int) -> Int {
         guard self.segmentRange != nil, self.lowWaterBytes > 0 else { return self.lowWaterBytes }
         return min(StorageOptions().lowWaterBytes, self.lowWaterBytes + 2 * bytes)
     }
 
-    func reserveBytes(forSegments bytes: Int) -> Int {
-        self.reserveBytes * bytes / self.segmentBytes
+    /// If all mail is deferred, a checkpoint's rows may double, and SQLite keeps the old pages
+    /// until the commit.
+    func reserveBytes(forSegments bytes: Int, checkpoint: Int = 0) -> Int {
+        let forJournal = self.reserveBytes * bytes / self.segmentBytes
+        return min(self.reserveBytes, max(forJournal, 3 * checkpoint))
     }
 }

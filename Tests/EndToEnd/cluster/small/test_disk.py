@@ -7,6 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+from cluster.small.backlog_rig import LONG_ORCPT, BacklogRig
 from kit import releases
 from kit.node import Node
 from kit.rig import Rig
@@ -27,6 +28,20 @@ def noise(megabytes: int) -> bytes:
     return b"Subject: Noise\r\n\r\n" + text.replace(b"\n", b"\r\n")
 
 
+def mount_small_volume(rig: Rig) -> None:
+    data = rig.relay.data
+    data.mkdir()
+    run(rig.folder, "mount", "-t", "tmpfs", "-o", "size=256000000,mode=700", "v", str(data))
+    rig.callback(run, rig.folder, "umount", "--lazy", str(data))
+
+
+def take_free_space(node: Node) -> None:
+    """As another program's log would."""
+    with contextlib.suppress(OSError), (node.data / "other").open("ab", buffering=0) as file:
+        for _ in range(256):
+            file.write(bytes(1 << 20))
+
+
 def test_small_until_there_is_load(rig: Rig) -> None:
     node = rig.relay
     for _ in range(7):
@@ -44,9 +59,7 @@ def test_small_until_there_is_load(rig: Rig) -> None:
 def test_a_small_volume_fills_and_drains(rig: Rig) -> None:
     """More is under way at once than the volume holds."""
     node, content = rig.relay, noise(20)
-    node.data.mkdir()
-    run(rig.folder, "mount", "-t", "tmpfs", "-o", "size=256000000,mode=700", "v", str(node.data))
-    rig.callback(run, rig.folder, "umount", "--lazy", str(node.data))
+    mount_small_volume(rig)
     node.settings["delivery"]["enabled"] = False
     rig.start()
 
@@ -64,6 +77,37 @@ def test_a_small_volume_fills_and_drains(rig: Rig) -> None:
     node.settings["delivery"]["enabled"] = True
     node.restart()
     rig.host.wait_for(to for to, code in codes.items() if code == 250)
+    wait_for("room", lambda: node.request("/readyz").status == 200)
+    rig.deliver(node.port)
+
+
+@pytest.mark.root
+@pytest.mark.parametrize("lists", [10, pytest.param(500, marks=pytest.mark.long)])
+def test_another_file_takes_the_volume(rig: BacklogRig, lists: int) -> None:
+    """After each stop, the file also takes what the node has left free."""
+    node, rig.parameters, rig.domains = rig.relay, LONG_ORCPT, 1
+    mount_small_volume(rig)
+    rig.start()
+    for _ in range(lists):
+        rig.accepted(rig.send_list(node, 100))
+    rig.wait_until_deferred(100 * lists)
+    take_free_space(node)
+    for _ in range(5):
+        node.restart()
+        node.stop()
+        take_free_space(node)
+    node.start()
+    rig.defer_again(100 * lists)
+    rig.figures.append(run(node.data, "du", "-k", "reserve", "queue.1.sqlite").replace("\n", ", "))
+    node.restart()
+    rig.host.keeps_records, rig.host.script = True, lambda *_: None
+    node.retry()
+    rig.wait_until_deferred()
+    rig.host.wait_for(rig.deferred)
+    node.restart()
+    rig.wait_until_empty()
+    rig.equal("duplicates", rig.host.duplicates, 0)
+    (node.data / "other").unlink()
     wait_for("room", lambda: node.request("/readyz").status == 200)
     rig.deliver(node.port)
 
