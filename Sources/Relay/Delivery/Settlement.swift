@@ -45,7 +45,9 @@ extension DeliveryLoop {
         if connection.isChunked, connection.session.refusals[0] == .finalDot {
             piece.bodiesSent += 1
         }
-        if destination.host.hop?.fallback != nil { piece.noteAnswers(result) }
+        if destination.host.hop?.fallback != nil {
+            piece.noteAnswers(result, at: connection.session.refusals[0])
+        }
         if self.resendsReport(piece, after: result[0], on: connection) { return true }
         let host = circumstances.host
         var classifier = RefusalClassifier(connection, piece)
@@ -58,9 +60,7 @@ extension DeliveryLoop {
             self.endDeferrals(at: destination)
         } else if destination.host.hop?.fallback != nil,
             steps.verdicts.count == piece.positions.count,
-            self.fallBack(
-                piece, after: steps.verdicts.map(\.verdict), from: destination,
-                isAtMail: result[0].refusal != nil && connection.session.refusals[0] == .mail)
+            self.fallBack(piece, after: steps.verdicts.map(\.verdict), from: destination)
         {
             return classifier.excusesHost
         }
@@ -77,6 +77,7 @@ extension DeliveryLoop {
         if !steps.newConnection.isEmpty {
             var rest = piece.rest(steps.newConnection)
             rest.restarts = piece.restarts + 1
+            rest.lastVerdict = steps.binding ?? rest.lastVerdict
             destination.putBack(rest)
         }
         if steps.verdicts.contains(where: { $0.verdict.kind == .deferred }) {
@@ -92,6 +93,8 @@ extension DeliveryLoop {
         var moving: (positions: [Int], verdict: Verdict)?
         var nextTransaction: [Int] = []
         var newConnection: [Int] = []
+        /// See `NextStep.newConnection`.
+        var binding: Verdict?
         var ownTransaction: [Int] = []
     }
 
@@ -122,7 +125,9 @@ extension DeliveryLoop {
                 if steps.moving == nil { steps.moving = ([], verdict) }
                 steps.moving?.positions.append(position)
             case .nextTransaction: steps.nextTransaction.append(position)
-            case .newConnection: steps.newConnection.append(position)
+            case .newConnection(let binding):
+                steps.newConnection.append(position)
+                steps.binding = binding ?? steps.binding
             case .ownTransaction: steps.ownTransaction.append(position)
             }
         }

@@ -130,9 +130,9 @@ struct Piece {
     var tried: [IPAddress] = []
     /// The result if no other host can be tried.
     var lastVerdict: Verdict?
-    /// A host has answered its transaction in this attempt, so that host was not unreachable.
-    var wasAnswered = false
-    /// That answer was a 5yz, so no fallback gets it.
+    /// Its last transaction ended with a refusal of MAIL, so no recipient or content is the cause.
+    var endedAtMail = false
+    /// A host has refused it in this attempt, with 5yz or for a mailbox. No fallback gets it.
     var wasRefused = false
     /// Reconnects after failures caused by the previous connection.
     var restarts = 0
@@ -201,7 +201,7 @@ struct Piece {
     func rest(_ positions: [Int]) -> Piece {
         var rest = Piece(self.work, .list(positions))
         rest.tried = self.tried
-        rest.wasAnswered = self.wasAnswered
+        rest.endedAtMail = self.endedAtMail
         rest.wasRefused = self.wasRefused
         rest.lastVerdict = self.lastVerdict
         rest.isFromPostmaster = self.isFromPostmaster
@@ -210,9 +210,10 @@ struct Piece {
     }
 
     /// Remembers what decides whether a fallback may get it.
-    mutating func noteAnswers(_ result: ClientResult) {
+    mutating func noteAnswers(_ result: ClientResult, at stage: ClientStage) {
+        self.endedAtMail = result[0].refusal != nil && stage == .mail
         for i in 0..<self.positions.count {
-            self.wasAnswered = self.wasAnswered || result[i].isAnswer
+            if case .ownTransaction = result[i] { self.wasRefused = true }
             self.wasRefused = self.wasRefused || result[i].refusal?.isPermanent == true
         }
     }

@@ -166,11 +166,16 @@ struct PaceSnapshot: Sendable {
                 .siteAlert, "\(key.site) has refused mail from \(key.sourceText): \(said)",
                 remedy: "correct what the reply names, \(resume)")
         }
-        let isLimit = tuner.state.replies.last?.replyClass == .rateLimited
-        let step = isLimit ? "wait for the pause to end" : "ask to be delisted as the reply says"
+        let stop = "stop the mail that caused it"
+        let remedy =
+            switch tuner.state.replies.last?.replyClass {
+            case .rateLimited: "\(stop), wait for the pause to end"
+            case .policyAuth:
+                "correct what the reply names, such as the address's reverse name (PTR), \(resume)"
+            case _: "\(stop), ask to be delisted as the reply says, \(resume)"
+            }
         return StatusReason(
-            .sourceBlocked, "\(key.site) blocks \(key.sourceText): \(said)",
-            remedy: "stop the mail that caused it, \(isLimit ? step : "\(step), \(resume)")")
+            .sourceBlocked, "\(key.site) blocks \(key.sourceText): \(said)", remedy: remedy)
     }
 }
 

@@ -11,8 +11,9 @@ enum NextStep {
     case move(Verdict)
     /// Retry in the next transaction, together with the other such recipients.
     case nextTransaction
-    /// Retry on a new connection, together with the other such recipients.
-    case newConnection
+    /// Retry on a new connection, together with the other such recipients. `binding` is a refusal
+    /// that keeps them from other addresses if no connection opens.
+    case newConnection(binding: Verdict?)
     /// Retry in a transaction that has no other recipient.
     case ownTransaction
 }
@@ -43,11 +44,13 @@ struct NextStepRules {
             let annotated = origin.annotate(verdict, judgement)
             return judgement.endsAttempt && !changesFamily ? .settle(annotated) : .move(annotated)
         case .newConnection:
-            guard case .pause = judgement.action, let reply = ending.refusal else {
-                return .newConnection
-            }
+            guard let reply = ending.refusal else { return .newConnection(binding: nil) }
             let verdict = Verdict(.deferred, reply, by: .host, at: self.host)
-            return .settle(origin.annotate(verdict, judgement))
+            if case .pause = judgement.action {
+                return .settle(origin.annotate(verdict, judgement))
+            }
+            let binds = judgement.replyClass.keepsAddress && judgement.action != .fewerMessages
+            return .newConnection(binding: binds ? judgement.annotate(verdict, source: nil) : nil)
         case .nextTransaction: return .nextTransaction
         case .ownTransaction: return .ownTransaction
         }
@@ -77,7 +80,7 @@ struct NextStepRules {
         case .nextTransaction: return .nextTransaction
         case .ownTransaction: return .ownTransaction
         case .newConnection(let reply, let speaker):
-            if self.canRestart { return .newConnection }
+            if self.canRestart { return .newConnection(binding: nil) }
             return self.moved(Verdict(.deferred, reply, by: speaker, at: self.host))
         }
     }

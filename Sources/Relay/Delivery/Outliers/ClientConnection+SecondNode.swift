@@ -2,8 +2,9 @@
 //
 // Takes     failures before the mail, writes that are not acknowledged, results of transactions.
 // Gives     the destination's symptom; reports to the queue; which node retries refused mail.
-// Never     sends mail to another node at once after a host has taken its content.
+// Never     sends mail to another node at once if the host may have accepted it.
 
+import MailPolicy
 import MailQueue
 import NIOCore
 import Networking
@@ -21,6 +22,9 @@ struct UnacknowledgedWrite {
 }
 
 extension ClientConnection {
+    /// The usual delay of greylisting.
+    private static let greylistingAge = Duration.seconds(300)
+
     func noteSymptom(of failure: ClientFailure) {
         self.destination.approach.symptom =
             switch failure.stage {
@@ -95,11 +99,35 @@ extension ClientConnection {
         }
         guard !reply.isPermanent, verdict.scope != .source, !lease.keepsAddress,
             verdict.facts[text: .source].flatMap({ IPAddress($0) }) == nil,
-            piece.lastVerdict?.replyClass?.keepsAddress != true
+            !piece.keepsAddress
         else { return verdict }
         var passed = verdict
-        passed.facts[number: .nextNode] = NextNode.another.rawValue
+        passed.facts[number: .nextNode] = self.deferred(piece, of: lease, verdict).rawValue
         return passed
+    }
+
+    /// Reports a run of 4yz that name no cause in our address, and says which node tries next.
+    private func deferred(_ piece: Piece, of lease: Lease, _ verdict: Verdict) -> NextNode {
+        let (isProbe, isFirst) = (lease.opinion.isProbe, lease.earlierNextNode == nil)
+        // Greylisting need not say what it is. RFC 3463 §3.4: x.3.z is a fault of the system.
+        if !isProbe, self.hostRole != .smartHost, verdict.reply.enhanced?.subject != 3,
+            isFirst || SystemClock.wallTime() - lease.delivery.acceptedAt < Self.greylistingAge
+        {
+            return .same
+        }
+        let kind = verdict.replyClass ?? .unknown
+        guard kind == .temporary || kind == .unknown, let path = lease.path else { return .another }
+        // The way to a fallback counts and reports for itself.
+        let isRun =
+            self.destination.host.hop?.fallback == nil
+            && self.owner.countDeferral(verdict, of: piece, at: self.destination) == .bypass
+        if isProbe || isRun, !lease.hasReportedRefusal {
+            lease.hasReportedRefusal = true
+            let failure = PathFailure(.refused, DeliveryLoop.text(verdict.reply))
+            self.leaseSource.report(.failed(path, failure, of: lease.delivery.id))
+        }
+        // A probe was sent here for our sake, so it must not wait for a retry.
+        return isProbe && isFirst ? .anotherAtOnce : .another
     }
 }
 

@@ -87,6 +87,11 @@ extension Lease {
     }
 }
 
+extension Piece {
+    /// As `Lease.keepsAddress`, for this attempt.
+    var keepsAddress: Bool { self.lastVerdict?.replyClass?.keepsAddress == true }
+}
+
 extension Destination {
     /// Ascending.
     private var waitingPaths: [MailPath] {
@@ -135,6 +140,7 @@ extension Destination {
         for path in self.waitingPaths {
             self.owner.leaseSource.report(.failed(path, failure, of: nil))
         }
+        for piece in self.take(where: \.keepsAddress) { self.owner.putOff(piece) }
         let pieces = self.take { $0.lease?.path != nil }
         guard !pieces.isEmpty else { return }
         self.owner.log.notice(
@@ -151,7 +157,8 @@ extension Destination {
         var verdict = Verdict(.deferred, reply)
         verdict.facts[number: .nextNode] = NextNode.anotherAtOnce.rawValue
         let pieces = self.take { piece in
-            piece.lease.map { $0.path == nil && $0.earlierNextNode != .anotherAtOnce } ?? false
+            guard let lease = piece.lease, !piece.keepsAddress else { return false }
+            return lease.path == nil && lease.earlierNextNode != .anotherAtOnce
         }
         for piece in pieces { self.owner.conclude(piece, verdict) }
     }

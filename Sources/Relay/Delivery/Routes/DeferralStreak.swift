@@ -2,6 +2,7 @@
 //
 // Takes     the transactions that a host has deferred since it last accepted one; the time.
 // Gives     whether the deferred mail goes to the fallback, and whether other mail follows it.
+//           Without a fallback, `bypass` has the cluster compare this node with the others.
 // Durable   nothing: every node finds out for itself.
 
 import Pace

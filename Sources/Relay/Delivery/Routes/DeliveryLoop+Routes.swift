@@ -60,16 +60,8 @@ extension DeliveryLoop {
                 "destination": "\(destination.name)", "fallback": "\(fallback.name)",
                 "reply": "\(Self.text(reply))",
             ])
-        var passed: [Piece] = []
-        for piece in destination.takeAll() {
-            let stays =
-                switch piece.work {
-                case .mail: piece.wasAnswered
-                // A fallback need not know the mailboxes.
-                case .probe: true
-                }
-            if stays { self.putOff(piece) } else { passed.append(piece) }
-        }
+        let passed = destination.takeForFallback()
+        for piece in destination.takeAll() { self.putOff(piece) }
         self.passToFallback(passed, from: destination)
         return true
     }
@@ -80,20 +72,13 @@ extension DeliveryLoop {
     /// - Parameter verdicts: they cover all its recipients.
     /// - Returns: false if the caller must still settle the piece.
     func fallBack(
-        _ piece: Piece, after verdicts: [Verdict], from destination: Destination,
-        isAtMail: Bool = false
+        _ piece: Piece, after verdicts: [Verdict], from destination: Destination
     ) -> Bool {
         guard destination.host.hop?.fallback != nil, !destination.isAbandoned, !self.isStopping,
             !piece.wasRefused, let lease = piece.lease, let verdict = verdicts.first,
             verdicts.allSatisfy({ $0.allowsFallback(isRouted: destination.hostOptions.isRouted) })
         else { return false }
-        if self.deferralStreaks.count >= HostCircuitBreaker.Limit.hosts {
-            self.deferralStreaks = [:]
-        }
-        let now = SystemClock.bootTime()
-        let step = self.deferralStreaks[destination.name, default: DeferralStreak(since: now)].add(
-            lease.mail(at: piece.positions[0]), isAtMail: isAtMail,
-            isRateLimit: verdict.replyClass == .rateLimited, at: now)
+        let step = self.countDeferral(verdict, of: piece, at: destination)
         // A second node tries this host before the fallback gets the mail.
         if step != .wait, lease.wantsSecondRefusal,
             piece.bodiesSent == 0, verdict.replyClass?.keepsAddress != true
@@ -117,9 +102,22 @@ extension DeliveryLoop {
                 "id": "\(lease.delivery.id.message.text)", "destination": "\(destination.name)",
                 "reply": "\(Self.text(verdict.reply))",
             ])
-        let untried = destination.take { step == .bypass && $0.lease != nil && !$0.wasAnswered }
-        self.passToFallback([piece] + untried, from: destination)
+        let waiting = step == .bypass ? destination.takeForFallback() : []
+        self.passToFallback([piece] + waiting, from: destination)
         return true
+    }
+
+    func countDeferral(
+        _ verdict: Verdict, of piece: Piece, at destination: Destination
+    ) -> DeferralStreak.Step {
+        guard let lease = piece.lease else { return .wait }
+        if self.deferralStreaks.count >= HostCircuitBreaker.Limit.hosts {
+            self.deferralStreaks = [:]
+        }
+        let now = SystemClock.bootTime()
+        return self.deferralStreaks[destination.name, default: DeferralStreak(since: now)].add(
+            lease.mail(at: piece.positions[0]), isAtMail: piece.endedAtMail,
+            isRateLimit: verdict.replyClass == .rateLimited, at: now)
     }
 
     /// The host has accepted a message, so it is no longer passed over.
@@ -140,8 +138,19 @@ extension DeliveryLoop {
 }
 
 extension Destination {
-    /// Its host answers, but a fallback gets the mail.
+    /// Its host answers, but defers one message after another.
     var defersAll: Bool { self.owner.deferralStreaks[self.name]?.isBypassed == true }
+
+    /// Removes the waiting mail that no reply in this attempt keeps from a fallback. Recipient
+    /// probes stay, since a fallback need not know the mailboxes.
+    fileprivate func takeForFallback() -> [Piece] {
+        let isRouted = self.hostOptions.isRouted
+        return self.take { piece in
+            guard piece.lease != nil, !piece.wasRefused else { return false }
+            guard let last = piece.lastVerdict, last.kind == .deferred else { return true }
+            return last.allowsFallback(isRouted: isRouted)
+        }
+    }
 }
 
 extension Verdict {

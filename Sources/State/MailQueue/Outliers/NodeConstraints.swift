@@ -104,7 +104,7 @@ extension MailQueue {
         let able = self.sessions.indices.filter { isAlive($0) && self.maySend($0, on: way.path) }
         if let last, last.replyClass?.keepsAddress == true {
             let same = able.filter {
-                way.isSound(self.sessions[$0].node)
+                way.isSound(self.sessions[$0].node) && !self.isBlockedForSetup($0, way, now)
                     && self.hasAddress($0, of: last, lastNode: row.lastNode, way.path.pool)
             }
             if !same.isEmpty { return .bound(same) }
@@ -288,9 +288,16 @@ extension MailQueue {
         let isStopped = { (source: String) in records[source: source]?.stop(at: now) != nil }
         guard !self.nodes[Int(node)].sources.pools.isEmpty else {
             return self.outliers.addresses[node]?.contains(where: isStopped)
-                ?? isStopped(PaceKey.source(ofNode: self.nodes[Int(node)].name))
+                ?? self.isBlockedForSetup(index, way, now)
         }
         return self.sources(ofNode: Int(node), in: way.path.pool).allSatisfy(isStopped)
+    }
+
+    /// Such a block lasts until somebody repairs the node, so no mail waits for its address.
+    private func isBlockedForSetup(_ index: Int, _ way: Way, _ now: QueueTime) -> Bool {
+        guard self.pace.nodeCount > 0 else { return false }
+        let source = PaceKey.source(ofNode: self.nodes[Int(self.sessions[index].node)].name)
+        return self.pace[site: way.site][source: source]?.stop(at: now) != nil
     }
 
     /// Only mail can show that a refusal has ended. If it has not, another node sends that mail.

@@ -164,7 +164,13 @@ extension MailQueue {
         else { return false }
         let node = UInt16(index)
         switch report {
-        case .failed, .probeFailed: return true
+        case .probeFailed: return true
+        case .failed(let path, let failure, _):
+            // A host that defers a whole backlog must not cost a command for each message.
+            guard failure.symptom == .refused, let own = self.outliers.paths[path]?[node],
+                own.isRefusal, !own.isProven
+            else { return true }
+            return now - own.at >= PathRecord.Limit.refusing
         case .sendsFrom(let addresses):
             return self.nodes.count > 1 && addresses != self.outliers.addresses[node] ?? []
         case .confirmed(let path, let failure):
@@ -173,6 +179,7 @@ extension MailQueue {
                 >= (failure.symptom == .refused ? record.refusedUntil : record.confirmedUntil)
         case .reached(let path, let proof, _):
             guard let record = self.outliers.paths[path] else { return false }
+            if proof == .answered, record.failures.allSatisfy(\.isRefusal) { return false }
             return record.awaitsSuccess(of: node, at: now)
                 || proof == .rescued && record.failures.contains { !$0.isProven }
         }

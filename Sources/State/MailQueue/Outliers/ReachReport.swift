@@ -10,7 +10,7 @@ package enum Symptom: UInt8, Sendable, CaseIterable {
     /// The DNS says that the domain does not exist, or takes no mail.
     case missingDomain
     case connection, tls, signIn
-    /// A route's host lets the node in, and refuses its mail.
+    /// The host lets the node in, and refuses or defers its mail.
     case refused
     /// The host does not acknowledge what an open connection sends.
     case transfer

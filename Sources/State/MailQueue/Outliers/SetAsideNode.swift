@@ -44,7 +44,7 @@ package struct SetAsideNode: Equatable, Sendable {
             case .connection: "check the firewall, the routes and the free descriptors of"
             case .tls: "check the CA certificates and the clock of"
             case .signIn: "check the route's credentials on"
-            case .refused: "let the host relay for"
+            case .refused: "find out why the host refuses"
             case .transfer: "check the MTU of"
             }
         return "\(check) \(self.node); it comes back by itself"

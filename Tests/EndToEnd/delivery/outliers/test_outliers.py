@@ -6,6 +6,7 @@ rules, and the benchmark sick-node the times.
 
 import contextlib
 import itertools
+import threading
 import time
 
 import pytest
@@ -62,6 +63,11 @@ class Fleet(Rig):
     def pass_through(self, relay: Node, domain: str) -> str:
         """The address from which a new message arrives."""
         return self.arrived(self.submit(relay, domain)).session.source
+
+    def wait_for_deferrals(self, recipient: str, count: int = 1) -> None:
+        """Until the queue has them. The host and the log know of a deferral earlier."""
+        wait_for(f"deferral {count} of {recipient}",
+                 lambda: len(self.relay.events(to=recipient, event="deferred")) >= count)
 
     def logged(self, message: str) -> list[str]:
         """A node's name for each of its lines."""
@@ -139,6 +145,7 @@ def test_dead_domains(rig: Fleet) -> None:
     for count, domain in enumerate([rig.domain("127.0.0.3"), "missing.test"], start=1):
         a.send(rig.recipient(domain))
         wait_for("a suspension", lambda n=count: len(rig.logged("destination suspended")) >= n)
+    wait_for("the log of a", lambda: len(a.logged("mail handed to another node")) >= 2)
     rig.equal("first failures", rig.logged("mail handed to another node"), ["a", "a"])
     rig.check("a second node to suspend", "a" not in rig.logged("destination suspended"))
     rig.dns.put("null.test", "MX", "0 .")
@@ -157,9 +164,16 @@ def test_resolver_denies_everything(rig: Fleet) -> None:
 
 
 def test_slow_greeting(rig: Fleet) -> None:
+    def greet_late(stage: str, _: Session) -> None:
+        if stage == "connect":
+            time.sleep(11)
+            wait_for("a to give up", lambda: a.logged("mail handed to another node"))
+
     a, *_ = rig.open()
-    rig.host.script = lambda stage, _: time.sleep(11 * (stage == "connect"))
+    rig.host.script = greet_late
     rig.pass_through(a, "routed.test")
+    # The second node reports the delay after the host has the message.
+    rig.wait_until_empty()
     rig.equal("the source once the delay is known", rig.pass_through(a, "routed.test"),
               SOURCES["a"])
     rig.equal("nodes that gave up", rig.logged("mail handed to another node"), ["a"])
@@ -178,9 +192,9 @@ def test_smart_host_refuses_all(rig: Fleet) -> None:
     a, *_ = rig.open(domains=["*"])
     refuse(rig, DENIED, *SOURCES)
     first = rig.submit(a, "routed.test")
-    wait_for("a second refusal", lambda: len(a.events(to=first, event="deferred")) == 2)
+    rig.wait_for_deferrals(first, 2)
     second = rig.submit(a, "routed.test")
-    wait_for("its deferral", lambda: a.events(to=second, event="deferred"))
+    rig.wait_for_deferrals(second)
     wait_for("its line in a log", lambda: any(relay.attempts(second) for relay in rig.relays))
     rig.equal("nodes that have tried it", [r.name for r in rig.relays if r.attempts(second)], ["a"])
 
@@ -195,6 +209,45 @@ def test_fallback_needs_two_nodes(rig: Fleet) -> None:
     spare.mail_for(rig.submit(a, "routed.test"))
 
 
+def test_fallback_after_a_used_connection(rig: Fleet) -> None:
+    """The host goes down between two messages of one connection."""
+    def take_one(stage: str, _: Session) -> str | None:
+        if stage == "dot":
+            wait_for("the second message", both_queued.is_set)
+        return "421 4.3.2 Service not available" if rig.host.mails else None
+
+    spare, both_queued = rig.enter_context(contextlib.closing(NextHost())), threading.Event()
+    rig.relay.settings["route"][0]["fallback"] = [
+        {"via": f"smtp://{LOOPBACK}:{spare.port}", "tls": "none"}]
+    rig.relay.settings["delivery"]["connections_per_destination"] = 1
+    rig.host.script = take_one
+    rig.start()
+    rig.submit(rig.relay, "routed.test")
+    wait_for("the first transaction", lambda: rig.host.times("rcpt"))
+    second = rig.submit(rig.relay, "routed.test")
+    both_queued.set()
+    line = wait_for("its attempt", lambda: rig.relay.attempts(second))[0]
+    rig.check("mail at the fallback", second in spare.mails, line)
+
+
+def test_rate_limit_on_a_used_connection(rig: Fleet) -> None:
+    def shut_out(stage: str, session: Session) -> str | None:
+        if session.source != SOURCES["c"]:
+            return None
+        if rig.host.refusals:
+            raise ConnectionResetError
+        return "421 4.7.0 Rate limit exceeded" if stage == "rcpt" else None
+
+    _, _, c = rig.open()
+    rig.pass_through(c, "routed.test")
+    rig.wait_until_empty()
+    rig.host.script = shut_out
+    to = rig.submit(c, "routed.test")
+    rig.equal("the attempts", wait_for("an attempt", lambda: [
+        (relay.name, line.get("class")) for relay in rig.relays for line in relay.attempts(to)]),
+        [("c", "rate_limited")])
+
+
 def test_listed_address(rig: Fleet) -> None:
     a, _, c = rig.open()
     domain, senders = rig.domain(), (f"app@shop{n}.test" for n in itertools.count())
@@ -202,8 +255,12 @@ def test_listed_address(rig: Fleet) -> None:
     wait_for("the block", lambda: rig.submit(c, domain, sender=next(senders))
              and SOURCES["c"] in a.notes("source_blocked"))
     refused = {event.recipients[0] for event in rig.host.refusals}
+    for to in refused:
+        rig.wait_for_deferrals(to)
     a.retry()
     wait_for("their retries on c", lambda: all(len(c.attempts(to)) >= 2 for to in refused))
+    for to in refused:
+        rig.wait_for_deferrals(to, 2)
     for relay in rig.relays:
         rig.pass_through(relay, domain)
     rig.equal("mail that changed its address", refused & set(rig.host.mails), set())
@@ -220,23 +277,52 @@ def test_no_reverse_name(rig: Fleet) -> None:
     rig.start()
     a, b, c = rig.relays
     domain, senders = rig.domain(), (f"app@shop{n}.test" for n in itertools.count())
+    grey = rig.recipient(domain)
+    rig.host.replies[grey] = "450 4.2.0 Greylisted"
+    c.send(grey)
+    rig.wait_for_deferrals(grey)
+    rig.host.replies.clear()
     rig.host.script = lambda stage, session: (
         NAMELESS if stage == "rcpt" and session.helo == "c.relay.test" else None)
     wait_for("c to be named", lambda: rig.submit(c, domain, sender=next(senders))
              and "blocks node c" in a.notes("source_blocked"))
     for relay in rig.relays:
         rig.pass_through(relay, domain)
+    status = a.run("cluster", "status", "-o", "json").stdout
+    rig.check("a remedy that fits", "(PTR)" in status and "delisted" not in status, status)
+    a.retry()
+    rig.arrived(grey)
     rig.host.script = lambda stage, _: NAMELESS if stage == "rcpt" else None
     wait_for("a second block to pause all", lambda: rig.submit(b, domain, sender=next(senders))
              and "blocks our address" in a.notes("source_blocked"))
 
 
-def test_deferred_mail_changes_node(rig: Fleet) -> None:
+def test_host_defers_one_node(rig: Fleet) -> None:
+    def arrives_after_refusal(recipient: str) -> bool:
+        rig.arrived(recipient)
+        return any(recipient in event.recipients for event in rig.host.refusals)
+
     a, _, c = rig.open()
     rig.host.script = lambda stage, session: (
         "451 4.3.0 scanner error" if stage == "dot" and session.source == SOURCES["c"] else None)
-    to = rig.submit(c, rig.domain())
-    wait_for("its deferral", lambda: a.events(to=to, event="deferred"))
+    domain = rig.domain()
+    deferred = [rig.submit(c, domain) for _ in range(3)]
+    for to in deferred:
+        rig.wait_for_deferrals(to)
     a.retry()
-    rig.arrived(to)
-    rig.equal("attempts of c", len(c.attempts(to)), 1)
+    rig.host.wait_for(deferred)
+    rig.equal("attempts of c", len(rig.host.refusals), 3)
+    wait_for("c to be set aside", lambda: rig.submit(c, domain) and "scanner error" in named(a))
+    wait_for("a probe, which arrives too", lambda: arrives_after_refusal(rig.submit(c, domain)))
+    refuse(rig, DENIED)
+    wait_for("c to send again", lambda: rig.pass_through(c, domain) == SOURCES["c"])
+
+
+def test_greylisting_in_other_words(rig: Fleet) -> None:
+    a, _, c = rig.open()
+    refuse(rig, "451 Temporary failure", *SOURCES)
+    to = rig.submit(c, rig.domain())
+    rig.wait_for_deferrals(to)
+    refuse(rig, DENIED)
+    a.retry()
+    rig.equal("the source", rig.arrived(to).session.source, rig.host.refusals[0].session.source)
