@@ -164,6 +164,8 @@ package struct Settings: Hashable, Sendable {
         package var dovecot: ServiceAddress?
         /// Dovecot checks the passwords of users whom it sends on to another host.
         package var authProxyChecksPasswords = false
+        /// See `Listener.acceptsAnyLogin`.
+        package var authAcceptsAny = false
         /// The authority of client certificates; "": none are asked for.
         package var clientCA = ""
         /// Patterns of the certificates' names; empty: any.

@@ -74,7 +74,7 @@ struct Serve: AsyncParsableCommand {
             LogLines(label: label, sink: sink, logLevel: level)
         }
         let log = Logger(label: "posthouse")
-        log.warn(of: settings.nodeWarnings + shortages)
+        log.warn(of: settings.warnings + shortages)
         if let unused {
             log.warning(
                 "starting without the stored settings of the cluster",

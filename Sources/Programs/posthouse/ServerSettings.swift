@@ -80,7 +80,7 @@ extension Server: SettingsConsumer {
         Task { await self.services.queue.retry(faulty) }
         await self.services.status.review(await self.loadedCertificates())
         if cause == .signal { self.logger.notice("settings reloaded") }
-        self.logger.warn(of: fresh.nodeWarnings + shortages)
+        self.logger.warn(of: fresh.warnings + shortages)
         Self.warnOfTrust(fresh, self.logger)
         if waiting.isEmpty { return }
         self.logger.warning(

@@ -73,7 +73,11 @@ final class SessionRules: Sendable {
     /// The cluster's first user brings AUTH without a reload.
     var options: ServerOptions { self.signIn.hasUsers ? self.withAuth : self.withoutAuth }
 
-    var authOffer: AuthOffer { self.dovecot?.offer ?? self.signIn.authOffer }
+    var authOffer: AuthOffer {
+        // With SCRAM, the server must prove that it knows the password.
+        if self.listener.acceptsAnyLogin { return .passwords }
+        return self.dovecot?.offer ?? self.signIn.authOffer
+    }
 
     /// Whether the client may relay to any domain without AUTH.
     func trusts(_ caller: Caller) -> Bool { self.listener.range(trusting: caller) != nil }

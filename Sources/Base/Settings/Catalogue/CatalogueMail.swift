@@ -71,6 +71,11 @@ extension Catalogue {
                     + "`proxy`. Set it only if no passdb of "
                     + "that Dovecot has `nopassword`; otherwise any password would do."),
             Key(
+                "auth_accept_any", .flag, \.authAcceptsAny, of: initial, effect: .reload,
+                "For applications that insist on a login. true: listeners without TLS offer AUTH "
+                    + "to the clients that may relay anyway. An unknown name passes with any "
+                    + "password, and is ignored. It has no effect with Dovecot."),
+            Key(
                 "client_ca", .file, \.clientCA, of: initial, effect: .reload,
                 "PEM file with the CA whose client certificates may relay."),
             Key(

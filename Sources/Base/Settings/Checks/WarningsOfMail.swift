@@ -82,6 +82,9 @@ extension Warnings {
 
     mutating func authentication() {
         let settings = self.settings
+        // No setting shows the users that the cluster keeps.
+        let mayHaveStoredUsers =
+            settings.isClustered || self.places.storedTables.contains("listener")
         for (index, listener) in settings.listeners.enumerated()
         where listener.mode == .submission && listener.offersSignIn {
             if listener.tls == .off, listener.plainAuthClients.isEmpty {
@@ -91,7 +94,7 @@ extension Warnings {
                         + "and may do so under TLS only",
                     "set tls, certificate and key")
             } else if !settings.relay.offersAuth, settings.relay.clientCA.isEmpty,
-                !settings.isClustered  // the settings do not show the cluster's users
+                !mayHaveStoredUsers
             {
                 self.warn(
                     "listener[\(index)].mode",
@@ -100,7 +103,9 @@ extension Warnings {
                     "set relay.users or relay.auth, unless posthouse user add --cluster keeps them")
             }
         }
-        let hasWay = settings.listeners.contains { $0.tls != .off || !$0.plainAuthClients.isEmpty }
+        let hasWay = settings.listeners.contains {
+            $0.tls != .off || !$0.plainAuthClients.isEmpty || $0.acceptsAnyLogin(settings.relay)
+        }
         if settings.relay.offersAuth && !settings.listeners.isEmpty && !hasWay {
             self.warn(
                 settings.relay.users.isEmpty ? "relay.auth" : "relay.users",

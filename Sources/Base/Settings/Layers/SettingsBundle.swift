@@ -12,6 +12,10 @@ package struct SettingsBundle: Hashable, Sendable {
     package static let fileBytesMax = 32 << 20
     /// Larger files are compressed, so that long lists of addresses fit.
     private static let plainFileBytesMax = 64 << 10
+    /// How the keys end that name a certificate, a private key or a secret.
+    private static let credentialEndings = [
+        "certificate", "ca", "key", "password_file", "secret_file", "token_file",
+    ]
 
     /// TOML in one spelling. Where it says "cluster:NAME", `files` has the file or the secret.
     package var text = ""
@@ -122,9 +126,14 @@ package struct SettingsBundle: Hashable, Sendable {
     }
 
     /// The paths of the files that `text` names, as the operator wrote them.
-    package func namedFiles() throws(SettingsFaults) -> [String] {
+    ///
+    /// - Parameter onlyCredentials: certificates, keys and secrets; no lists, aliases or users.
+    package func namedFiles(onlyCredentials: Bool = false) throws(SettingsFaults) -> [String] {
         let settings = try SettingsParser.written(in: [self.document(version: nil)], path: "")
-        let values = settings.flatMap(\.values).filter { $0.key.content == .file }
+        let values = settings.flatMap(\.values).filter { value in
+            let isCredential = Self.credentialEndings.contains { value.key.name.hasSuffix($0) }
+            return value.key.content == .file && (isCredential || !onlyCredentials)
+        }
         return Set(values.compactMap(\.reference)).sorted()
     }
 

@@ -16,6 +16,8 @@ struct Place: Hashable {
 struct Places {
     let mainFile: String
     var otherFiles: [String] = []
+    /// The tables in which the cluster's settings count.
+    var storedTables: [String] = []
     /// By path, as `relay.allow[2]` or `listener[1].tls`. A default has no entry.
     var written: [String: Place] = [:]
 

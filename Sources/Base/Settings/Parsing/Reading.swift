@@ -63,6 +63,8 @@ struct Reading {
     init(_ documents: [SettingsDocument], mainFile: String, isLayer: Bool = false) {
         (self.documents, self.isLayer) = (documents, isLayer)
         self.places = Places(mainFile: mainFile, otherFiles: documents.compactMap(\.file))
+        self.places.storedTables =
+            documents.filter { $0.storedSources != nil }.flatMap(\.entries).map(\.key)
         self.unknownTables()
         if let node = self.single(Catalogue.node, .init()) {
             self.settings.node = node

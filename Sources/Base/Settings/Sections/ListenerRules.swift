@@ -10,6 +10,11 @@ extension Settings.Listener {
 
     /// The networks that may relay here without signing in.
     package func networks(_ relay: Settings.Relay) -> [AddressRange] { self.allow ?? relay.allow }
+
+    /// Whether those networks are offered AUTH here, and may give a name that no user has.
+    package func acceptsAnyLogin(_ relay: Settings.Relay) -> Bool {
+        relay.authAcceptsAny && relay.dovecot == nil && self.tls == .off && self.offersSignIn
+    }
 }
 
 extension Kind where Value == [AddressRange]? {

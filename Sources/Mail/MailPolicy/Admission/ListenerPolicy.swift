@@ -32,12 +32,15 @@ package final class ListenerPolicy: Sendable {
     }
 
     package let settings: Settings.Listener
+    /// From the clients that it trusts.
+    package let acceptsAnyLogin: Bool
     private let allow: Networks
     private let oldTLS: Networks
     private let plainAuth: Networks
 
     package init(_ listener: Settings.Listener, _ relay: Settings.Relay) {
         self.settings = listener
+        self.acceptsAnyLogin = listener.acceptsAnyLogin(relay)
         self.allow = Networks(listener.networks(relay))
         self.oldTLS = Networks(listener.oldTLSClients)
         self.plainAuth = Networks(listener.plainAuthClients)
@@ -51,13 +54,14 @@ package final class ListenerPolicy: Sendable {
     /// For `ServerSession.isExemptFromTLS`.
     package func exemptsFromTLS(_ caller: Caller) -> Bool {
         self.plainAuth.range(of: caller) != nil
+            || self.acceptsAnyLogin && self.range(trusting: caller) != nil
     }
 
     /// - Parameter hasUsers: the node has somebody who could sign in.
     package func options(hostname: String, limits: ServerLimits, hasUsers: Bool) -> ServerOptions {
         ServerOptions(
             hostname: hostname, limits: limits, offersTLS: self.settings.tls == .starttls,
-            offersAuth: hasUsers && self.settings.offersSignIn,
+            offersAuth: hasUsers && self.settings.offersSignIn || self.acceptsAnyLogin,
             requiresAuth: self.settings.mode == .submission, requiresTLS: self.settings.requiresTLS,
             hiding: Set(self.settings.hiddenExtensions))
     }

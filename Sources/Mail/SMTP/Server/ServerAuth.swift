@@ -25,6 +25,7 @@ extension ServerSession {
         if self.options.hides("AUTH \(mechanism.name)") { return .mechanismUnknown }
         if self.helo.isEmpty { return .helloFirst }
         if self.user != nil && self.mechanism != Self.byCertificate { return .authTwice }
+        if self.hasIgnoredLogin { return .authTwice }
         if self.transaction != nil { return .authInTransaction }
         if self.lacksTLS { return self.options.offersTLS ? .authNeedsTLS : .notImplemented }
         return self.options.offersAuth ? nil : .notImplemented
@@ -100,6 +101,9 @@ extension ServerSession {
         case .user(let name):
             (self.user, self.mechanism) = (name, self.attempted)
             self.say(.authenticated, into: &out)
+        case .ignored:
+            self.hasIgnoredLogin = true
+            self.say(.authIgnored, into: &out)
         case .challenge(let bytes):
             self.phase = .exchange(.delegated)
             self.sayChallenge(Base64.encode(bytes), into: &out)

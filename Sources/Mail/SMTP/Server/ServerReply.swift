@@ -27,7 +27,7 @@ package enum ServerReply: UInt8, Hashable, Sendable, CaseIterable {
     case mechanismUnknown, authRequired, tlsRequired, authNeedsTLS, authFailed
     case tooLarge, loneDot, loop, relayDenied, routedAddress, utf8Needed, earlyTalker,
         wrongProtocol
-    case xclientDenied, xclientSyntax, headerTooLarge
+    case xclientDenied, xclientSyntax, headerTooLarge, authIgnored
 
     /// The whole reply but for its line end.
     package var text: StaticString {
@@ -40,6 +40,7 @@ package enum ServerReply: UInt8, Hashable, Sendable, CaseIterable {
         case .cannotVerify: "252 2.0.0 Cannot verify a user, but will try to deliver"
         case .startTLS: "220 2.0.0 Ready to start TLS"
         case .authenticated: "235 2.7.0 Authentication successful"
+        case .authIgnored: "235 2.7.0 Login ignored, your address may send without one"
         case .goAhead: "354 End data with <CR><LF>.<CR><LF>"
         case .challengeEmpty: "334 "
         case .challengeUser: "334 VXNlcm5hbWU6"

@@ -169,6 +169,7 @@ package struct ServerSession: ~Copyable {
     package internal(set) var mechanism: String?
     /// The mechanism of the current AUTH.
     var attempted = ""
+    var hasIgnoredLogin = false
     private var errors = 0
     package private(set) var messages = 0
     /// The closing reply, sent as soon as no transaction is open.
@@ -416,6 +417,7 @@ extension ServerSession {
         self.isExtended = command.isExtended.replacing(self.isExtended) ?? false
         self.user = command.login.replacing(self.mechanism == nil ? self.user : nil)
         self.mechanism = nil
+        self.hasIgnoredLogin = false
         self.phase = .awaiting(.greeting)
         return .xclient(command)
     }

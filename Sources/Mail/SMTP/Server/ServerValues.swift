@@ -84,6 +84,8 @@ package struct AuthOffer: Equatable, Sendable {
 /// What became of an authentication, or of one step of it.
 package enum AuthDecision: Equatable, Sendable {
     case user(String)
+    /// The client hears of a success, but gains no name and no right.
+    case ignored
     /// Send this to the client, and wait for its response.
     case challenge([UInt8])
     case failed
@@ -95,7 +97,7 @@ package enum AuthDecision: Equatable, Sendable {
     /// The refusal to send; nil if there is none.
     package var refusal: ServerReply? {
         switch self {
-        case .user, .challenge: nil
+        case .user, .ignored, .challenge: nil
         case .failed: .authFailed
         case .unavailable: .authUnavailable
         case .tooMany: .tooManyAuthFailures

@@ -2,7 +2,7 @@
 
 import API
 import Primitives
-package import Settings
+import Settings
 
 struct ConfigCheck {
     let certificates: CertificateCheck
@@ -20,7 +20,7 @@ struct ConfigCheck {
                 remedy: "store it with posthouse config apply, or remove it")
         }
         self.warnings = [
-            settings.nodeWarnings, NextHostCheck(settings: settings).warnings(),
+            settings.warnings, NextHostCheck(settings: settings).warnings(),
             ProxyCheck.warnings(settings), KeyCheck.warnings(settings, isNode: isNode), ignored,
         ].flatMap(\.self)
     }
@@ -39,14 +39,5 @@ struct ConfigCheck {
         let fine = Check(.ok, "certificate", "no certificate has a fault or expires soon")
         return (general.isEmpty ? [Check(.ok, "settings", "no faults")] : general)
             + (certificates.isEmpty ? [fine] : certificates)
-    }
-}
-
-extension Settings {
-    /// Where the cluster keeps a listener, it also keeps the users, which no setting shows.
-    package var nodeWarnings: [SettingsFault] {
-        self.warnings.filter {
-            $0.file?.hasPrefix("cluster version") != true || !$0.what.hasSuffix("name no users")
-        }
     }
 }

@@ -162,7 +162,7 @@ package struct RelayOptions: ParsableArguments {
             if listen != nil { draft.add("mode = \"relay\"") }
         }
         try SmartHost(via: self.via, variables).write(into: &draft)
-        draft.add("", "[relay]")
+        draft.add("", "[relay]", "auth_accept_any = true")
         if let networks {
             let named = networks.text.split { $0 == "," || $0.isWhitespace }.map(Self.network)
             var seen: Set<String> = []

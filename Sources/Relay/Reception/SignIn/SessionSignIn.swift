@@ -60,6 +60,9 @@ extension SessionHandler {
             let isRight = Secrets.equal(SHA256.digest(password).bytes, key.hash)
             return self.decide(isRight ? .user(name) : .failed, for: user, credential)
         }
+        if credential.stored == .none, self.session.isTrusted, rules.listener.acceptsAnyLogin {
+            return self.decide(.ignored, for: user)
+        }
         let bound = NIOLoopBound(self, eventLoop: context.eventLoop)
         self.shared.authenticator.check(
             password, against: credential, from: self.client, on: context.eventLoop,
