@@ -101,11 +101,7 @@ package enum LocalSubmission {
                 switch error.code {
                 case ENOSPC, EDQUOT: "free disk space"
                 case EROFS: "make it writable (for a systemd service: ReadWritePaths)"
-                case ENOENT:
-                    "name your relay with POSTHOUSE_DATA or POSTHOUSE_CONFIG, or set its "
-                        + "relay.drop_folder and create it for the relay's user and group with "
-                        + "mode 3777"
-                case EACCES: "create it for the relay's user and group with mode 3777"
+                case ENOENT, EACCES: "create it for the relay's user and group with mode 3777"
                 case _: "check the disk"
                 }
             throw CommandFailure(.tryAgain, Human.safe("\(error); \(remedy), then send again"))

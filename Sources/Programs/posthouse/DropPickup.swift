@@ -35,6 +35,7 @@ actor DropPickup {
     private let node: NodeAccess
     private let messages: MessageService
     private let logger: Logger
+    private let data: String
     private var settings: Settings
     private var isRunning = false
     private var isStopping = false
@@ -57,6 +58,7 @@ actor DropPickup {
 
     init(_ settings: Settings, node: NodeAccess, messages: MessageService, logger: Logger) {
         self.node = node
+        self.data = settings.node.data
         self.settings = settings
         self.messages = messages
         self.logger = logger
@@ -90,9 +92,14 @@ actor DropPickup {
             watch.cancel()
             self.isRunning = false
         }
-        while !self.isStopping, !self.settings.relay.dropFolder.isEmpty {
+        while !self.isStopping {
+            let folder = DropFolder(path: self.settings.relay.dropFolder)
+            await BlockingWork.run { [data = self.data] in folder.updateClaim(ofRelay: data) }
+            // A reload may have come meanwhile.
+            guard folder.path == self.settings.relay.dropFolder else { continue }
+            if folder.path.isEmpty { return }
             do {
-                try await self.scan(DropFolder(path: self.settings.relay.dropFolder))
+                try await self.scan(folder)
             } catch {
                 self.warn(of: error)
             }

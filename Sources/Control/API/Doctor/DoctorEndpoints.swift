@@ -6,7 +6,8 @@ extension API {
         summary: "Checks the settings, routes, certificates and clocks of all nodes, and the DNS.",
         answer: DoctorDocument.self, errors: .ofReading,
         details: "Each node connects to its next hops, and sends no mail. That can take two "
-            + "minutes. Failed checks are answered with 200 too.")
+            + "minutes. Failed checks are answered with 200 too. For the role `read`, a node "
+            + "signs in at unchanged routes at most once an hour.")
 }
 
 package struct DoctorDocument: Document {

@@ -35,6 +35,7 @@ package struct ConfigApplyRequest: Document {
     package var text: String?
     package var files: [File]?
     package var bundle: String?
+    package var isRefresh: Bool?
     package var options = ConfigChangeOptions()
 
     package init() {}
@@ -44,6 +45,9 @@ package struct ConfigApplyRequest: Document {
         visitor.visitIfPresent("files", &self.files, "The files that `text` names.")
         visitor.visitIfPresent(
             "bundle", &self.bundle, "Instead of `text` and `files`: both, as an export has them.")
+        visitor.visitIfPresent(
+            "refresh", &self.isRefresh,
+            "Ignore, with a warning, a file whose content a later version has replaced.")
         self.options.visitMembers(&visitor)
     }
 }

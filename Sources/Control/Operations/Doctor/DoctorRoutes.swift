@@ -6,7 +6,10 @@ package import HTTPServer
 extension RouteList<DoctorService> {
     package static var doctor: Self {
         var routes = Self()
-        routes.add(API.doctor) { service, _, _ in try await service.run() }
+        routes.add(API.doctor) { service, call, _ in
+            // `check route` needs this permission too.
+            try await service.run(mayRepeatLogins: call.caller.role?.has(.operateCluster) == true)
+        }
         return routes
     }
 }

@@ -2,7 +2,8 @@
 //
 // Order     each node checks its own machine. Meanwhile the asked node checks what all share.
 // Format    a peer answers `doctor.check` with a `DoctorDocument` as JSON, and `doctor.time` with
-//           its wall clock in milliseconds, as decimal digits.
+//           its wall clock in milliseconds, as decimal digits. The request of `doctor.check` is
+//           the byte 1 if the caller may repeat logins.
 // See       Checkup, which runs the checks of `posthouse check` for it.
 
 package import API
@@ -15,7 +16,7 @@ import Synchronization
 /// The checks that a node shares with the commands.
 package protocol DoctorChecks: Sendable {
     /// The settings, certificates and routes of this node.
-    func machine(_ layers: LayeredSettings) async -> [DoctorDocument.Check]
+    func machine(_ layers: LayeredSettings, mayRepeatLogins: Bool) async -> [DoctorDocument.Check]
     /// The DNS records of the sending domains.
     func senders(_ settings: Settings, _ cluster: ClusterDocument) async -> DoctorDocument
 }
@@ -39,7 +40,8 @@ package final class DoctorService: Sendable {
     private let audit: AuditService
     // `any`: the checks are in the commands' target.
     private let checks = Mutex<(any DoctorChecks)?>(nil)
-    private let running = Mutex<Task<DoctorDocument, Never>?>(nil)
+    /// By `mayRepeatLogins`.
+    private let running = Mutex<[Bool: Task<DoctorDocument, Never>]>([:])
 
     package init(
         _ node: NodeAccess, status: StatusService, config: ConfigService, seal: SealKeyService,
@@ -63,33 +65,33 @@ package final class DoctorService: Sendable {
             let reloader = self.config.reloader
             let current = await reloader.current
             let faults = await BlockingWork.run { Self.faults(in: reloader.path, current) }
-            let found = await checks.machine(current.layered)
+            let found = await checks.machine(current.layered, mayRepeatLogins: request.bytes == [1])
                 .filter { faults.isEmpty || $0.check != "settings" || $0.remedy != nil }
             return DoctorDocument(checks: faults + found).json.bytes
         }
     }
 
     /// Callers who come during a run share it, so their number adds no load to the next hosts.
-    func run() async throws(NodeError) -> DoctorDocument {
+    func run(mayRepeatLogins: Bool) async throws(NodeError) -> DoctorDocument {
         guard let checks = self.checks.withLock({ $0 }) else { throw .starting }
         let task = self.running.withLock { running in
             let task =
-                running
+                running[mayRepeatLogins]
                 ?? Task {
-                    defer { self.running.withLock { $0 = nil } }
-                    return await self.gather(checks)
+                    defer { self.running.withLock { $0[mayRepeatLogins] = nil } }
+                    return await self.gather(checks, request: mayRepeatLogins ? [1] : [])
                 }
-            running = task
+            running[mayRepeatLogins] = task
             return task
         }
         return await task.value
     }
 
-    private func gather(_ checks: some DoctorChecks) async -> DoctorDocument {
+    private func gather(_ checks: some DoctorChecks, request: [UInt8]) async -> DoctorDocument {
         let settings = await self.config.reloader.current.settings
         let cluster = ClusterDocument(await self.status.status())
         let clocks = await self.clocks(against: cluster.node)
-        let machines = Task { await self.machines() }
+        let machines = Task { await self.machines(request) }
         let senders = await checks.senders(settings, cluster)
         let seal = await self.sealKey(settings)
         let parts = [Self.health(cluster), await machines.value, senders.checks, [clocks, seal]]
@@ -120,8 +122,8 @@ package final class DoctorService: Sendable {
     }
 
     /// What several nodes have found is listed once.
-    private func machines() async -> [Check] {
-        let answers = await self.node.askMembers(.checkMachine, [], timeout: Self.peerTimeout)
+    private func machines(_ request: [UInt8]) async -> [Check] {
+        let answers = await self.node.askMembers(.checkMachine, request, timeout: Self.peerTimeout)
         var all: [Check] = []
         for (name, answer) in answers {
             for check in Self.checks(in: answer) {

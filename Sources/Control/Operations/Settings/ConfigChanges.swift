@@ -14,6 +14,8 @@ import Tables
 
 package enum ConfigChange: Sendable {
     case apply(SettingsBundle)
+    /// Like `apply`, but no file returns to a content that it had before.
+    case refresh(SettingsBundle)
     case rollBack(to: UInt64)
     /// - Parameter again: also the objects that were adopted before.
     case adopt(again: Bool)
@@ -73,7 +75,7 @@ extension ConfigService {
         let own = try? SettingsParser.load(self.reloader.path, over: bundle, version: nil).settings
         let settings = await self.reloader.current.settings
         let known = Set(settings.warnings.map(\.what))
-        plan.document.warnings = (own?.warnings ?? []).filter { !known.contains($0.what) }
+        plan.document.warnings += (own?.warnings ?? []).filter { !known.contains($0.what) }
             .map { $0.text(in: self.reloader.path) }
         if let own { plan.document.warnings += try await self.node.checkAccounts(against: own) }
         if options.force != true, own?.cluster?.copies != settings.cluster?.copies {
@@ -167,6 +169,9 @@ extension ConfigService {
         do {
             switch change {
             case .apply(let given): return try given.completed(from: present)
+            case .refresh(let given):
+                return try self.withoutOldCopies(given, over: present, &plan).completed(
+                    from: present)
             case .rollBack(let number):
                 return try self.bundle(of: Self.find(number, in: plan.earlier))
             case .adopt:
@@ -177,6 +182,25 @@ extension ConfigService {
         } catch let faults as SettingsFaults {
             throw APIError(.badSettings, faults.description)
         }
+    }
+
+    /// A colleague may have stored a newer file from another machine, or rolled this one back.
+    private func withoutOldCopies(
+        _ given: SettingsBundle, over present: SettingsBundle?, _ plan: inout ConfigPlan
+    ) -> SettingsBundle {
+        var bundle = given
+        bundle.files = given.files.filter { present?.files[$0.key] != $0.value }
+        for row in plan.earlier.dropLast().reversed() where !bundle.files.isEmpty {
+            // A version whose secrets are lost has nothing to compare.
+            guard let old = try? self.bundle(of: row) else { continue }
+            for name in bundle.files.keys.sorted() where old.files[name] == bundle.files[name] {
+                bundle.files[name] = nil
+                plan.document.warnings.append(
+                    "\(name) is left out: it is the copy of version \(row.number), which was "
+                        + "replaced since. To return to it, add --force")
+            }
+        }
+        return bundle
     }
 
     private func check(
@@ -216,6 +240,7 @@ extension ConfigService {
         let verb =
             switch change {
             case .apply: "apply"
+            case .refresh: "refresh"
             case .rollBack(let number): "rollback to \(number)"
             case .adopt: "adopt"
             }

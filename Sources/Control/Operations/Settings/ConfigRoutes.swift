@@ -34,7 +34,9 @@ extension RouteList<ConfigService> {
                 let body = try ConfigApplyRequest(
                     request: await call.json(limit: Self.applyBytesMax))
                 let bundle = try SettingsBundle(body)
-                return Response(json: try await service.make(call, .apply(bundle), body.options))
+                let change: ConfigChange =
+                    body.isRefresh == true ? .refresh(bundle) : .apply(bundle)
+                return Response(json: try await service.make(call, change, body.options))
             })
         routes.add(API.rollbackConfig) { service, call, input in
             try await service.make(call, .rollBack(to: input.body.version), input.body.options)

@@ -1,6 +1,7 @@
 // DropFolder+Finding.swift - the drop folder that this machine's relay looks at.
 //
-// Order     $POSTHOUSE_DROP_FOLDER; else the relay's settings; else the standard path.
+// Order     $POSTHOUSE_DROP_FOLDER; else the relay's settings; else the standard path, if a relay
+//           has claimed it.
 
 import CommandIO
 import Sendmail
@@ -12,14 +13,15 @@ extension DropFolder {
         Self.find(terminal) ?? DropFolder(path: Self.standardPath)
     }
 
-    /// Fails if the settings show that nobody would pick the mail up.
+    /// Fails if nobody would pick the mail up.
     static func forSending(_ terminal: Terminal) throws(CommandFailure) -> DropFolder {
         if let folder = Self.find(terminal) { return folder }
         throw CommandFailure(
             .tryAgain,
-            "the relay takes no mail from sendmail; set relay.drop_folder in "
-                + "\(Human.safe(Self.settingsFile(terminal))) to a folder of the relay's user and "
-                + "group with mode 3777, reload, then send again")
+            "the relay takes no mail from sendmail; name it with POSTHOUSE_DATA or "
+                + "POSTHOUSE_CONFIG, or set relay.drop_folder in "
+                + "\(Human.safe(Self.settingsFile(terminal))) to \(Self.standardPath), create that "
+                + "for the relay's user and group with mode 3777, and reload; then send again")
     }
 
     private static func settingsFile(_ terminal: Terminal) -> String {
@@ -30,8 +32,8 @@ extension DropFolder {
         if let path = terminal.variable(Self.variable) { return DropFolder(path: path) }
         // Most users may not read the settings, and a slip in them must not stop cron's mail.
         let settings = try? SettingsParser.machine(in: Self.settingsFile(terminal))
-        let path = settings?.relay.dropFolder ?? Self.standardPath
-        if path.isEmpty { return nil }
-        return DropFolder(path: path.hasPrefix("/") ? path : Self.standardPath)
+        let path = settings?.relay.dropFolder
+        if let path, path.hasPrefix("/") { return DropFolder(path: path) }
+        return path != "" && Self.isStandardClaimed ? DropFolder(path: Self.standardPath) : nil
     }
 }

@@ -51,6 +51,10 @@ struct ConfigApplyCommand: CLICommand {
                 .configuration,
                 "\(self.file) has no setting that a cluster keeps; to remove all, add --force")
         }
+        if !self.change.dryRun {
+            try UploadedFiles(terminal).add(
+                of: draft.bundle, base: SetupFiles.parent(of: self.file))
+        }
         var request = ConfigApplyRequest()
         request.bundle = Base64.text(draft.bundle.encoded)
         try self.change.run(terminal) { client, options throws(CommandFailure) in
@@ -102,8 +106,26 @@ struct ConfigAdoptCommand: CLICommand {
                     "note: nodes will use the cluster's copy of each certificate; after a renewal, "
                         + "run posthouse config refresh")
             }
+            // The adoption stands in any case, and `config refresh` can ask for the paths.
+            UploadedFiles(terminal).add((try? Self.newFiles(in: answer.value, client)) ?? [])
             return answer
         }
+    }
+
+    /// The certificates and secrets that the node's own files have brought.
+    private static func newFiles(in change: ConfigChangeDocument, _ client: AdminClient)
+        throws(CommandFailure) -> [String]
+    {
+        func files(_ version: UInt64) throws(CommandFailure) -> [String] {
+            if version == 0 { return [] }
+            var query = ConfigChoice()
+            query.version = version
+            let text = try client.call(API.showConfig, query: query).value.text
+            return try SettingsBundle(text: text).fileNames(onlyCredentials: true)
+        }
+        guard change.version != change.base else { return [] }
+        let before = try files(change.base)
+        return try files(change.version).filter { !before.contains($0) }
     }
 }
 

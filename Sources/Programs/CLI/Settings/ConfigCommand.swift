@@ -26,7 +26,8 @@ extension ConfigCommand: CommandWithExamples {
         CommandExample(
             "Store it for all nodes without a question.", "config apply cluster.toml --yes"),
         CommandExample(
-            "Store renewed certificates, as certbot's hook.", "config refresh /etc/letsencrypt"),
+            "Store renewed certificates, as certbot's hook.",
+            "config refresh /etc/letsencrypt/live/mail.example.com"),
         CommandExample("Print the settings, to edit and apply them.", "config show"),
         CommandExample("Tell where each value of a node comes from.", "config show --effective"),
         CommandExample("List the versions.", "config history"),

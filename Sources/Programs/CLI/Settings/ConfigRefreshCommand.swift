@@ -2,10 +2,12 @@
 //
 // Order     1 Fetch the newest version's text. 2 Read its files here. 3 Store that very text with
 //           them. If a colleague's version has come between, begin again.
+// Never     uploads a file only because the stored settings name it: others can change those.
 
 import API
 import ArgumentParser
 import CommandIO
+import Glibc
 import Primitives
 import Settings
 
@@ -14,12 +16,13 @@ struct ConfigRefreshCommand: APICommand {
 
     static let configuration = CommandConfiguration(
         commandName: "refresh",
-        abstract: "Read the certificates and other files of the stored settings anew.",
+        abstract: "Read the certificates and secrets of the stored settings anew.",
         discussion: """
-            Reads them on this machine, changes no setting, and does not ask. The cluster keeps \
-            its copy of a file that is not here. If nothing differs, no version is made.
+            Reads those that you have stored from this machine before, changes no setting, and \
+            does not ask. The cluster keeps its copy of a file that is not here, or that it has \
+            replaced with another. If nothing differs, no version is made.
             """)
-    @Argument(help: "Only these files, or the files in these folders.")
+    @Argument(help: "Only these files, of any kind, or the certificates in these folders.")
     var paths: [String] = []
     @Option(help: "The folder from which relative paths in the settings count.")
     var dir: String?
@@ -36,64 +39,92 @@ struct ConfigRefreshCommand: APICommand {
                     "the cluster keeps no settings; a node reads its own files anew with "
                         + "systemctl reload posthouse")
             }
+            let (bundle, unknown) = try self.read(present.text, api.terminal)
             var request = ConfigApplyRequest()
-            request.bundle = Base64.text(try self.bundle(present.text, api.terminal).encoded)
+            request.bundle = Base64.text(bundle.encoded)
+            request.isRefresh = self.change.force ? nil : true
             var change = self.change
             change.yes = true
             change.base = change.base ?? present.version
             do {
-                return try change.run(api.terminal) { client, options throws(CommandFailure) in
+                try change.run(api.terminal) { client, options throws(CommandFailure) in
                     request.options = options
                     return try client.call(API.applyConfig, body: request)
                 }
             } catch {
                 guard error.status == .tryAgain, attempt < Self.attemptsMax else { throw error }
+                continue
             }
+            if unknown.isEmpty { return }
+            throw CommandFailure(
+                .notPermitted,
+                "left out, since you have never stored it from here: "
+                    + "\(Human.safe(unknown.joined(separator: ", "))); if the cluster is to have "
+                    + "it, run posthouse config refresh FILE once")
         }
     }
 
-    private func bundle(_ text: String, _ terminal: Terminal) throws(CommandFailure)
-        -> SettingsBundle
+    /// - Returns: also the paths of the files that this user has not chosen.
+    private func read(_ text: String, _ terminal: Terminal) throws(CommandFailure)
+        -> (SettingsBundle, unknown: [String])
     {
         var bundle = SettingsBundle(text: text)
-        let names: [String]
-        do { names = try bundle.namedFiles() } catch {
-            throw CommandFailure(.badData, "\(error); use the nodes' release")
-        }
-        let wanted = try self.paths.map(SetupFiles.absolute).map { $0.split(separator: "/") }
+        var unknown: [String] = []
+        let uploaded = UploadedFiles(terminal)
+        let credentials = try bundle.fileNames(onlyCredentials: true)
+        let wanted = try self.paths.map(SetupFiles.absolute).map(UploadedFiles.parts)
         let folder = try self.dir.map(SetupFiles.absolute)
-        for name in names {
+        for name in try bundle.fileNames(onlyCredentials: wanted.isEmpty) {
             guard let path = name.hasPrefix("/") ? name : folder.map({ "\($0)/\(name)" }) else {
                 guard wanted.isEmpty else { continue }
                 throw CommandFailure(
                     .usage, "the settings name \(Human.safe(name)); give its folder with --dir")
             }
-            let parts = path.split(separator: "/")
-            let depth = wanted.filter { parts.starts(with: $0) }.map(\.count).max()
-            guard wanted.isEmpty || depth != nil else { continue }
-            // Whoever may change the settings must not get at this machine's other files.
-            if let depth, parts.dropFirst(depth).contains("..") {
-                terminal.tell("warning: \(Human.safe(path)) is not read, since it has \"..\"")
+            let parts = UploadedFiles.parts(of: path)
+            let isNamed = wanted.contains(parts)
+            let isInFolder = wanted.contains {
+                parts.starts(with: $0) && !parts.dropFirst($0.count).contains("..")
+            }
+            guard wanted.isEmpty || isNamed || isInFolder && credentials.contains(name) else {
                 continue
             }
-            do {
-                bundle.files[name] = try FileAccess.system.read(path)
-                terminal.tell("read \(Human.safe(path))")
-            } catch {
-                let what = "\(Human.safe(path)) \(error.text)"
-                guard error == .missing else {
-                    throw CommandFailure(
-                        error == .notPermitted ? .notPermitted : .inputOutput, what)
-                }
-                terminal.tell("note: \(what) here; the cluster keeps its copy")
+            if isNamed || uploaded.contains(path) || isInFolder && Self.isPEM(path) {
+                bundle.files[name] = try Self.content(of: path, terminal)
+                if !self.change.dryRun { uploaded.add([path]) }
+            } else if SetupFiles.exists(path) || errno == EACCES {
+                unknown.append(path)
+            } else {
+                terminal.tell(
+                    "note: \(Human.safe(path)) is not found here; the cluster keeps its copy")
             }
         }
-        // certbot also calls its hook for the first certificate, which no setting names yet.
-        guard bundle.files.isEmpty else { return bundle }
-        if wanted.isEmpty, !names.isEmpty {
+        guard bundle.files.isEmpty, unknown.isEmpty else { return (bundle, unknown) }
+        if wanted.isEmpty, !credentials.isEmpty {
             throw CommandFailure(.noSuchThing, "run this on the machine that has those files")
         }
+        // certbot also calls its hook for the first certificate, which no setting names yet.
         terminal.tell("note: no file was read; posthouse config show lists the named ones")
-        return bundle
+        return (bundle, [])
+    }
+
+    /// certbot's folder also has the keys to its own account and to the DNS provider's.
+    private static func isPEM(_ path: String) -> Bool {
+        // A file that cannot be read is reported as left out.
+        let lines = (try? FileAccess.system.read(path))?.split(separator: UInt8(ascii: "\n"))
+        return lines?.contains { $0.starts(with: "-----BEGIN ".utf8) } == true
+    }
+
+    private static func content(of path: String, _ terminal: Terminal) throws(CommandFailure)
+        -> [UInt8]
+    {
+        do {
+            let bytes = try FileAccess.system.read(path)
+            terminal.tell("read \(Human.safe(path))")
+            return bytes
+        } catch {
+            let what = "\(Human.safe(path)) \(error.text)"
+            if error == .missing { throw CommandFailure(.noSuchThing, what) }
+            throw CommandFailure(error == .notPermitted ? .notPermitted : .inputOutput, what)
+        }
     }
 }

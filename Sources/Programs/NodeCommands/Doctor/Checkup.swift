@@ -9,9 +9,10 @@ import Networking
 package import Operations
 import Primitives
 package import Settings
+import Synchronization
 package import Tenants
 
-package struct Checkup: DoctorChecks {
+package final class Checkup: DoctorChecks {
     package typealias Check = DoctorDocument.Check
 
     private enum Limit {
@@ -19,6 +20,14 @@ package struct Checkup: DoctorChecks {
         static let routes = 20
         /// No further domain is begun after this time.
         static let lookups = Duration.seconds(30)
+        /// Between the logins that readers cause. A few failures can lock a smart host's account.
+        static let loginPause = Duration.seconds(3600)
+    }
+
+    private struct RouteTrial {
+        let routes: [Settings.Route]
+        let began = ContinuousClock.now
+        let checks: Task<[Check], Never>
     }
 
     /// They begin with the first check.
@@ -26,15 +35,16 @@ package struct Checkup: DoctorChecks {
 
     private let sites: SiteService
     private let domains: DomainService
+    private let lastTrial = Mutex<RouteTrial?>(nil)
 
     package init(sites: SiteService, domains: DomainService) {
         self.sites = sites
         self.domains = domains
     }
 
-    package func machine(_ layers: LayeredSettings) async -> [Check] {
+    package func machine(_ layers: LayeredSettings, mayRepeatLogins: Bool) async -> [Check] {
         let settings = layers.settings
-        let routes = Task { settings.delivery.enabled ? await self.routes(settings) : [] }
+        let routes = Task { await self.wayOut(settings, mayRepeatLogins: mayRepeatLogins) }
         let found = await Self.threads.run { () -> [Check] in
             let config = ConfigCheck(layers, now: SystemClock.wallTime(), isNode: true)
             guard let loss = Volume.warning(for: settings.node.data) else {
@@ -47,6 +57,29 @@ package struct Checkup: DoctorChecks {
     }
 
     // MARK: The way out.
+
+    private func wayOut(_ settings: Settings, mayRepeatLogins: Bool) async -> [Check] {
+        guard settings.delivery.enabled else { return [] }
+        let mayRepeat = mayRepeatLogins || settings.nextHosts.allSatisfy(\.route.user.isEmpty)
+        let (trial, isNew) = self.lastTrial.withLock { last -> (RouteTrial, Bool) in
+            if !mayRepeat, let last, last.routes == settings.routes,
+                ContinuousClock.now - last.began < Limit.loginPause
+            {
+                return (last, false)
+            }
+            let trial = RouteTrial(
+                routes: settings.routes, checks: Task { await self.routes(settings) })
+            last = trial
+            return (trial, true)
+        }
+        let checks = await trial.checks.value
+        if isNew { return checks }
+        return checks.map { earlier in
+            var check = earlier
+            check.text += " (found in the last hour; with the role operate, it is tried anew)"
+            return check
+        }
+    }
 
     private func routes(_ settings: Settings) async -> [Check] {
         let routes = settings.routes.filter { $0.scheme != .refuse && !$0.isDirect }

@@ -21,6 +21,7 @@ extension DataDirectory {
             return own
         }
         let path = try SetupFiles.absolute(named ?? DropFolder.standardPath)
+        defer { DropFolder(path: path).updateClaim(ofRelay: self.path) }
         if SetupFiles.exists(path) { return path }
         try SetupFiles.makeFolder(path, mode: 0o3777)
         if let owner, lchown(path, owner.user, owner.group) != 0 {

@@ -67,6 +67,7 @@ struct SetupCommand: CLICommand, CommandWithExamples {
         let client = try node.start()
         let present = try client.call(API.showConfig).value
         if let bundle = try plan.bundle(over: present.text) {
+            try UploadedFiles(terminal).add(of: bundle, base: ".")
             var request = ConfigApplyRequest()
             request.bundle = Base64.text(bundle.encoded)
             request.options.base = present.version

@@ -6,7 +6,7 @@ import subprocess
 
 from kit.next_host import NextHost
 from kit.rig import Rig
-from kit.system import LOOPBACK, PATIENCE_SECONDS, Daemon
+from kit.system import LOOPBACK, PATIENCE_SECONDS, Daemon, wait_for
 
 PASSWORD = ' p@ss $HOME "w\\ord '
 
@@ -17,6 +17,7 @@ class StartRig(Rig):
     needs_own_network = True
 
     def prepare(self) -> None:
+        os.environ["HOME"] = str(self.folder)
         self.smart_host = self.enter_context(
             contextlib.closing(NextHost(extensions=("AUTH PLAIN",))))
         self.via = f"smtp://{LOOPBACK}:{self.smart_host.port}"
@@ -38,11 +39,24 @@ class StartRig(Rig):
         self.ends(0, "sendmail", "-f", "me@shop.test", recipient, **variables)
         self.smart_host.mail_for(recipient)
 
-    def ends(self, code: int, *words: str, says: str = "", **variables: str) -> str:
-        """Checks a command's exit code and words, and returns its standard output."""
-        ended = subprocess.run(
+    def succeeds_soon(self, *words: str, says: str, **variables: str) -> None:
+        """For commands that judge the nodes, which may be degraded for a moment."""
+        def succeeds() -> bool:
+            ended = self._run(words, variables)
+            self.check("no password in the output", "p@ss" not in ended.stdout + ended.stderr)
+            return ended.returncode == 0 and says in ended.stdout
+
+        wait_for(f"{words} to succeed and say {says!r}", succeeds)
+
+    def _run(self, words: tuple[str, ...],
+             variables: dict[str, str]) -> subprocess.CompletedProcess[str]:
+        return subprocess.run(
             [self.program, *words], env=os.environ | variables, stdin=subprocess.DEVNULL,
             capture_output=True, text=True, timeout=PATIENCE_SECONDS)
+
+    def ends(self, code: int, *words: str, says: str = "", **variables: str) -> str:
+        """Checks a command's exit code and words, and returns its standard output."""
+        ended = self._run(words, variables)
         output = ended.stdout + ended.stderr
         assert ended.returncode == code and says in output, f"{words}: {ended.returncode} {output}"
         self.check("no password in the output", "p@ss" not in output)

@@ -10,9 +10,13 @@ from operators.start.start_rig import StartRig
 
 
 def findings(node, code):
-    """Those that are not ok."""
-    ended = node.run("doctor", "-o", "json")
-    assert ended.returncode == code, ended.stdout + ended.stderr
+    """Those that are not ok. On a busy machine, a check can fail for a moment."""
+    def attempt():
+        ended = node.run("doctor", "-o", "json")
+        print(ended.stdout, ended.stderr)
+        return ended if ended.returncode == code else None
+
+    ended = wait_for(f"the exit code {code}", attempt)
     found = [one for one in json.loads(ended.stdout)["checks"] if one["level"] != "ok"]
     assert all(one["remedy"] for one in found)
     return found
@@ -63,7 +67,32 @@ def test_faults_of_other_nodes(rig: Rig):
     expected = {("route", "b"), ("settings", "b"), ("certificate", "c"), ("clock",)}
     wait_for(f"the failures {expected}", lambda: failures() == expected)
     c.kill()
-    assert ("nodes", "c") in failures()
+    wait_for("the lack of c", lambda: ("nodes", "c") in failures())
+
+
+def test_a_reader_cannot_repeat_logins(rig: StartRig):
+    rig.cluster()
+    for node in rig.relays:
+        node.settings["route"][0] |= {"via": rig.via, "user": node.name, "password": "old"}
+    rig.start()
+    a, b, _ = rig.relays
+    key = json.loads(a.command("key", "create", "viewer", "--role", "read", "-o", "json"))["token"]
+    reader = {"Authorization": f"Bearer {key}"}
+
+    def logins_after_a_run(node, headers):
+        def has_all_routes():
+            checks = node.request("/v1/doctor", headers=headers).json.get("checks", [])
+            return sum(len(one["nodes"]) for one in checks if one["check"] == "route") == 3
+
+        wait_for("the routes of all nodes", has_all_routes)
+        return sorted(session.login for session in rig.smart_host.sessions if session.login)
+
+    for node in (a, a, b):
+        assert logins_after_a_run(node, reader) == ["a:old", "b:old", "c:old"]
+    b.settings["route"][0]["password"] = "new"
+    b.reload()
+    assert logins_after_a_run(a, reader) == ["a:old", "b:new", "b:old", "c:old"]
+    assert logins_after_a_run(a, {}).count("c:old") > 1
 
 
 def test_without_a_node(rig: StartRig):

@@ -1,10 +1,12 @@
 """`config refresh` stores new copies of files, and keeps what a colleague has changed."""
 
+import tomllib
+
 from cryptography.hazmat.primitives.serialization import Encoding
 
 from kit.certificates import Certificate
 from kit.node import toml
-from kit.smtp_client import Client
+from kit.smtp_client import Client, encoded
 from kit.system import LOOPBACK, free_port, write_secret
 from operators.start.start_rig import StartRig
 
@@ -48,17 +50,52 @@ def test_renewal_after_a_colleagues_change(rig: StartRig):
         assert client.tls.getpeercert(True) == renewed.signed.public_bytes(Encoding.DER)
 
 
-def test_reads_nothing_outside_the_named_folder(rig: StartRig):
+def store_as_colleague(node, settings, files):
+    """From another machine, whose files are not ours."""
+    answer = node.request("/v1/config/apply", {"text": toml(settings), "files": [
+        {"name": str(name), "content": encoded(content)} for name, content in files.items()]})
+    assert answer.status == 200, answer.text
+
+
+def refreshed(node, *words):
+    """The exit code, and the newest version."""
+    code = node.run("config", "refresh", *map(str, words)).returncode
+    return code, node.get("/v1/config")["version"]
+
+
+def test_reads_only_what_its_user_has_chosen(rig: StartRig):
     node = rig.relay
     [route] = node.settings.pop("route")
     rig.start()
     (live := rig.folder / "live").mkdir()
-    write_secret(outside := live / ".." / "private", b"first")
-    node.command("config", "apply", "-", "--yes", content=toml({
-        "route": [route | {"user": "me", "password_file": str(outside)}]}))
-    write_secret(outside, b"second")
-    node.command("config", "refresh", str(live))
-    assert node.get("/v1/config")["version"] == 1
-    node.command("config", "refresh", str(outside))
-    assert node.get("/v1/config")["version"] == 2
-    assert f"read {outside}\n" in node.run("config", "refresh").stderr
+    private, outside, inside = live / "private", live / ".." / "other.pem", live / "ca.pem"
+    theirs, ours = (Certificate("relay.test").pem() for _ in range(2))
+    route |= {"user": "me", "password_file": str(private), "tls": "encrypt",
+              "certificate": str(outside), "key": str(outside)}
+    store_as_colleague(node, {"route": [route]}, {private: "theirs", outside: theirs})
+    write_secret(private, b"ours")
+    write_secret(outside, ours)
+    assert refreshed(node) == refreshed(node, live) == (77, 1)
+
+    route |= {"certificate": str(inside), "key": str(inside)}
+    store_as_colleague(node, {"route": [route]}, {private: "theirs", inside: theirs})
+    write_secret(inside, ours)
+    assert refreshed(node, live) == (77, 3)
+    assert refreshed(node, private) == (0, 4)
+    write_secret(private, b"ours, renewed")
+    assert refreshed(node) == (0, 5)
+
+
+def test_leaves_lists_and_a_colleagues_secret(rig: StartRig):
+    node, password, aliases = rig.relay, rig.folder / "password", rig.folder / "aliases"
+    node.settings["route"][0] |= {"user": "me", "password_file": write_secret(password, b"first")}
+    node.settings["alias"] = [{"file": write_secret(aliases, b"root: ann@far.test\n")}]
+    rig.start()
+    node.command("config", "adopt", "--yes")
+    write_secret(aliases, b"root: bob@far.test\n")
+    assert refreshed(node) == refreshed(node, rig.folder) == (0, 1)
+    assert refreshed(node, aliases) == (0, 2)
+    store_as_colleague(node, tomllib.loads(node.get("/v1/config")["text"]), {password: "second"})
+    assert "is the copy of version 2" in node.command("config", "refresh")
+    assert refreshed(node, password) == (0, 3)
+    assert refreshed(node, "--force") == (0, 4)

@@ -12,7 +12,8 @@ from kit import sasl
 from kit.certificates import Certificate
 from kit.messages import MESSAGE
 from kit.smtp_client import Client
-from kit.system import LOOPBACK, PATIENCE_SECONDS, Daemon, is_listening, wait_for, write_secret
+from kit.system import (
+    LOOPBACK, PATIENCE_SECONDS, Daemon, is_listening, run, wait_for, write_secret)
 from operators.start.start_rig import PASSWORD, StartRig
 
 
@@ -54,6 +55,8 @@ def test_its_relay_takes_sendmail_and_misses_no_users(rig: StartRig):
     rig.serve("--config", str(rig.config))
     rig.sendmail("ann@far.test", POSTHOUSE_CONFIG=str(rig.config))
     assert not rig.relay.daemon.find("no user can send")
+    write_secret(rig.folder / "tls.pem", Certificate("mail.shop.test").pem())
+    assert "version 2 is stored" in rig.relay.command("config", "refresh")
 
 
 def test_bad_input_writes_nothing(rig: StartRig):
@@ -74,7 +77,8 @@ def test_goes_on_after_a_port_in_use_and_a_kill(rig: StartRig):
     setup = Daemon(rig.program, *words)
     wait_for("its node", lambda: is_listening(8680) or setup.process.poll() is not None, 0.01)
     setup.kill()
-    wait_for("the end of its node", lambda: not is_listening(8680))
+    wait_for("the end of its node", lambda: not any(map(is_listening, (2525, 8680))))
+    run(rig.folder, "flock", str(rig.config.parent / "data/lock"), "true")
     rig.ends(0, *words, says="._domainkey.shop.test. TXT")
 
 

@@ -1,6 +1,7 @@
 """`serve` with options or variables."""
 
 import os
+import subprocess
 
 import pytest
 
@@ -8,7 +9,7 @@ from kit import sasl
 from kit.messages import MESSAGE
 from kit.node import toml
 from kit.smtp_client import Client
-from kit.system import LOOPBACK, Daemon, free_port, wait_for, write_secret
+from kit.system import LOOPBACK, PATIENCE_SECONDS, Daemon, free_port, wait_for, write_secret
 from operators.start.start_rig import PASSWORD, StartRig
 
 pytestmark = pytest.mark.skipif(
@@ -28,7 +29,7 @@ def test_variables_as_env_files_leave_them(rig: StartRig):
     assert not rig.relay.daemon.find("p@ss") + rig.relay.daemon.find("POSTHOUSE_PORT")
     assert rig.relay.daemon.find("POSTHOUSE_RELAYHOST is unknown")
     rig.ends(0, "check", "config", says="no faults", POSTHOUSE_DATA=data)
-    rig.ends(0, "doctor", says=rig.via, POSTHOUSE_DATA=data)
+    rig.succeeds_soon("doctor", says=rig.via, POSTHOUSE_DATA=data)
     rig.ends(75, "serve", "--via", "mx", "--data", data, says="a node is running")
     assert rig.via in (rig.relay.data / "etc/posthouse.toml").read_text()
 
@@ -95,14 +96,67 @@ def test_sendmail_finds_the_relay(rig: StartRig):
              POSTHOUSE_CONFIG=str(rig.relay.path))
 
 
-def test_a_device_that_insists_on_a_password(rig: StartRig):
-    listener = f'[[listener]]\naddress = "0.0.0.0:25"\nplain_auth_clients = ["{LOOPBACK}"]\n'
-    rig.serve("--via", rig.via, "--data", str(rig.relay.data),
-              POSTHOUSE_SETTINGS=rig.dns_settings + listener)
-    rig.relay.command("user", "add", "printer", "--cluster", content="a long password\n")
+def test_sendmail_without_the_settings_needs_a_claimed_folder(rig: StartRig):
+    (drop := rig.folder / "spool/posthouse/drop").mkdir(parents=True)
+    node = rig.relay
+    node.launcher = ["unshare", "--mount", "sh", "-ec", 'mount --bind "$0" /var/spool; exec "$@"',
+                     str(rig.folder / "spool")]
+
+    def sendmail(recipient):
+        return subprocess.run(
+            [*node.launcher, rig.program, "sendmail", "-f", "me@shop.test", recipient], input=b"",
+            env=os.environ | {"POSTHOUSE_CONFIG": "/dev/null/unreadable"},
+            timeout=PATIENCE_SECONDS).returncode
+
+    rig.start()
+    assert sendmail("early@far.test") == 75
+    node.settings["relay"]["drop_folder"] = str(drop)
+    node.reload()
+    wait_for("the claim", (drop / ".relay").is_symlink)
+    node.stop()
+    assert sendmail("ann@far.test") == 0
+    node.start()
+    rig.arrived("ann@far.test")
+    rig.wait_until_empty()
+    wait_for("the file's removal", lambda: not list(drop.glob("*.mail")))
+    node.stop()
+    del node.settings["relay"]["drop_folder"]
+    node.start()
+    wait_for("the claim's end", lambda: not os.listdir(drop))
+    assert sendmail("late@far.test") == 75
+
+
+def test_an_application_that_insists_on_a_login(rig: StartRig):
+    for address in ("10.1.0.1", "10.2.0.1", "10.3.0.1"):
+        assert os.system(f"ip address add {address}/32 dev lo") == 0
+    options = ("--via", rig.via, "--data", str(rig.relay.data), "--allow", "10.1.0.0/16")
+
+    def answers(source, *login, mechanism=sasl.plain):
+        """Whether AUTH is offered, its reply, and whether the client may then relay."""
+        with Client(25, source) as client:
+            client.hello()
+            return (bool(client.mechanisms), mechanism(client, *login).code,
+                    client.envelope(["ann@far.test"]).code == 250)
+
+    rig.serve(*options, "--listen", "25", POSTHOUSE_SETTINGS=rig.dns_settings)
+    assert answers("10.1.0.1", "any", "thing", mechanism=sasl.login) == (True, 235, True)
+    assert answers("10.2.0.1", "any", "thing") == (False, 502, False)
     with Client(25) as client:
         client.hello()
-        sasl.plain(client, "printer", "a long password").must_be(235)
+        sasl.plain(client, "any", "thing").must_be(235)
+        sasl.plain(client, "any", "thing").must_be(503)
+        rig.accepted(client.submit(MESSAGE, "ann@far.test"))
+    assert b"ESMTPA" not in rig.smart_host.mail_for("ann@far.test").content
+    rig.relay.command("user", "add", "printer", "--cluster", content="a long password\n")
+    rig.wait_until_empty()
+    rig.relay.stop()
+
+    listener = '[[listener]]\naddress = "0.0.0.0:25"\nplain_auth_clients = ["10.3.0.1"]\n'
+    rig.serve(*options, POSTHOUSE_SETTINGS=rig.dns_settings + listener)
+    assert answers("10.3.0.1", "printer", "a long password") == (True, 235, True)
+    assert answers("10.3.0.1", "any", "thing") == (True, 535, False)
+    assert answers("10.1.0.1", "printer", "wrong") == (True, 535, True)
+    assert answers("10.1.0.1", "any", "thing") == (True, 235, True)
 
 
 def test_a_file_expands_no_variables(rig: StartRig):
@@ -146,11 +200,17 @@ def test_grows_into_a_cluster_with_its_queue(rig: StartRig):
     other.start()
     wait_for("the queue on b", lambda: other.get("/v1/queue?state=deferred").get("total") == 1)
     rig.smart_host.replies.clear()
-    other.retry()
+
+    def has_left():
+        """An attempt that was under way may still be deferred after a retry."""
+        other.run("queue", "flush")
+        return other.get("/v1/queue").get("total") == 0
+
+    wait_for("the empty queue", has_left)
     assert rig.smart_host.mail_for("ann@far.test").session.login == f"me:{PASSWORD}"
 
     rig.relay.stop()
     rig.serve(**variables | {"POSTHOUSE_VIA_PASSWORD": "another"})
     wait_for("the note on b", lambda: "settings_overridden" in str(other.get("/v1/cluster")))
-    rig.ends(0, "status", says="win over the cluster's settings: route")
+    rig.succeeds_soon("status", says="win over the cluster's settings: route")
     rig.relay.daemon.wait_for_line("win over the cluster's settings")

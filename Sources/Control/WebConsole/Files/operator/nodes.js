@@ -58,7 +58,7 @@ function summaryTiles(cluster) {
       hint: `term ${cluster.term}` },
     { title: "Voters reached", value: `${local.voters_reachable} of ${local.voters}`,
       tone: local.voters_reachable < local.voters ? "bad" : undefined, hint: `by ${cluster.node}` },
-    { title: "May fail", value: margin ? counted(margin, "node") : "no node",
+    { title: "Tolerates the loss of", value: margin ? counted(margin, "node") : "no node",
       hint: cluster.zones && margin > 0 && (cluster.can_lose_zone ? "or any one zone" : "but not every zone") },
     { title: "Queued", value: count(cluster.queue?.messages), hint: "messages" },
     { title: "Version", value: versions.length > 1 ? "mixed" : versions[0] ?? NOTHING,

@@ -1,0 +1,66 @@
+// UploadedFiles.swift - the certificates and secrets that this user has given to a cluster before.
+//
+// Why       stored settings can name any path. Only this machine knows which ones its user chose.
+// Format    a symbolic link for each file, named by the hash of its path. So it needs no lock.
+
+package import CommandIO
+import Glibc
+import OpenSSL
+package import Settings
+
+package struct UploadedFiles {
+    /// Nil without a home.
+    private let folder: String?
+
+    package init(_ terminal: Terminal) {
+        // A systemd timer has no $HOME, and sudo may keep that of another user.
+        let account = getpwuid(geteuid()).map { String(cString: $0.pointee.pw_dir) }
+        let home = [terminal.environment("HOME"), account].compactMap(\.self).first { path in
+            var facts = stat()
+            return stat(path, &facts) == 0 && facts.st_uid == geteuid()
+        }
+        self.folder = home.map { $0 + "/.config/posthouse/uploaded" }
+    }
+
+    func contains(_ path: String) -> Bool {
+        self.folder.map { SetupFiles.exists("\($0)/\(Self.name(of: path))") } ?? false
+    }
+
+    /// Adds the files that were read for `bundle`.
+    ///
+    /// - Parameter base: the folder from which relative paths count.
+    package func add(of bundle: SettingsBundle, base: String) throws(CommandFailure) {
+        let names = try bundle.fileNames(onlyCredentials: true).filter { bundle.files[$0] != nil }
+        self.add(
+            try names.map { $0.hasPrefix("/") ? $0 : "\(base)/\($0)" }.map(SetupFiles.absolute))
+    }
+
+    /// Forgets the files that are gone. A failure only makes `config refresh` ask for the paths.
+    func add(_ paths: [String]) {
+        let paths = paths.filter { $0.hasPrefix("/") && SetupFiles.exists($0) }
+        guard let folder, !paths.isEmpty else { return }
+        for own in [SetupFiles.parent(of: folder), folder] {
+            try? SetupFiles.makeFolder(own, mode: 0o700)
+        }
+        let links = ((try? SetupFiles.list(folder)) ?? []).map { "\(folder)/\($0)" }
+        for link in links where !SetupFiles.exists(link) { unlink(link) }
+        for path in paths { _ = symlink(path, "\(folder)/\(Self.name(of: path))") }
+    }
+
+    /// Equal for "/a//b" and "/a/./b".
+    static func parts(of path: String) -> [Substring] {
+        path.split(separator: "/").filter { $0 != "." }
+    }
+
+    private static func name(of path: String) -> String {
+        SHA256.digest(Array(Self.parts(of: path).joined(separator: "/").utf8)).hex
+    }
+}
+
+extension SettingsBundle {
+    func fileNames(onlyCredentials: Bool) throws(CommandFailure) -> [String] {
+        do { return try self.namedFiles(onlyCredentials: onlyCredentials) } catch {
+            throw CommandFailure(.badData, "\(error); use the nodes' release")
+        }
+    }
+}
