@@ -79,6 +79,10 @@ package enum CommandHints {
         let line = (parent.words + [word, next, ""]).joined(separator: " ")
         let topic = Self.topics.first { row in row.typed.contains { line.hasPrefix("\($0) ") } }
         if let topic { return all.filter { topic.meant.contains($0.words.joined(separator: " ")) } }
+        // `status` is only an alias, so its slips would lead to `stats`.
+        if parent.words.isEmpty, editDistance(word, "status") <= 1 {
+            return all.filter { $0.words == ["cluster", "status"] }
+        }
         let ranks = [
             swapped,
             parent.children.filter { like.contains($0.name) },

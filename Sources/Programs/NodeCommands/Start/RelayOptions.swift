@@ -68,12 +68,8 @@ package struct RelayOptions: ParsableArguments {
                 "both \(usual) and \(given) describe the relay; remove one, or choose the file "
                     + "with --config, or give a second relay its own --data")
         }
-        let warnings = try variables.check() + variables.checkForeign(hasVia: self.via != nil)
+        let warnings = try variables.check(hasVia: self.via != nil)
         for warning in warnings { terminal.tell("warning: \(warning)") }
-        if self.via == nil, variables[.via] == nil, terminal.environment("POSTHOUSE_VIA") != nil {
-            throw CommandFailure(
-                .configuration, "POSTHOUSE_VIA is empty; name the smart host, or write mx for none")
-        }
         guard !given.isEmpty else {
             throw CommandFailure(
                 .configuration,

@@ -63,8 +63,9 @@ struct RelayVariables {
 
     /// Refuses a slip that would send mail another way than was meant.
     ///
+    /// - Parameter hasVia: an option names the way out.
     /// - Returns: warnings.
-    func check() throws(CommandFailure) -> [String] {
+    func check(hasVia: Bool) throws(CommandFailure) -> [String] {
         let known = Name.allCases.map(\.rawValue)
         var warnings: [String] = []
         for name in Self.allNames where !known.contains(name) {
@@ -83,13 +84,18 @@ struct RelayVariables {
                 "the quotes around \(password.source) are left out; if they are part of the "
                     + "password, use \(Name.passwordFile.rawValue)")
         }
+        warnings += try self.checkForeign(hasVia: hasVia)
+        if !hasVia, self[.via] == nil, self.terminal.environment(Name.via.rawValue) != nil {
+            throw CommandFailure(
+                .configuration, "POSTHOUSE_VIA is empty; name the smart host, or write mx for none")
+        }
         return warnings
     }
 
     /// Refuses to deliver by MX if only another relay's variable names the smart host.
     ///
     /// - Returns: warnings.
-    func checkForeign(hasVia: Bool) throws(CommandFailure) -> [String] {
+    private func checkForeign(hasVia: Bool) throws(CommandFailure) -> [String] {
         let hasRoute = self[.settings]?.text.contains("[[route]]") == true
         var warnings: [String] = []
         for name in Self.allNames where self.terminal.variable(name) != nil {

@@ -93,13 +93,18 @@ struct SetupPlan {
     }
 
     private mutating func chooseRoute() throws(CommandFailure) {
-        var host = SmartHost(via: self.options.via, RelayVariables(terminal: self.terminal))
+        let variables = RelayVariables(terminal: self.terminal)
+        var host = SmartHost(via: self.options.via, variables)
         host.user = GivenValue(self.options.user, from: "--user") ?? host.user
         if let file = GivenValue(self.options.passwordFile, from: "--password-file") {
             host.passwordFile = file
             host.password = nil
         }
         let present = self.settings.generalRoute
+        let hasVia = self.options.via != nil || self.provider != nil || present != nil
+        for warning in try variables.check(hasVia: hasVia) {
+            self.terminal.tell("warning: \(warning)")
+        }
         if present == nil { self.askForRoute(&host) }
         if let provider { try self.preset(provider, &host) }
         let route = try Self.route(of: host)

@@ -68,6 +68,9 @@ def test_bad_input_writes_nothing(rig: StartRig):
             (64, "no mail address", ("--yes", "--postmaster", "me"))):
         rig.ends(code, *command(rig, *options), says=words)
         assert not rig.config.exists()
+    rig.ends(78, *command(rig, "--yes"), says="mean POSTHOUSE_VIA?", POSTHOUSE_VAI=rig.via)
+    rig.ends(78, *command(rig, "--yes"), says="POSTHOUSE_VIA is empty", POSTHOUSE_VIA="")
+    assert not rig.config.exists()
 
 
 def test_goes_on_after_a_port_in_use_and_a_kill(rig: StartRig):
