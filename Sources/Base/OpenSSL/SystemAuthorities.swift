@@ -1,4 +1,4 @@
-// SystemAuthorities.swift - whether this system trusts any certificate authority at all.
+// SystemAuthorities.swift - whether the system has certificate authorities, and their version.
 //
 // OpenSSL does not report an empty trust store: it looks for CA files only on demand.
 
@@ -12,13 +12,20 @@ package enum SystemAuthorities {
     /// Looks at the same places as OpenSSL: a file of certificates, and folders with one file for
     /// each, named by its hash.
     package static var exist: Bool {
-        if let file = Self.place(X509_get_default_cert_file_env(), X509_get_default_cert_file()),
-            Self.hasContent(file)
-        {
-            return true
-        }
+        if let file = Self.bundle, Self.hasContent(file) { return true }
         let folders = Self.place(X509_get_default_cert_dir_env(), X509_get_default_cert_dir())
         return (folders ?? "").split(separator: ":").contains { Self.hasHashes(String($0)) }
+    }
+
+    /// Differs after the file of certificates was written or replaced. Empty without that file.
+    static var bundleVersion: [Int] {
+        var facts = stat()
+        guard let file = Self.bundle, stat(file, &facts) == 0 else { return [] }
+        return [facts.st_size, facts.st_ctim.tv_sec, facts.st_ctim.tv_nsec]
+    }
+
+    private static var bundle: String? {
+        Self.place(X509_get_default_cert_file_env(), X509_get_default_cert_file())
     }
 
     private static func place(

@@ -1,16 +1,17 @@
 // TLSContext.swift - what many connections share: certificates, trust, versions, ciphers.
 //
 // A context never changes: new certificates are a new context, and connections keep the one that
-// they began with.
+// they began with. Only the system's authorities can grow, under OpenSSL's own lock.
 //
 // Standard  RFC 8996 (TLS 1.2 at least), RFC 5077 and RFC 8446 §4.6.1 (tickets), RFC 6066 §3 (SNI).
 
 import COpenSSL
 import MemoryFiles
 import Primitives
+import Synchronization
 
 /// Owns one SSL_CTX. `@unchecked Sendable`: OpenSSL counts its references atomically, and nothing
-/// changes a context after `init`.
+/// changes a context after `init`, except for its locked store of authorities.
 final class SharedContext: @unchecked Sendable {
     let pointer: OpaquePointer
 
@@ -269,6 +270,8 @@ package final class TLSClientContext: Sendable {
 
     private let context: SharedContext
     private let verifies: Bool
+    private let trustsSystem: Bool
+    private let loadedBundle: Mutex<[Int]>
 
     /// - Parameter identity: shown to servers that ask for a certificate.
     /// - Throws: an error that names the file and says what to do about it.
@@ -276,6 +279,8 @@ package final class TLSClientContext: Sendable {
         trust: Trust, identity: CertificateFiles? = nil, minimum: TLSVersion = .tls12,
         maximum: TLSVersion = .tls13
     ) throws(OpenSSLError) {
+        self.trustsSystem = trust == .system
+        self.loadedBundle = Mutex(trust == .system ? SystemAuthorities.bundleVersion : [])
         self.context = try SharedContext(server: false, minimum: minimum)
         guard posthouse_ssl_ctx_set_max_version(self.context.pointer, maximum.rawValue) == 1 else {
             throw .capture("tls_context", "cannot set versions of TLS")
@@ -325,6 +330,7 @@ package final class TLSClientContext: Sendable {
     package func makeConnection(
         serverName: String?, matching names: [String]? = nil, records: Set<TLSARecord> = []
     ) throws(OpenSSLError) -> TLSConnection {
+        if self.trustsSystem { self.loadNewAuthorities() }
         let connection = try TLSConnection(self.context, owner: self, role: .client)
         let asked = serverName.map(Self.withoutFinalDot)
         if let asked, IPAddress(asked) == nil { try connection.ask(for: asked) }
@@ -334,6 +340,16 @@ package final class TLSClientContext: Sendable {
             try connection.require(wanted)
         }
         return connection
+    }
+
+    /// OpenSSL reads the system's bundle only once, so a repaired one would need a restart.
+    private func loadNewAuthorities() {
+        let version = SystemAuthorities.bundleVersion
+        self.loadedBundle.withLock { loaded in
+            guard version != loaded else { return }
+            loaded = version
+            SSL_CTX_set_default_verify_file(self.context.pointer)
+        }
     }
 
     private static func withoutFinalDot(_ name: String) -> String {

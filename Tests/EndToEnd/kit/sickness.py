@@ -67,12 +67,6 @@ def preload() -> bytes:
         return Path(folder, "sick.so").read_bytes()
 
 
-@functools.cache
-def hashed_name(certificate: bytes) -> str:
-    """Under which OpenSSL looks for an authority in a folder."""
-    return run(ROOT, "openssl", "x509", "-noout", "-hash", content=certificate.decode()) + ".0"
-
-
 def port_of(address: str) -> int:
     return int(address.rpartition(":")[2])
 
@@ -102,7 +96,7 @@ class Machine(contextlib.ExitStack):
 
     def __init__(self, node: Node, dns: NameServer) -> None:
         super().__init__()
-        need({"ip": "iproute2", "iptables": "iptables", "openssl": "openssl"})
+        need({"ip": "iproute2", "iptables": "iptables"})
         if len(run(ROOT, "ip", "-oneline", "link", "show", "up").splitlines()) > 1:
             raise Failure("a Machine changes the firewall, so it needs a network namespace")
         self.node = node
@@ -110,8 +104,7 @@ class Machine(contextlib.ExitStack):
         (self._folder / "certs").mkdir(parents=True)
         for name, content in ("sick.so", preload()), ("disk", bytes(16)), ("clock", bytes(4)):
             (self._folder / name).write_bytes(content)
-        self._trust_files = [self._folder / "certs" / name
-                             for name in ("all.crt", hashed_name(PUBLIC_CA.chain))]
+        self._trust_file = self._folder / "certs" / "all.crt"
         self._install_trust()
         self._resolver = self.enter_context(contextlib.closing(Resolver(dns)))
         node.settings.setdefault("dns", {})["servers"] = [f"{LOOPBACK}@{self._resolver.port}"]
@@ -218,13 +211,11 @@ class Machine(contextlib.ExitStack):
         self._cures.callback(write, bytes(4 * len(numbers)))
 
     def _install_trust(self) -> None:
-        for path in self._trust_files:
-            path.write_bytes(PUBLIC_CA.chain)
+        self._trust_file.write_bytes(PUBLIC_CA.chain)
 
     def _remove_trust(self) -> None:
         """A process keeps the authorities that it has read. So it restarts, as from a bad image."""
-        for path in self._trust_files:
-            path.unlink()
+        self._trust_file.unlink()
         self._cures.callback(self._install_trust)
         if self.node.is_running:
             self.node.stop()
