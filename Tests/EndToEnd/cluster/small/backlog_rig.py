@@ -42,8 +42,6 @@ class BacklogRig(Rig):
         self.host.extensions = ("8BITMIME", "PIPELINING")
         # Long parameters and replies fill the memory with less work.
         self.parameters, self.busy = "", BUSY
-        # Those of one list.
-        self.domains = 300
         self.deferred: set[str] = set()
         self.ended = threading.Event()
         self.callback(self.ended.set)
@@ -109,7 +107,7 @@ class BacklogRig(Rig):
             return reply
         number = next(self.numbers)
         client.send_lines(*(
-            f"RCPT TO:<{name}.{number}.{n}@students.school{n % self.domains}.example.org>"
+            f"RCPT TO:<{name}.{number}.{n}@students.school{n % 300}.example.org>"
             + self.parameters for n in range(length)))
         refusals = [reply for _ in range(length) if (reply := client.read("RCPT")).code != 250]
         return refusals[0] if refusals else client.content(MESSAGE)

@@ -85,7 +85,7 @@ def test_a_small_volume_fills_and_drains(rig: Rig) -> None:
 @pytest.mark.parametrize("lists", [10, pytest.param(500, marks=pytest.mark.long)])
 def test_another_file_takes_the_volume(rig: BacklogRig, lists: int) -> None:
     """After each stop, the file also takes what the node has left free."""
-    node, rig.parameters, rig.domains = rig.relay, LONG_ORCPT, 1
+    node, rig.parameters = rig.relay, LONG_ORCPT
     mount_small_volume(rig)
     rig.start()
     for _ in range(lists):

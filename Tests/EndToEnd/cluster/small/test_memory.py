@@ -96,10 +96,10 @@ def test_shared_replies_are_true(rig: BacklogRig) -> None:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize(("length", "domains", "verb"), [
-    (1000, 300, "drop"), (1000, 1, "bounce"), (50, 50, "bounce"), (1, 1, "drop")])
-def test_no_node_outgrows_its_memory(rig: BacklogRig, length: int, domains: int, verb: str) -> None:
-    rig.parameters, rig.domains = LONG_ORCPT if length == 50 else "", domains
+@pytest.mark.parametrize("verb", ["drop", "bounce"])
+@pytest.mark.parametrize("length", [50, 1000])
+def test_no_node_outgrows_its_memory(rig: BacklogRig, verb: str, length: int) -> None:
+    rig.parameters = LONG_ORCPT if length < 1000 else ""
     rig.expect_mail(SENDER)
     rig.cluster()
     rig.cap(150)
@@ -147,9 +147,13 @@ def test_bytes_for_a_deferred_recipient(rig: BacklogRig) -> None:
 @pytest.mark.measurement
 @pytest.mark.parametrize("length", [1, 1000])
 def test_capacity(rig: BacklogRig, length: int) -> None:
+    """Without a route, each domain of a list has a delivery of its own."""
     rig.relay.settings["delivery"]["enabled"] = False
-    rig.cap(256)
+    del rig.relay.settings["route"]
+    rig.cap(128)
     rig.start()
     with ThreadPoolExecutor(12) as pool:
         taken = sum(pool.map(rig.fill, rig.relays * 12, [length] * 12))
-    rig.note_peaks(f"{taken * length} recipients fit into 256 MiB")
+    rig.note_peaks(f"{taken * length} recipients fit into 128 MiB")
+    rig.relay.restart()
+    rig.note_peaks("a start")
