@@ -157,6 +157,16 @@ import Testing
         #expect(said(refused) == "idle account_refused")
     }
 
+    @Test func `the largest customer is not blamed for destinations that all have lost`() {
+        for (count, expected) in [(2, "flowing"), (3, "impaired mail_stuck")] {
+            var few = mail(count, age: 31, delivered: 9, of: "club")
+            for index in few.samples.indices { few.samples[index].sinceDelivery = .seconds(60) }
+            var all = inputs(mail(50, of: "shop"), few, moves: true)
+            all.recent.senders = ["club", "shop"]
+            #expect(said(all) == expected)
+        }
+    }
+
     @Test func `refusals are summed over the nodes, and weighed against accepted mail`() {
         func said(_ nodes: (name: NodeName, vitals: NodeVitals)...) -> String {
             self.said(FlowInputs(nodes: nodes))

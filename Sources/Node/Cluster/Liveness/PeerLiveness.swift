@@ -37,8 +37,10 @@ extension NodeContext {
     /// The other members that have been heard lately.
     var heardPeers: [PeerEntry] {
         let (now, members) = (SystemClock.bootTime(), self.machine.configuration)
+        // A node that was paused has not read its links yet.
+        let wasDeaf = self.stalls.latest.wasPaused
         return self.directory.peers.filter {
-            $0.hasControl && now - $0.heardAt < MemberPeers.silenceMax
+            $0.hasControl && (wasDeaf || now - $0.heardAt < MemberPeers.silenceMax)
                 && members.contains($0.incarnation)
         }
     }

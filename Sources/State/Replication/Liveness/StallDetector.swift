@@ -31,6 +31,8 @@ package struct StallDetector: Sendable {
     package static let speedFactor = 4
     /// Bad samples must outnumber good ones by this many to begin a stall, and good ones to end it.
     package static let samples = 8
+    /// A thin link looks well as soon as it carries no mail, so its stall lasts this much longer.
+    package static let slowNetworkSamples = 60
 
     package struct Sample: Sendable {
         /// The time of the last sync, or of the running one if that is longer.
@@ -102,6 +104,7 @@ package struct StallDetector: Sendable {
     private var named = Hysteresis()
     private var aside = Hysteresis()
     private var lastStall: Stall?
+    private var samplesToHold = 0
     package private(set) var latest = Sample()
 
     package init() {}
@@ -126,12 +129,15 @@ package struct StallDetector: Sendable {
 
     package mutating func record(_ own: Sample, peers: [Peer]) {
         let better = peers.filter { $0.doesBetter(than: own) }
+        let isBad = own.stall != nil || self.samplesToHold > 0
         let isOutlier =
-            own.stall != nil && 2 * better.count >= peers.count
+            isBad && 2 * better.count >= peers.count
             && better.contains(where: \.takesMail)
         self.latest = own
         self.lastStall = own.stall ?? self.lastStall
         self.named.count(isOutlier || own.standstill != nil)
         self.aside.count(isOutlier)
+        let holds = self.stepsAside && own.stall == .slowNetwork
+        self.samplesToHold = holds ? Self.slowNetworkSamples : max(0, self.samplesToHold - 1)
     }
 }

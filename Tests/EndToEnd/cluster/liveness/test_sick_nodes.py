@@ -133,6 +133,7 @@ def test_read_only_disk_is_named(rig: SickRig) -> None:
     wait_for("the warning to end", lambda: "disk_failed" not in findings(sound[0], sick))
 
 
+@pytest.mark.long
 def test_hung_reads(rig: SickRig) -> None:
     rig.begin()
     sick, sound = rig.choose(leads=False)
@@ -154,6 +155,7 @@ def test_hung_reads(rig: SickRig) -> None:
     rig.wait_until_well()
 
 
+@pytest.mark.long
 def test_frozen_again_and_again(rig: SickRig) -> None:
     rig.begin()
     sick, sound = rig.choose(leads=False)

@@ -52,6 +52,10 @@ struct StallDetectorTests {
         }
         #expect(self.detector.stall == .slowNetwork)
         #expect(self.detector.stepsAside && !self.detector.stopsRenewing)
+        self.run(67, sync: 5)
+        #expect(self.detector.stall == .slowNetwork && self.detector.stepsAside)
+        self.run(1, sync: 5)
+        #expect(self.detector.stall == nil && !self.detector.stepsAside)
     }
 
     /// - Parameter gaps: the milliseconds between the runs of a timer of one second.

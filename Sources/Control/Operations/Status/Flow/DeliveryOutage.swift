@@ -191,9 +191,22 @@ struct DeliveryOutage {
     func isOfOneAccount(_ inputs: FlowInputs) -> Bool {
         guard let account = mostFrequent(self.sum.weighted.map { ($0.sample.account, $0.count) }),
             !account.isEmpty, inputs.recent.senders.contains(where: { $0 != account }),
-            !self.isTotal || self.label != .mailStuck
+            !self.isTotal || self.label != .mailStuck, !self.hitsOthers(than: account, inputs)
         else { return false }
         return DeliveryOutage(inputs.recent.all, inputs, without: account) == nil
+    }
+
+    /// Their mail waits for the same lost destinations, though it may be too little for an outage.
+    private func hitsOthers(than account: String, _ inputs: FlowInputs) -> Bool {
+        let series = inputs.recent.all
+        let others = series.cohorts.flatMap {
+            Self.sum($0, in: series, inputs, without: account).samples
+        }
+        let lost = others.filter {
+            $0.state == .deferred && $0.sinceDelivery != nil && !Self.isRecent($0.sinceDelivery)
+        }
+        let own = self.sum.samples.filter { $0.account == account }.map(\.destination)
+        return Set(lost.map(\.destination)).intersection(own).count >= Self.destinationsMin
     }
 
     private var label: StatusReason.Label {
