@@ -279,12 +279,13 @@ final class DeliveryLoop: @unchecked Sendable {
     // MARK: - Connections
 
     private var connectionsMax: Int { max(1, self.routing.connections / self.loops) }
+    private var hasFreeSlot: Bool { self.slots.taken + self.slots.reserved < self.connectionsMax }
     private var waitingPieces: Int { self.list.reduce(0) { $0 + $1.waiting } }
 
     /// Reserves a connection from this loop's limit and from the node's share. If the loop is at
     /// its limit, queues the destination and closes an idle connection.
     func takeSlot(for destination: Destination, quota: String) -> Bool {
-        guard self.slots.taken < self.connectionsMax else {
+        guard self.hasFreeSlot else {
             if self.slots.wait(destination) { self.slots.nextIdle()?.quit() }
             return false
         }
@@ -298,7 +299,31 @@ final class DeliveryLoop: @unchecked Sendable {
         self.leaseSource.returnConnection(to: quota)
         self.slots.taken -= 1
         self.endIfDone()
-        if let next = self.slots.nextWaiting() { self.pumpSoon(next) }
+        self.offerSlot()
+    }
+
+    /// A starved site's slot is reserved, or the site that has freed it would take it again.
+    private func offerSlot() {
+        guard self.hasFreeSlot else { return }
+        guard let key = self.slots.nextStarved()?.key else {
+            if let next = self.slots.nextWaiting() { self.pumpSoon(next) }
+            return
+        }
+        self.slots.reserved += 1
+        self.loop.execute { [self] in
+            self.slots.reserved -= 1
+            self.destinations[key]?.pump()
+            if !self.isStopping { self.offerSlot() }
+        }
+    }
+
+    /// Whether a connection without a transaction must close for a site that has none: if it has
+    /// no more work, or is one of several at a slow site.
+    func needsSlot(of connection: ClientConnection, _ now: NIODeadline) -> Bool {
+        guard !self.hasFreeSlot, self.slots.hasStarved() else { return false }
+        let site = connection.destination.site
+        let isSlow = connection.transactions > 0 && now - connection.takenAt >= .seconds(1)
+        return site.waiting == 0 || isSlow && site.connectionCount > 1
     }
 
     func noteIdle(_ connection: ClientConnection) { self.slots.noteIdle(connection) }

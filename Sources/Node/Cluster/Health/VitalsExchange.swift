@@ -130,6 +130,7 @@ extension Node {
         vitals.figures["delivered_per_minute"] = UInt64(self.rates.delivered.perSecond * 60)
         vitals.figures["deferred_per_minute"] = UInt64(self.rates.deferred.perSecond * 60)
         vitals.figures["failed_per_minute"] = UInt64(self.rates.bounced.perSecond * 60)
+        vitals.figures[LeasePlacement.figure] = UInt64(self.context.clusterSettings.nodeConnections)
         vitals.eachSecond(now)
     }
 }

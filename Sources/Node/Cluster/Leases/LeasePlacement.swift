@@ -14,6 +14,8 @@ import Spool
 import Storage
 
 struct LeasePlacement {
+    /// The name of `delivery.connections` in `NodeVitals.figures`.
+    static let figure = "max_connections"
     /// How long the view of the peers is used, unless one is lost or slow.
     fileprivate static let viewAge = Duration.milliseconds(100)
 
@@ -46,6 +48,9 @@ extension NodeContext {
             && !self.withholdsMail(peer.name) && !self.directory.isSlow(peer.holder, at: now)
         {
             spreading.routes[peer.name] = peer.digests?.routes
+        }
+        for name in spreading.routes.keys {
+            spreading.nodeConnections[name] = self.vitals.figure(LeasePlacement.figure, of: name)
         }
         self.placement.view = (spreading, now + LeasePlacement.viewAge)
         return spreading

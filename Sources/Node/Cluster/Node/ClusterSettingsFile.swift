@@ -33,6 +33,8 @@ struct ClusterSettingsFile {
     let sites: SiteDirectory
     /// See `Spreading.connections`.
     let siteConnections: [String: Int]
+    /// `delivery.connections`.
+    let nodeConnections: Int
     /// See `LeasePlan.partRecipients`: at least 100, in whole transactions.
     let partRecipients: Int
     let rates: [String: AccountRate]
@@ -57,6 +59,7 @@ struct ClusterSettingsFile {
         self.webhooks = settings.webhooks.map(\.name)
         let sites = SiteDirectory(settings)
         self.sites = sites
+        self.nodeConnections = settings.delivery.connections
         self.siteConnections = sites.names.reduce(into: [:]) {
             $0[$1] = sites.site(named: $1).connections.start
         }

@@ -358,6 +358,7 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
         let age = TimeAmount.nanoseconds(self.owner.routing.connectionAge.inNanoseconds)
         if self.isStopping || now - self.openedAt > age || self.isSurplus(now)
             || self.transactions >= self.destination.messagesPerConnection(from: self.egress, now)
+            || self.owner.needsSlot(of: self, now)
             || self.destination.wantsSlot(of: self) || !self.destination.site.redirect(self)
         {
             self.quit()

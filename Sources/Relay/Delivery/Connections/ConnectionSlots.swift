@@ -9,6 +9,10 @@ import Primitives
 
 struct ConnectionSlots {
     var taken = 0
+    /// Free slots that are kept for starved destinations until their turn on the loop.
+    var reserved = 0
+    /// Those of `waiting` whose sites had no connection. They go first.
+    private var starved = Deque<Destination>()
     /// FIFO, without duplicates.
     private var waiting = Deque<Destination>()
     /// Connections that were idle when added, without duplicates.
@@ -16,10 +20,30 @@ struct ConnectionSlots {
 
     /// - Returns: false if the destination is already waiting.
     mutating func wait(_ destination: Destination) -> Bool {
+        if !destination.awaitsFirstSlot, destination.site.connectionCount == 0 {
+            destination.awaitsFirstSlot = true
+            self.starved.append(destination)
+        }
         guard !destination.awaitsSlot else { return false }
         destination.awaitsSlot = true
         self.waiting.append(destination)
         return true
+    }
+
+    /// Whether a site with work has no connection, and waits for a slot.
+    mutating func hasStarved() -> Bool {
+        while let first = self.starved.first {
+            if first.waiting > 0, first.site.connectionCount == 0 { return true }
+            self.starved.removeFirst().awaitsFirstSlot = false
+        }
+        return false
+    }
+
+    mutating func nextStarved() -> Destination? {
+        guard self.hasStarved() else { return nil }
+        let next = self.starved.removeFirst()
+        next.awaitsFirstSlot = false
+        return next
     }
 
     /// The next waiting destination that still has work.

@@ -106,6 +106,7 @@ final class Destination {
     var place = 0
     /// Whether this destination is queued for one of the loop's connection slots.
     var awaitsSlot = false
+    var awaitsFirstSlot = false
 
     init(_ key: Key, host: NextHost, site: SiteQueue, owner: DeliveryLoop) {
         self.site = site

@@ -41,6 +41,10 @@ final class SiteQueue {
 
     var name: String { self.site.name }
     var waiting: Int { self.destinations.reduce(0) { $0 + $1.waiting } }
+    /// Without those that have sent QUIT.
+    var connectionCount: Int {
+        self.egresses.reduce(0) { sum, egress in sum + egress.connections.count { !$0.isLeaving } }
+    }
 
     func isUnused(_ now: NIODeadline) -> Bool {
         self.destinations.isEmpty && self.egresses.allSatisfy { $0.isUnused(now) }

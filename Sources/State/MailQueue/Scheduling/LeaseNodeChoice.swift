@@ -16,6 +16,8 @@ package struct Spreading: Sendable {
     package var leader: NodeName?
     /// The connections for one address, by named site.
     package var connections: [String: Int] = [:]
+    /// What each node may open in all. Its credit tells only what it might at its start.
+    package var nodeConnections: [NodeName: UInt64] = [:]
 
     package init() {}
 
@@ -125,7 +127,9 @@ extension MailQueue {
         offer.load =
             self.turns.recent.load(of: offer.node, at: batch.now)
             + picked.recipients * RecentWork.recipientLoad + leases * RecentWork.openLeaseLoad
-        offer.isSaturated = 2 * leases >= self.sessions[offer.session].credit
+        let connections = spreading.nodeConnections[name] ?? UInt64.max
+        offer.isSaturated =
+            2 * leases >= self.sessions[offer.session].credit || leases >= connections
         offer.isSpared = name == spreading.sparedNode
     }
 

@@ -176,6 +176,28 @@ def test_crossed_hosts(rig: ShortcutRig) -> None:
     rig.equal("connections", (len(first.sessions), len(second.sessions)), (1, 1))
 
 
+def test_slots(rig: ShortcutRig) -> None:
+    """A backlog that has all of a node's connections lets another host have its turn."""
+    rig.relay.settings["node"]["loops"] = 1
+    rig.relay.settings["delivery"] |= {"connections_per_destination": 1,
+                                       "messages_per_connection": 1}
+    busy, other = rig.add_host(), rig.add_host()
+    # Without a lookup, the message waits for a connection as soon as it is leased.
+    rig.add_route("other.test", f"smtp://{other.address}:{other.port}")
+    rig.start()
+    # The node keeps the credit of its start, so it holds all leases.
+    rig.relay.settings["delivery"]["connections"] = 1
+    rig.relay.reload()
+    with withheld(busy, "mail") as sessions:
+        backlog = [rig.submit(busy.name) for _ in range(6)]
+        wait_for("the first transaction", sessions.copy)
+        urgent = rig.submit("other.test")
+    turn = rig.delivered(other, urgent).session
+    for to in backlog:
+        rig.delivered(busy, to)
+    rig.check("a turn before the backlog's end", turn.began < busy.sessions[-1].began)
+
+
 def test_message_limits(rig: ShortcutRig) -> None:
     """A host takes one message on each connection."""
     rig.start()

@@ -226,6 +226,14 @@ struct SpreadingTests {
         try fleet.rig.expectSound()
     }
 
+    @Test func `leases leave a node whose connections a reload has lowered`() {
+        let fleet = Fleet(2)
+        fleet.accept(10)
+        fleet.rules.spreading?.nodeConnections = ["n0": 6, "n1": 6]
+        #expect(fleet.move() == 4)
+        #expect(fleet.leases == [4, 6])
+    }
+
     @Test func `a site with one connection does not wait for a node that has none free`() {
         let fleet = Fleet(3, credit: 12)
         fleet.rules.spreading?.connections["big.example"] = 1
