@@ -58,13 +58,16 @@ extension ConfigService {
         let bundle = try self.bundle(for: change, over: present?.bundle, &plan)
         let difference = SettingsDifference(from: present?.bundle, to: bundle)
         plan.document.changes = difference.changes.map(ConfigChangeDocument.Change.init)
+        if case .apply = change, difference.isEmpty, let present {
+            plan.document.changes = try Self.movedFiles(from: present.bundle, to: bundle)
+        }
         plan.document.opensRelaying = difference.opensRelaying
         if !Set(present?.bundle.adoptedHashes ?? []).isSubset(of: bundle.adoptedHashes) {
             plan.document.opensRelaying.append(
                 "adopted settings count from the nodes' files again, and may let more clients relay"
             )
         }
-        if !difference.isEmpty || present?.bundle.adoptedHashes != bundle.adoptedHashes
+        if !plan.document.changes.isEmpty || present?.bundle.adoptedHashes != bundle.adoptedHashes
             || present?.isWhole != true
         {
             plan.bundle = bundle
@@ -181,6 +184,19 @@ extension ConfigService {
             }
         } catch let faults as SettingsFaults {
             throw APIError(.badSettings, faults.description)
+        }
+    }
+
+    /// `config refresh` must look at the new path. An export's paths are relative, and no change.
+    private static func movedFiles(from old: SettingsBundle, to new: SettingsBundle) throws
+        -> [ConfigChangeDocument.Change]
+    {
+        let paths = try new.namedFiles(onlyCredentials: true)
+        return paths.filter { $0.hasPrefix("/") && old.files[$0] == nil }.map { path in
+            var change = ConfigChangeDocument.Change()
+            change.key = path
+            change.note = "the file has moved here"
+            return change
         }
     }
 

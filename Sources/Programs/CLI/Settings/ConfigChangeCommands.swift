@@ -51,15 +51,16 @@ struct ConfigApplyCommand: CLICommand {
                 .configuration,
                 "\(self.file) has no setting that a cluster keeps; to remove all, add --force")
         }
-        if !self.change.dryRun {
-            try UploadedFiles(terminal).add(
-                of: draft.bundle, base: SetupFiles.parent(of: self.file))
-        }
         var request = ConfigApplyRequest()
         request.bundle = Base64.text(draft.bundle.encoded)
         try self.change.run(terminal) { client, options throws(CommandFailure) in
             request.options = options
-            return try client.call(API.applyConfig, body: request)
+            let answer = try client.call(API.applyConfig, body: request)
+            if !self.change.dryRun, answer.value.isStored || answer.value.isUnchanged {
+                try UploadedFiles(terminal).add(
+                    of: draft.bundle, base: SetupFiles.parent(of: self.file))
+            }
+            return answer
         }
     }
 }

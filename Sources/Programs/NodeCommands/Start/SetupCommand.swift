@@ -67,11 +67,11 @@ struct SetupCommand: CLICommand, CommandWithExamples {
         let client = try node.start()
         let present = try client.call(API.showConfig).value
         if let bundle = try plan.bundle(over: present.text) {
-            try UploadedFiles(terminal).add(of: bundle, base: ".")
             var request = ConfigApplyRequest()
             request.bundle = Base64.text(bundle.encoded)
             request.options.base = present.version
             _ = try client.call(API.applyConfig, body: request)
+            try UploadedFiles(terminal).add(of: bundle, base: ".")
         }
         var report = SetupReport(
             plan: plan, machine: try Installation(machine.file, terminal),

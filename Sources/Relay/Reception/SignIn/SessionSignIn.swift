@@ -60,8 +60,8 @@ extension SessionHandler {
             let isRight = Secrets.equal(SHA256.digest(password).bytes, key.hash)
             return self.decide(isRight ? .user(name) : .failed, for: user, credential)
         }
-        if credential.stored == .none, self.session.isTrusted, rules.listener.acceptsAnyLogin {
-            return self.decide(.ignored, for: user)
+        if credential.isMadeUp, self.session.isTrusted, rules.listener.acceptsAnyLogin {
+            return self.refuse(credential, as: .ignored) { $0.authenticate(user, password, $1) }
         }
         let bound = NIOLoopBound(self, eventLoop: context.eventLoop)
         self.shared.authenticator.check(
@@ -76,23 +76,23 @@ extension SessionHandler {
         }
     }
 
-    /// Answers a wrong password with 535 once the node knows that `credential` was up to date.
+    /// Answers a wrong password with `decision` once the node knows that `credential` was current.
     ///
     /// - Parameter ifChanged: runs instead if it was not.
     private func refuse(
-        _ credential: Credential,
+        _ credential: Credential, as decision: AuthDecision = .failed,
         ifChanged: @escaping @Sendable (SessionHandler, ChannelHandlerContext) -> Void
     ) {
         let (policy, user) = (self.shared.currentRules.signIn, Array(credential.name.utf8))
         guard let cluster = policy.cluster, policy.mayBeOutdated(credential),
             let loop = self.context?.eventLoop
-        else { return self.decide(.failed, for: user) }
+        else { return self.decide(decision, for: user) }
         let bound = NIOLoopBound(self, eventLoop: loop)
         cluster.readBarrier { isCurrent in
             loop.execute {
                 let handler = bound.value
                 guard isCurrent, policy.hasChanged(credential), let context = handler.context
-                else { return handler.decide(isCurrent ? .failed : .unavailable, for: user) }
+                else { return handler.decide(isCurrent ? decision : .unavailable, for: user) }
                 ifChanged(handler, context)
             }
         }

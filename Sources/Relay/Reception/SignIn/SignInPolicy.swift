@@ -22,6 +22,12 @@ struct Credential: Sendable {
     var key: SignInKey?
 
     var hash: String? { if case .hash(let text) = self.stored { text } else { nil } }
+
+    /// It is no user's name, and has not the form of a `KeyToken`'s id. So a revoked key stays
+    /// refused: as its network's mail, that of a test key would really leave.
+    var isMadeUp: Bool {
+        self.stored == .none && !(self.name.hasPrefix("PH") && self.name.utf8.count == 20)
+    }
 }
 
 final class SignInPolicy: Sendable {

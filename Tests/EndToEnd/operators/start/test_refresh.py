@@ -75,8 +75,11 @@ def test_reads_only_what_its_user_has_chosen(rig: StartRig):
     store_as_colleague(node, {"route": [route]}, {private: "theirs", outside: theirs})
     write_secret(private, b"ours")
     write_secret(outside, ours)
+    not_agreed = node.run("config", "apply", "-", content=toml({"route": [route]}))
+    assert not_agreed.returncode == 77
     assert refreshed(node) == refreshed(node, live) == (77, 1)
 
+    # The same content at a new path is a change.
     route |= {"certificate": str(inside), "key": str(inside)}
     store_as_colleague(node, {"route": [route]}, {private: "theirs", inside: theirs})
     write_secret(inside, ours)

@@ -158,6 +158,9 @@ def test_an_application_that_insists_on_a_login(rig: StartRig):
     assert answers("10.3.0.1", "any", "thing") == (True, 535, False)
     assert answers("10.1.0.1", "printer", "wrong") == (True, 535, True)
     assert answers("10.1.0.1", "any", "thing") == (True, 235, True)
+    key = rig.relay.ask("key create old --role read")["id"]
+    rig.relay.command("key", "revoke", key, "--yes")
+    assert answers("10.1.0.1", key, "thing") == (True, 535, True)
 
 
 def test_a_file_expands_no_variables(rig: StartRig):
