@@ -103,6 +103,19 @@ import Testing
         #expect(needs[0] > 0 && needs == [needs[0], needs[0], 0])
     }
 
+    @Test func `a listing and a backup unpack only some lists at a time`() {
+        let rig = Rig()
+        let session = rig.open("a")
+        for _ in 0..<9 { _ = rig.enqueue(session, to: (0..<1000).map { "r\($0)@there.example" }) }
+        var (listing, backup) = (QueueCursor(), QueueCursor())
+        for count in [8, 1] {
+            let listed = rig.queue.list(QueueFilter(), cursor: &listing, steps: 100, limit: 100)
+            let saved = rig.queue.save(upTo: .max, cursor: &backup, steps: 100)
+            #expect(listed.messages.count == count && saved?.count == count)
+        }
+        #expect(listing.isDone && backup.isDone)
+    }
+
     @Test func `a large report leaves room for small ones`() {
         var room = ReportRoom()
         room.take(8000)

@@ -157,7 +157,14 @@ extension MailQueue {
         _ filter: QueueFilter, limit: Int
     ) -> (messages: [MessageView], total: Int) {
         var cursor = QueueCursor()
-        return self.list(filter, cursor: &cursor, steps: .max, limit: limit)
+        var all: (messages: [MessageView], total: Int) = ([], 0)
+        while !cursor.isDone {
+            let left = limit - all.messages.count
+            let slice = self.list(filter, cursor: &cursor, steps: .max, limit: left)
+            all.messages += slice.messages
+            all.total += slice.total
+        }
+        return all
     }
 
     /// Incremental `list`: visits at most `steps` messages and advances `cursor`.
@@ -186,12 +193,10 @@ extension MailQueue {
         _ filter: QueueFilter, cursor: inout QueueCursor, steps: Int, limit: Int
     ) -> [DeliveryView] {
         var found: [DeliveryView] = []
-        var room = Self.unpackedRecipientsMax
         self.walk(filter, &cursor, steps: steps) { slot in
             guard let view = self.view(slot, filter) else { return true }
             found += view.deliveries
-            room -= self.messages[slot].recipientCount
-            return found.count < limit && room > 0
+            return found.count < limit
         }
         return found
     }
@@ -202,7 +207,7 @@ extension MailQueue {
         on holder: Holder, cursor: inout QueueCursor, steps: Int
     ) -> [QueueID] {
         var queueIDs: [QueueID] = []
-        self.walk(QueueFilter(), &cursor, steps: steps) { slot in
+        self.walk(QueueFilter(), &cursor, steps: steps, recipients: .max) { slot in
             if let queueID = self.bodyID(of: self.messages[slot].queueID, on: holder) {
                 queueIDs.append(queueID)
             }
@@ -211,9 +216,13 @@ extension MailQueue {
         return queueIDs
     }
 
+    /// Visits at most `steps` messages. It also stops once those that `body` got have `recipients`,
+    /// since most callers unpack them.
+    ///
     /// - Parameter body: returns false to stop after this message.
     func walk(
-        _ filter: QueueFilter, _ cursor: inout QueueCursor, steps: Int, _ body: (UInt32) -> Bool
+        _ filter: QueueFilter, _ cursor: inout QueueCursor, steps: Int,
+        recipients: Int = MailQueue.unpackedRecipientsMax, _ body: (UInt32) -> Bool
     ) {
         var senders: [UInt32: Bool] = [:]
         if let id = filter.id {
@@ -226,9 +235,12 @@ extension MailQueue {
         }
         var slot = self.position(cursor)
         var left = steps
-        while slot != Slot.none, left > 0 {
+        var room = recipients
+        while slot != Slot.none, left > 0, room > 0 {
             left -= 1
-            let goesOn = !self.mayMatch(slot, filter, &senders) || body(slot)
+            let mayMatch = self.mayMatch(slot, filter, &senders)
+            if mayMatch { room -= self.messages[slot].recipientCount }
+            let goesOn = !mayMatch || body(slot)
             slot = self.messages[slot].newer
             if !goesOn { break }
         }

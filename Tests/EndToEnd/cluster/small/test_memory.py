@@ -120,6 +120,10 @@ def test_no_node_outgrows_its_memory(rig: BacklogRig, verb: str, length: int) ->
         node.kill()
     rig.start()
     rig.note_peaks("a start")
+    with ThreadPoolExecutor(3) as pool:
+        for listing in pool.map(rig.relay.ask, ["queue list --limit 1000"] * 3):
+            rig.check("a whole listing", len(listing["messages"]) >= taken)
+    rig.note_peaks("three listings")
     which = "--all" if verb == "drop" else f"--from {SENDER}"
     rig.relay.ask(f"queue {verb} {which} --yes")
     rig.wait_until_empty()
