@@ -36,6 +36,8 @@ final class DiskReserve: Sendable {
     /// Its size while nothing is released.
     var goalBytes: Int { self.monitor.withLock { $0.goalBytes } }
     var isInUse: Bool { self.monitor.withLock { $0.bytes < $0.goalBytes } }
+    /// Free space is then the checkpoint's, and not for spare segments.
+    var isLentToCheckpoint: Bool { self.monitor.withLock { $0.borrowers.contains(.checkpoint) } }
 
     /// For a start: keeps the file that it finds, and adds what the disk has of the rest.
     func open(atLeast bytes: Int) throws(FileFault) {
