@@ -201,6 +201,8 @@ struct DeliveryFlags: OptionSet {
     static let ready = DeliveryFlags(rawValue: 16)
     /// See BoundMail.swift. Not replicated.
     static let inRun = DeliveryFlags(rawValue: 32)
+    /// Its run waits for another node than `lastNode`. Not replicated.
+    static let inLeavingRun = DeliveryFlags(rawValue: 64)
     /// See Confinement.swift.
     static let heldBySender = DeliveryFlags(rawValue: 128)
     static let replicated: DeliveryFlags = [

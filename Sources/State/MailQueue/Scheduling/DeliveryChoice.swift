@@ -56,8 +56,8 @@ extension MailQueue {
                 continue
             }
             if self.turns.lanes[lane].passed == Slot.none { picked.append(lane) }
-            if isSkipped {
-                if self.skip(slot) {
+            if isSkipped, let eligible {
+                if self.skip(slot, for: eligible) {
                     newSkips += 1
                     if newSkips > Self.newSkipsMax {
                         self.park(flow, from: now, for: .milliseconds(1))
