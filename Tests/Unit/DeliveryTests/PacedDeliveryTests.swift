@@ -206,6 +206,38 @@ struct PacedDeliveryTests {
         for server in servers { try await server.stop() }
     }
 
+    @Test func `a connection that must wait is not offered to each domain of its site`()
+        async throws
+    {
+        let server = try await ScriptedServer.start()
+        let domains = (0...50).map { "d\($0).example" }
+        let site = Self.site { ($0.domains, $0.connections) = (domains, 1) }
+        let bench = try DeliveryBench(
+            port: server.port,
+            mx: Dictionary(uniqueKeysWithValues: domains.map { ($0, Self.mx("mx.big.example")) }),
+            change: { $0.sites = [site] }, pace: self.pace, tick: .seconds(3600))
+        bench.take(Self.mail(0, to: domains[0]))
+        _ = try await bench.outcome()
+        // With lapsed leases the connection stays idle, and each offer asks for their validity.
+        bench.leaseSource.rules.withLock { ($0.validity, $0.askedForValidity) = (.lapsed, 0) }
+        bench.service.deliver((1...50).map { .delivery(Self.mail(UInt64($0), to: domains[$0])) })
+        // The lookups take a few turns of the loop.
+        for _ in 0..<20 {
+            await withCheckedContinuation { (turn: CheckedContinuation<Void, Never>) in
+                bench.service.uses(of: "big") { _ in turn.resume() }
+            }
+        }
+        let offers = bench.leaseSource.rules.withLock { $0.askedForValidity }
+        #expect((1..<25).contains(offers))
+        bench.leaseSource.rules.withLock { $0.validity = .holds }
+        bench.service.sharesChanged()
+        for _ in 1...50 {
+            #expect(try await bench.outcome().verdicts[0].verdict.kind == .delivered)
+        }
+        try await bench.stop()
+        try await server.stop()
+    }
+
     @Test(arguments: [1, 5])
     func `another sender's message for another host of the site goes next`(connections: Int)
         async throws

@@ -31,7 +31,9 @@ extension Destination {
             }
         }
         if awaitsFirst, room > 0 { room = .max }
-        for other in self.site.destinations where other === self || !other.hosts.hosts.isEmpty {
+        if room < self.waiting { return false }
+        let rivals = room < self.site.waiting ? self.site.destinations : []
+        for other in rivals where other === self || !other.hosts.hosts.isEmpty {
             room -= other.waiting
             if room < 0 { return false }
         }

@@ -63,7 +63,12 @@ final class Destination {
 
     let key: Key
     /// A guess until the MX records are known.
-    var site: SiteQueue
+    var site: SiteQueue {
+        didSet {
+            oldValue.waiting -= self.waiting
+            self.site.waiting += self.waiting
+        }
+    }
     /// Names of its hosts that are not the site's. Anyone can list a provider's host beside their
     /// own, so these must not speak for the site.
     var foreignHosts: Set<String> = []
@@ -84,8 +89,9 @@ final class Destination {
     private(set) var hostOptions: HostOptions
     unowned let owner: DeliveryLoop
     /// Ascending by turn.
-    private(set) var fresh = Deque<Piece>()
-    private(set) var moved: [Piece] = []
+    private(set) var fresh = Deque<Piece>() { didSet { self.recount() } }
+    private(set) var moved: [Piece] = [] { didSet { self.recount() } }
+    private(set) var waiting = 0
     var connections: [ClientConnection] = []
     var hosts = HostList()
     private var plan = Plan.none
@@ -159,7 +165,12 @@ final class Destination {
         for connection in self.connections where connection.isIdle { connection.quit() }
     }
 
-    var waiting: Int { self.fresh.count + self.moved.count }
+    private func recount() {
+        let count = self.fresh.count + self.moved.count
+        self.site.waiting += count - self.waiting
+        self.waiting = count
+    }
+
     var isUnused: Bool { self.waiting == 0 && self.connections.isEmpty && !self.isFinding }
     var isFinding: Bool {
         if case .finding = self.plan { return true }

@@ -3,6 +3,8 @@
 // Takes     the site's destinations; connections that have become idle; the loop's tick.
 // Gives     a turn for each piece, by start-time fair queueing between senders; to an idle
 //           connection the destination with the earliest turn, if its host will do for it.
+// Cost      a site may have thousands of destinations, and all are pumped in a row. So the pump of
+//           one must not visit all the others.
 // Threads   confined to the loop that the site's name selects.
 
 import MailQueue
@@ -21,6 +23,8 @@ final class SiteQueue {
     var site: Site
     private unowned let owner: DeliveryLoop
     var destinations: [Destination] = []
+    /// The waiting pieces of all destinations, which keep this sum.
+    var waiting = 0
     private(set) var egresses: [Egress] = []
     private var egressesByAddress: [IPAddress?: Egress] = [:]
     /// By pool, for the large ones. They are independent, so their order does not matter.
@@ -40,7 +44,6 @@ final class SiteQueue {
     }
 
     var name: String { self.site.name }
-    var waiting: Int { self.destinations.reduce(0) { $0 + $1.waiting } }
     /// Without those that have sent QUIT.
     var connectionCount: Int {
         self.egresses.reduce(0) { sum, egress in sum + egress.connections.count { !$0.isLeaving } }
@@ -89,10 +92,10 @@ final class SiteQueue {
         let own = connection.destination
         guard self.destinations.count > 1, own.moved.isEmpty else { return true }
         var (usable, starved) = (own.fresh.isEmpty ? nil : own, Destination?.none)
-        for other in self.destinations where other !== own && other.waiting > 0 {
+        for other in self.destinations where other.nextTurn < usable?.nextTurn ?? .max {
             guard other.uses(connection.egress) else { continue }
             if !other.fresh.isEmpty, other.canUse(connection) {
-                if other.nextTurn < usable?.nextTurn ?? .max { usable = other }
+                usable = other
             } else if other.connections.isEmpty, other.nextTurn < starved?.nextTurn ?? .max {
                 starved = other
             }
@@ -119,11 +122,21 @@ final class SiteQueue {
         for egress in destination.egresses {
             for connection in egress.connections
             where destination.waiting > 0 && connection.isIdle
-                && connection.destination !== destination
+                && connection.destination !== destination && self.mayClaim(destination, connection)
             {
                 connection.pull()
             }
         }
+    }
+
+    /// Whether `redirect` could move or close the connection for this destination.
+    private func mayClaim(_ destination: Destination, _ connection: ClientConnection) -> Bool {
+        let own = connection.destination
+        guard destination.nextTurn < own.nextTurn else { return false }
+        if !destination.fresh.isEmpty, destination.canUse(connection) { return true }
+        let next = own.fresh.isEmpty ? nil : own
+        return destination.connections.isEmpty
+            && self.mustYield(connection.egress, to: destination, insteadOf: next)
     }
 
     // MARK: Events.

@@ -43,6 +43,7 @@ final class NotingLeaseSource: LeaseSource {
         var splitGroups: Set<String> = []
         /// How often permission for a final dot was asked for.
         var askedToFinish = 0
+        var askedForValidity = 0
         /// Destinations whose way an operator can mend.
         var faults: [String: DeliveryFault] = [:]
         var bodies: [Primitives.QueueID: MessageBody] = [:]
@@ -106,7 +107,10 @@ final class NotingLeaseSource: LeaseSource {
         self.rules.withLock { $0.taken[destination, default: 0] -= 1 }
     }
     func validity(of delivery: LeasedDelivery) -> LeaseValidity {
-        self.rules.withLock { $0.validity }
+        self.rules.withLock {
+            $0.askedForValidity += 1
+            return $0.validity
+        }
     }
     func mayFinish(_ delivery: LeasedDelivery) -> Bool {
         self.rules.withLock {
@@ -196,7 +200,8 @@ struct DeliveryBench {
         port: Int, mx: [String: MXAnswer] = [:], addresses: [String: AddressAnswer] = [:],
         change: (inout Settings) -> Void = { _ in },
         routing changeRouting: (inout Routing) -> Void = { _ in }, authority: String? = nil,
-        log: Logger = Logger(label: "test"), pace: NotingPace? = nil
+        log: Logger = Logger(label: "test"), pace: NotingPace? = nil,
+        tick: Duration = .milliseconds(20)
     ) throws {
         var routing = Self.routing(port: port, change)
         changeRouting(&routing)
@@ -213,7 +218,7 @@ struct DeliveryBench {
             leaseSource: self.leaseSource, pace: pace, routing: routing, names: names,
             trust: try ClientTrust(authorities: authority.map { .authority($0) } ?? .system),
             loops: [MultiThreadedEventLoopGroup.singleton.next()], seed: 1,
-            log: log, tick: .milliseconds(20))
+            log: log, tick: tick)
         pace?.state.withLock { [service] in
             $0.changed = { [weak service] in service?.sharesChanged() }
         }
