@@ -51,7 +51,8 @@ extension Node {
         if withheld, !self.context.withholdsMail(peer) { self.dispatch() }
     }
 
-    private func recallAll() {
+    /// Gives back all mail that waits in Delivery. Transactions under way are finished.
+    func recallAll() {
         let session = self.context.machine.session
         guard session != .none else { return }
         let held = self.context.machine.queue.leases(of: session)

@@ -6,6 +6,7 @@
 //           3 New SMTP sessions get 421, transactions end (Server), and the node session closes.
 // Drain     Ten seconds after the operator's command, new SMTP sessions get 421 and idle ones are
 //           closed. Otherwise an idle client would delay the drain for its whole idle timeout.
+//           Leased mail that still waits, as for a provider's rate, is then given back.
 // See       Server.stop, NodeMembers (choice of successor),
 //           Docs/Guides/HighAvailability.md#load-balancers.
 

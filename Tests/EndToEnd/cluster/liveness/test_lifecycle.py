@@ -4,6 +4,8 @@ import contextlib
 import os
 import subprocess
 
+import pytest
+
 from kit.node import Node, form_cluster, stop_all, toml
 from kit.rig import Rig
 from kit.smtp_client import Client
@@ -69,6 +71,41 @@ def test_drain_of_the_last_voter_ends(rig: Rig) -> None:
     rig.relay.command("cluster", "drain", "a")
     rig.relays[1].send(to := rig.recipient())
     rig.arrived(to)
+
+
+@pytest.mark.parametrize(("verb", "nodes"), [("drain", 3), ("remove", 3), ("drain", 1)])
+def test_a_paced_list_does_not_keep_a_node(rig: Rig, verb: str, nodes: int) -> None:
+    """At its rate, the list takes much longer than the command waits."""
+    if nodes > 1:
+        rig.cluster()
+    rig.dns.put("paced.test", "MX", "1 mx.paced.test.")
+    rig.dns.put("mx.paced.test", "A", LOOPBACK)
+    for node in rig.relays:
+        del node.settings["route"], node.settings["relay"]["domains"]
+        node.settings["delivery"] |= {"port": rig.host.port, "recipients_per_transaction": 1}
+        node.settings["site"] = [{"name": "paced", "domains": ["paced.test"], "rate": "60/m"}]
+    rig.start()
+    readers = [rig.recipient("paced.test") for _ in range(300)]
+    rig.expect_mail(*readers)
+    rig.relay.send(*readers)
+    holder = wait_for("a begun list", lambda: [one for one in rig.relays if one.delivered()])[0]
+    other = next((node for node in rig.relays if node is not holder), holder)
+    options = ["--force", "--timeout", "30s", *(["--yes"] if verb == "remove" else [])]
+    wait_for(f"the end of {verb}", lambda: other.run(
+        "cluster", verb, holder.name, *options).returncode == 0)
+    if other is holder:
+        holder.ask("cluster undrain a")
+    else:
+        holder.stop()
+    for node in rig.running:
+        del node.settings["site"][0]["rate"]
+        node.reload()
+    rig.host.wait_for(readers)
+    rig.wait_until_empty()
+    rig.equal("duplicates", rig.host.duplicates, 0)
+    rig.equal("the attempts", {
+        int(line["attempt"]) for node in rig.running for line in node.logged("delivery attempt")},
+        {1})
 
 
 def test_a_ready_node_greets(rig: Rig) -> None:
