@@ -121,7 +121,7 @@ final class JournalCompactor: @unchecked Sendable {
         self.core.appendBuffer.fit(segmentBytes: self.pool.segmentBytes)
         var isShort = false
         while self.pool.spareCount < self.pool.options.spareSegments {
-            if try self.pool.reserve.isLentToCheckpoint || !self.pool.makeSpare() {
+            guard !self.pool.reserve.isLentToCheckpoint, try self.pool.makeSpare() else {
                 isShort = true
                 break
             }
