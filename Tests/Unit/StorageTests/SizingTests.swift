@@ -56,12 +56,13 @@ import Testing
         options.segmentRange = 4096...options.segmentBytes
         let rig = try Rig(options: options)
         let pool = rig.storage.core.pool
-        #expect(pool.reserve.bytes <= options.reserveBytes / 4)
+        // At first, the empty checkpoint decides its size.
+        #expect(pool.reserve.bytes <= options.reserveBytes / 2)
         let sizes = [20_000] + Array(repeating: 3000, count: 40)
         for (index, size) in sizes.enumerated() {
             #expect(rig.durable(rig.entry(index + 1, [UInt8](repeating: 1, count: size))))
         }
-        #expect(rig.told.until { _ in pool.reserve.bytes > smallOptions().reserveBytes / 4 })
+        #expect(rig.told.until { _ in pool.reserve.bytes > smallOptions().reserveBytes / 2 })
         rig.close()
         let next = try Rig(rig.directory, options: options)
         #expect(next.recovery.log.entries.map(\.data.count) == sizes)

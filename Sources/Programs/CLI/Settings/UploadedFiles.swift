@@ -40,8 +40,10 @@ package struct UploadedFiles {
         let paths = paths.filter { $0.hasPrefix("/") && SetupFiles.exists($0) }
         guard let folder, !paths.isEmpty else { return }
         for own in [SetupFiles.parent(of: folder), folder] {
+            // Without the folder, no link is made below.
             try? SetupFiles.makeFolder(own, mode: 0o700)
         }
+        // A folder that cannot be read has nothing to forget.
         let links = ((try? SetupFiles.list(folder)) ?? []).map { "\(folder)/\($0)" }
         for link in links where !SetupFiles.exists(link) { unlink(link) }
         for path in paths { _ = symlink(path, "\(folder)/\(Self.name(of: path))") }
