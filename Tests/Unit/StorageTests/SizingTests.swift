@@ -54,15 +54,17 @@ import Testing
     {
         var options = smallOptions()
         options.segmentRange = 4096...options.segmentBytes
+        // Large enough that a quarter covers the empty checkpoint, as in a real node.
+        options.reserveBytes *= 2
+        let quarter = options.reserveBytes / 4
         let rig = try Rig(options: options)
         let pool = rig.storage.core.pool
-        // At first, the empty checkpoint decides its size.
-        #expect(pool.reserve.bytes <= options.reserveBytes / 2)
+        #expect(pool.reserve.bytes <= quarter)
         let sizes = [20_000] + Array(repeating: 3000, count: 40)
         for (index, size) in sizes.enumerated() {
             #expect(rig.durable(rig.entry(index + 1, [UInt8](repeating: 1, count: size))))
         }
-        #expect(rig.told.until { _ in pool.reserve.bytes > smallOptions().reserveBytes / 2 })
+        #expect(rig.told.until { _ in pool.reserve.bytes > quarter })
         rig.close()
         let next = try Rig(rig.directory, options: options)
         #expect(next.recovery.log.entries.map(\.data.count) == sizes)

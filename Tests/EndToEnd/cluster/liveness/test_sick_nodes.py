@@ -225,6 +225,7 @@ def test_dead_filter(rig: SickRig) -> None:
         wait_for("/readyz to fail", is_out)
         rig.wait_until_named(sick, "node_refusing")
         rig.check("the others to stay", "refusing" not in map(readiness, sound))
+        wait_for("the others", lambda: [readiness(node) for node in sound] == ["ready", "ready"])
     # As behind a balancer, no client comes meanwhile.
     wait_for("/readyz to succeed", lambda: readiness(sick) == "ready")
     rig.pass_mail(sick)
