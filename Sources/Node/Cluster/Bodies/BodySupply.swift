@@ -40,6 +40,8 @@ final class BodySupply {
     private let message: QueueID
     /// Whether a confirmed local loss may fail the message.
     private let endsLost: Bool
+    /// The caller keeps all pieces, so a local copy is read in one step.
+    private let isWhole: Bool
     private var search: BodySearch
     private var source = Source.none
     private var waiter = Waiter.nobody
@@ -50,7 +52,8 @@ final class BodySupply {
     private var toSkip = 0
     private var isOver = false
 
-    init(_ repairs: BodyRepairs, _ message: QueueID, endsLost: Bool) {
+    init(_ repairs: BodyRepairs, _ message: QueueID, endsLost: Bool, isWhole: Bool = false) {
+        self.isWhole = isWhole
         self.context = repairs.context
         self.repairs = repairs
         self.message = message
@@ -106,7 +109,8 @@ final class BodySupply {
             switch self.search.next(self.context.machine, peers: peers) {
             case .over: return self.finish(.gone)
             case .nobody: return self.finish(.unavailable)
-            case .own(let queueID): return self.openOwn(queueID)
+            case .own(let queueID):
+                return self.isWhole ? self.readWhole(queueID) : self.openOwn(queueID)
             case .ask(let holder):
                 let fetch = self.repairs.fetches.fetch(
                     self.message, of: holder, pieces: Self.window
@@ -142,6 +146,31 @@ final class BodySupply {
         }
         let content = StoredContent(self.context.storage, cursor, digest: body.digest)
         self.opened(.own(content), trailer)
+    }
+
+    private func readWhole(_ queueID: QueueID) {
+        let bound = NIOLoopBound(self, eventLoop: self.context.loop)
+        let loop = self.context.loop
+        self.context.storage.readBody(queueID) { result in
+            let checked = result.flatMap { $0.verified }
+            loop.execute {
+                switch checked {
+                case .failure(let error): bound.value.ownFailed(queueID, error)
+                case .success(let body): bound.value.cameWhole(queueID, body)
+                }
+            }
+        }
+    }
+
+    private func cameWhole(_ queueID: QueueID, _ body: StoredBody) {
+        let trailer = BodyTrailer(
+            head: body.head, blockCount: 0, contentBytes: UInt64(body.content.count),
+            digest: body.digest)
+        guard self.repairs.fetches.isAccepted(trailer, of: self.message) else {
+            return self.ownFailed(queueID, .damaged)
+        }
+        self.came(body.content, isLast: true)
+        self.opened(.none, trailer)
     }
 
     /// Handles an unreadable local copy: rechecks it if `endsLost`, then tries other holders.
@@ -292,7 +321,7 @@ extension NodeBodies {
     ) {
         self.context.onLoop {
             if endsLost, let body = self.recent[message] { return answer(.success(body)) }
-            let supply = BodySupply(self.repairs, message, endsLost: endsLost)
+            let supply = BodySupply(self.repairs, message, endsLost: endsLost, isWhole: true)
             supply.open { result in
                 switch result {
                 case .failure(let error): answer(.failure(error))

@@ -4,7 +4,6 @@
 
 import NIOCore
 import NodeAPI
-import OpenSSL
 import Primitives
 import Spool
 import Storage
@@ -32,8 +31,10 @@ extension Node {
         _ bound: NIOLoopBound<(Result<MessageBody, BodyReadError>) -> Void>
     ) {
         self.storage.readBody(message) { result in
-            switch result.flatMap(Self.check) {
-            case .success(let body):
+            switch result.flatMap({ $0.verified }) {
+            case .success(let stored):
+                let body = MessageBody(
+                    parts: [ByteBuffer(bytes: stored.head), ByteBuffer(bytes: stored.content)])
                 loop.execute { bound.value(.success(body)) }
             case .failure(let error):
                 guard endsLost else {
@@ -45,15 +46,6 @@ extension Node {
                 }
             }
         }
-    }
-
-    /// Verifies the content's digest. The record's checksum already covers the head.
-    private static func check(_ body: StoredBody) -> Result<MessageBody, BodyError> {
-        guard BodyDigest(SHA256.digest(body.content)) == body.digest else {
-            return .failure(.damaged)
-        }
-        return .success(
-            MessageBody(parts: [ByteBuffer(bytes: body.head), ByteBuffer(bytes: body.content)]))
     }
 
     /// Like `readBody`, but piece by piece.

@@ -8,6 +8,13 @@ package import Spool
 package import Storage
 import Synchronization
 
+extension StoredBody {
+    /// Checks the content's digest. The record's checksum already covers the head.
+    var verified: Result<StoredBody, BodyError> {
+        BodyDigest(SHA256.digest(self.content)) == self.digest ? .success(self) : .failure(.damaged)
+    }
+}
+
 /// Verifies the length and digest of content as it is read.
 struct ContentCheck: ~Copyable {
     private var digest = SHA256()

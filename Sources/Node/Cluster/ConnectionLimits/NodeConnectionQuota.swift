@@ -72,8 +72,10 @@ final class NodeConnectionQuota: @unchecked Sendable {
     /// Builds this node's renewal request.
     func renewal(of session: SessionID, sentAt: Instant) -> Renewal {
         let term = self.context.machine.term
+        let lends = self.context.machine.queue.level >= FeatureLevel.placement
+        let limit = lends ? self.context.clusterSettings.nodeConnections : Int.max
         return self.coordinator.renewal(of: session, sentAt: sentAt, term: term) {
-            self.board.report(isFull: $0)
+            self.board.report(isFull: $0, nodeLimit: limit)
         }
     }
 

@@ -147,7 +147,7 @@ final class BodyReader: Sendable {
                         }
                         return .success(body)
                     }
-                    body.content += bytes
+                    if body.content.isEmpty { body.content = bytes } else { body.content += bytes }
                 }
             }
         }

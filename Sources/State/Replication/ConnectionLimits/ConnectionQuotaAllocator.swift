@@ -370,7 +370,7 @@ package struct ConnectionQuotaAllocator: Sendable {
     private mutating func plan(
         _ index: Int, _ needed: [SessionID: UInt32], _ present: [SessionID], _ now: Instant
     ) {
-        let leases = present.map { needed[$0] ?? 0 }
+        var leases = present.map { needed[$0] ?? 0 }
         let base = self.base
         var shares = present.map { self.rows[index].wanted[$0] ?? 0 }
         if leases.contains(where: { $0 > base }) {
@@ -379,6 +379,10 @@ package struct ConnectionQuotaAllocator: Sendable {
             self.rows[index].quietSince = now
         }
         let steady = self.noteCounts(leases, of: present, in: index, now)
+        for (place, seat) in self.seats.lazy.filter({ !$0.hasLeft }).enumerated() {
+            guard let usable = seat.usable[self.rows[index].name] else { continue }
+            if steady.contains(place) { leases[place] = min(leases[place], usable.connections) }
+        }
         if self.isQuiet(self.rows[index], now) {
             shares = present.map { _ in base }
         } else {

@@ -52,16 +52,21 @@ package struct ConnectionQuotaCounter: Sendable {
     /// Reports shares and open counts.
     ///
     /// - Parameter isFull: report all rows, not only those over their share or with a request.
+    /// - Parameter nodeLimit: with this many connections in all, unused shares are reported too.
     package mutating func report(
-        isFull: Bool
+        isFull: Bool, nodeLimit: Int = .max
     ) -> (base: UInt32, baseOpen: UInt32, rows: [HeldShare]) {
         var rest = self.open
         var rows: [HeldShare] = []
+        let total = self.open.reduce(0) { $0 + (PaceShare.isOwn($1.key) ? 0 : Int($1.value)) }
         for row in self.table.rows {
             let open = rest.removeValue(forKey: row.destination) ?? 0
             let isSaid = isFull || open > row.share || self.requests.contains(row.destination)
-            guard isSaid else { continue }
-            rows.append(HeldShare(destination: row.destination, share: row.share, open: open))
+            let isUnusable =
+                total >= nodeLimit && open < row.share && !PaceShare.isOwn(row.destination)
+            guard isSaid || isUnusable else { continue }
+            let share = isSaid ? row.share : HeldShare.unusable
+            rows.append(HeldShare(destination: row.destination, share: share, open: open))
         }
         // No base covers these, so they are named even after their row is gone.
         for name in rest.keys where PaceShare.isOwn(name) {

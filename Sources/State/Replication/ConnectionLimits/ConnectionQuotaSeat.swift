@@ -29,6 +29,8 @@ extension ConnectionQuotaAllocator {
         var rows: [String: Share] = [:]
         /// Destinations for which the session requested more than its leases justify, and when.
         var requests: [String: Instant] = [:]
+        /// What the session said that it can use at most, and when.
+        var usable: [String: (connections: UInt32, at: Instant)] = [:]
         /// The last request for each `PaceShare`.
         var needs: [String: (need: PaceShare.Need, at: Instant)] = [:]
 
@@ -47,8 +49,13 @@ extension ConnectionQuotaAllocator {
         /// Their open count is within the share. A full report has all rows, so there the share
         /// must also be that of a missing row.
         mutating func hearRequests(_ renewal: Renewal, _ now: Instant) {
+            self.usable = self.usable.filter { now < $0.value.at + ShareTiming.quiet }
             for held in renewal.shares where held.open <= held.share {
                 let name = held.destination
+                guard held.share != HeldShare.unusable else {
+                    if self.rows[name] != nil { self.usable[name] = (held.open, now) }
+                    continue
+                }
                 let isOwn = PaceShare.isOwn(name)
                 guard renewal.allocation != 0 || held.share == (isOwn ? 0 : renewal.base) else {
                     continue

@@ -37,6 +37,10 @@ package struct Renewal: Equatable, Sendable {
 }
 
 package struct HeldShare: Equatable, Sendable {
+    /// As `share`: the node is at its own limit, and can use no more than `open`. From
+    /// `FeatureLevel.placement`.
+    package static let unusable = UInt32.max
+
     package var destination: String
     package var share: UInt32
     package var open: UInt32

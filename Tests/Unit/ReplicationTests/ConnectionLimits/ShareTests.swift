@@ -142,6 +142,24 @@ struct ShareTests {
         #expect(dealt6?.share(of: "x.test") == 13)
     }
 
+    @Test(arguments: [(1, 0), (2, 1)])
+    func `a node at its own limit lends the share that it cannot use`(limit: Int, kept: Int) {
+        var allocator = self.settled(limit: 3)
+        let wanted = self.leases([(self.a, 5), (self.b, 5), (self.c, 5)])
+        allocator.plan(limit: 3, wanted, now: self.start)
+        var counter = ConnectionQuotaCounter()
+        counter.use(self.table(&allocator, self.a) ?? ConnectionQuotaTable())
+        let isOpen = counter.acquire("other.test")
+        #expect(isOpen)
+        let rows = counter.report(isFull: false, nodeLimit: limit).rows
+        let later = self.start + ShareTiming.quiet
+        allocator.receiveReport(
+            self.renewal(self.a, 3, allocation: 2, base: 1, baseOpen: 1, shares: rows), now: later)
+        allocator.plan(limit: 3, wanted, now: later)
+        if let next = self.table(&allocator, self.a, ShareTiming.quiet) { counter.use(next) }
+        #expect(Int(counter.share(of: "x.test")) == kept)
+    }
+
     @Test func `a table goes again until the node says that it holds`() {
         var allocator = self.settled(limit: 21)
         allocator.plan(limit: 21, self.leases([(self.a, 100)]), now: self.start)
