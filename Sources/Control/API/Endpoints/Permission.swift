@@ -12,7 +12,8 @@ package enum Permission: String, CaseIterable, Sendable {
     case operateAccount = "operate_account"
     case operateCluster = "operate_cluster"
     case manageKeys = "manage_keys"
-    case administer
+    case administer, resend, erase
+    case liftBounces = "lift_bounces"
 
     /// Who has a permission without a key, on a loopback port without `admin.token_file`.
     package enum Audience: Sendable {
@@ -28,7 +29,7 @@ package enum Permission: String, CaseIterable, Sendable {
         case .open, .page: .anybody
         case .identify, .metrics, .send: .localUsers
         case .readAccount, .readContent, .readCluster, .operateAccount, .operateCluster,
-            .manageKeys, .administer:
+            .manageKeys, .administer, .resend, .erase, .liftBounces:
             .operators
         }
     }
@@ -42,12 +43,15 @@ package enum Permission: String, CaseIterable, Sendable {
         case .metrics: "Reading metrics."
         case .send: "Sending mail."
         case .readAccount: "Reading senders' data: envelopes, events and suppressed addresses."
-        case .readContent: "Reading the content of messages."
+        case .readContent: "Reading the subjects and the content of messages."
         case .readCluster: "Reading what all senders share: nodes, sites and rules."
         case .operateAccount: "Changing senders' data: queued mail and suppressed addresses."
         case .operateCluster: "Changing what all senders share, in ways that can be undone."
         case .manageKeys: "Making, listing and revoking keys."
         case .administer: "Changing members, settings and users; secrets, backup and recovery."
+        case .resend: "Sending a kept message again, to recipients that it had."
+        case .erase: "Erasing what is kept about a person."
+        case .liftBounces: "Lifting a suppression that came from bounces."
         }
     }
 }

@@ -3,29 +3,39 @@
 // See       Docs/Guides/Console.md#api-keys-for-operators; Docs/Internals/Access.md.
 
 package enum Role: String, CaseIterable, Sendable {
-    case metrics, read, operate, admin, send, manage
+    case metrics, read, operate, admin, send, manage, platform, support
 
-    /// `metrics, read, operate, admin, send, manage`.
     package static var names: String { Self.allCases.map(\.rawValue).joined(separator: ", ") }
 
     package static func all(with permission: Permission) -> [Role] {
         Self.allCases.filter { $0.has(permission) }
     }
 
-    /// A key has such a role if and only if it belongs to an account.
+    /// A key with such a role belongs to an account, and can sign in over SMTP.
     package var isForAccounts: Bool { self == .send || self == .manage }
 
+    /// Support staff work for the operator, or for one account.
+    package var mayHaveAccount: Bool { self.isForAccounts || self == .support }
+
+    /// A new permission is no role's but `admin`'s until it is listed here.
     package func has(_ permission: Permission) -> Bool {
-        switch permission {
-        case .open, .page, .identify: true
-        case .metrics: !self.isForAccounts
-        case .send: self != .metrics && self != .read
-        case .readAccount: self != .metrics && self != .send
-        case .readCluster: self == .read || self == .operate || self == .admin
-        case .readContent, .operateAccount: self == .operate || self == .admin || self == .manage
-        case .operateCluster: self == .operate || self == .admin
-        case .manageKeys: self == .admin || self == .manage
-        case .administer: self == .admin
+        switch (self, permission) {
+        case (.admin, _), (_, .open), (_, .page), (_, .identify): true
+        case (.metrics, _): permission == .metrics
+        case (.send, _): permission == .send
+        case (.read, _): Self.ofRead.contains(permission)
+        case (.support, _): Self.ofSupport.contains(permission)
+        case (.operate, _): Self.ofOperate.contains(permission)
+        case (.manage, _), (.platform, _): Self.ofManage.contains(permission)
         }
     }
+
+    private static let ofRead: [Permission] = [.metrics, .readAccount, .readCluster]
+    private static let ofSupport: [Permission] = [
+        .readAccount, .readContent, .resend, .liftBounces,
+    ]
+    private static let ofOperate: [Permission] =
+        [.send, .operateAccount, .operateCluster] + Self.ofRead + Self.ofSupport
+    private static let ofManage: [Permission] =
+        [.send, .operateAccount, .manageKeys, .erase] + Self.ofSupport
 }

@@ -13,6 +13,11 @@ extension Call {
     /// An account itself asks, and no operator.
     package var isConfined: Bool { self.account != nil }
 
+    /// For a handler whose answer or reach depends on more than its endpoint's permission.
+    package func has(_ permission: Permission) async -> Bool {
+        await self.caller.role?.has(permission) == true
+    }
+
     package var isOnAPIPort: Bool { self.port.kind == .api }
 
     /// Counts the request as its account's.

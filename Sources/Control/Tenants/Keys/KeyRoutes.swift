@@ -169,7 +169,7 @@ extension KeyRequest {
         guard !["root", "token", "cluster"].contains(self.name) else {
             throw .invalid("name is taken: \(self.name) has its own meaning in the audit log")
         }
-        guard let role = Role(rawValue: self.role) else {
+        guard let role = Role(rawValue: self.role), role != .platform else {
             throw .invalid("role takes one of \(Role.names)")
         }
         guard role.isForAccounts == (self.account?.isEmpty == false) else {
