@@ -7,6 +7,8 @@ package enum EventKind: UInt8, Hashable, Sendable, CaseIterable {
     case suppressed = 11
     /// These follow `delivered`, which stays the recipient's final event.
     case bounced = 12, complained, unsubscribed
+    /// The mail never entered the queue.
+    case refused = 20
 
     /// Part of event ids, so it never changes.
     package var label: String {
@@ -25,6 +27,7 @@ package enum EventKind: UInt8, Hashable, Sendable, CaseIterable {
         case .bounced: "bounced"
         case .complained: "complained"
         case .unsubscribed: "unsubscribed"
+        case .refused: "refused"
         }
     }
 
@@ -37,9 +40,12 @@ package enum EventKind: UInt8, Hashable, Sendable, CaseIterable {
 
     package static var labels: String { Self.allCases.map(\.label).joined(separator: ", ") }
 
+    /// Webhooks and readers of the stream get it only if they name it.
+    package var isOptIn: Bool { self == .refused }
+
     /// No attempt follows.
     package var isFinal: Bool {
         self == .delivered || self == .returned || self == .expired || self == .dropped
-            || self == .suppressed
+            || self == .suppressed || self == .refused
     }
 }

@@ -51,6 +51,10 @@ package struct Facts<Tag: RawRepresentable<UInt8>>: Hashable, Sendable {
         }
     }
 
+    package mutating func set(_ tag: Tag, bytes value: UnsafeRawBufferPointer) {
+        self.replace(tag.rawValue, by: value)
+    }
+
     /// Replaces all values by one. The memory is used again unless it is shared.
     package mutating func reset(to tag: Tag, bytes value: UnsafeRawBufferPointer) {
         self.bytes.removeAll(keepingCapacity: true)

@@ -26,6 +26,10 @@ package enum MessageFact: UInt8, Sendable {
 
     /// Text: the value of the Message-ID field.
     case messageID = 10
+    /// Text: the first address of the From field. Empty if it is the envelope's sender.
+    case author = 80
+    /// Text: the decoded Subject field, if subjects are kept. It is content.
+    case subject = 81
     /// Text: a JSON object from the application that injected the message.
     case meta = 20
     /// These three make an `IdempotencyKey`: 16 bytes and two numbers.

@@ -35,10 +35,20 @@ package struct Event: Hashable, Sendable {
     /// The recipient is simulated, so the event says nothing about real mail.
     package var isTest: Bool { self.message.simulation?.result(for: self.address) != nil }
 
+    /// The address in From; nil if it is not known.
+    package var author: String? { self.message.author.map { $0.isEmpty ? self.sender : $0 } }
+
     var domain: String { String(Recipient(address: self.address).domain) }
 }
 
 extension EventDocument {
+    /// - Parameter withSubject: the reader may read content.
+    package init(_ event: Event, withSubject: Bool) {
+        self.init(event)
+        if withSubject { self.subject = event.message.subject }
+    }
+
+    /// Without the subject.
     package init(_ event: Event) {
         self.init()
         self.kind = event.kind.label
@@ -61,6 +71,7 @@ extension EventDocument {
         self.id = event.id.text
         self.messageID = Self.known(event.messageID)
         self.from = isKnown || !event.sender.isEmpty ? event.sender : nil
+        self.headerFrom = event.author
         self.to = Self.known(event.address)
         self.originalTo = Self.known(event.original)
         self.domain = Self.known(event.domain)

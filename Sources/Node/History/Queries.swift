@@ -115,7 +115,8 @@ package struct EventFilter: Hashable, Sendable {
 
 extension WebhookFilter {
     package func matches(_ event: Event) -> Bool {
-        guard self.kinds.isEmpty || self.kinds.contains(event.kind.label) else { return false }
+        guard self.kinds.isEmpty ? !event.kind.isOptIn : self.kinds.contains(event.kind.label)
+        else { return false }
         guard self.lists.isEmpty || self.lists.contains(event.message.list),
             self.tags.isEmpty || self.tags.contains(where: event.message.tags.matches)
         else { return false }

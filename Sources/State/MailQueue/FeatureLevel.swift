@@ -80,6 +80,8 @@ package enum FeatureLevel {
     package static let sharedReplies: UInt8 = 5
     /// The cluster knows how much memory each node has.
     package static let memoryBudget: UInt8 = 5
+    /// Messages have their From and their subject, and refusals are events.
+    package static let messageRecord: UInt8 = 5
     /// Events name a recipient's original address.
     package static let originalRecipients: UInt8 = 4
     /// The cluster keeps accounts, with their quotas and pauses.

@@ -7,6 +7,9 @@ extension Settings {
         package var enabled = true
         package var keep = Duration.seconds(7 * 86_400)
         package var bytes = 10_000_000_000
+        package var subjects = false
+        /// Zero: content is not kept.
+        package var keepContent = Duration.zero
         package init() {}
     }
 
@@ -75,6 +78,14 @@ extension Catalogue {
             Key(
                 "size", .size(100_000...1_000_000_000_000), \.bytes, of: initial, effect: .reload,
                 "Disk space for events. Beyond it, the oldest are deleted early."),
+            Key(
+                "subjects", .flag, \.subjects, of: initial, effect: .reload,
+                "Whether the subjects of new messages are recorded. Only those who may read "
+                    + "content see them and search by them."),
+            Key(
+                "keep_content", .duration(.zero ... .seconds(3650 * 86_400)), \.keepContent,
+                of: initial, effect: .reload,
+                "How long a message's content is kept after it has left the queue; 0s: not at all."),
         ]
     }
 

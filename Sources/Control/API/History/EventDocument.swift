@@ -20,6 +20,8 @@ package struct EventDocument: Document {
     package var id = ""
     package var messageID: String?
     package var from: String?
+    package var headerFrom: String?
+    package var subject: String?
     package var to: String?
     package var originalTo: String?
     package var domain: String?
@@ -65,6 +67,10 @@ package struct EventDocument: Document {
         visitor.visit("id", &self.id, "The queue id.")
         visitor.visit("message_id", &self.messageID, "The first 200 bytes of the Message-ID.")
         visitor.visit("from", &self.from, "Empty for the null sender.")
+        visitor.visit("header_from", &self.headerFrom, "The address in the From field.")
+        visitor.visitIfPresent(
+            "subject", &self.subject, "If it is [recorded](Events.md#subjects) and you may read it."
+        )
         visitor.visit("to", &self.to)
         visitor.visit("original_to", &self.originalTo, "The address before an alias, if another.")
         visitor.visit("domain", &self.domain)

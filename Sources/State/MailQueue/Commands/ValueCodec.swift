@@ -124,6 +124,12 @@ extension Envelope {
 
     /// The envelope without the fields that `level` cannot encode; nil if it has none of them.
     func reduced(to level: UInt8) -> Envelope? {
+        if level < FeatureLevel.messageRecord, self.facts.has(.author) || self.facts.has(.subject) {
+            var envelope = self
+            envelope.facts[text: .author] = nil
+            envelope.facts[text: .subject] = nil
+            return envelope.reduced(to: level) ?? envelope
+        }
         let losesTrust = self.isTrusted && level < FeatureLevel.signing
         let losesWaiver = self.waivesTLSPolicy && level < FeatureLevel.tlsPolicies
         let losesFacts = !self.facts.isEmpty && level < FeatureLevel.facts

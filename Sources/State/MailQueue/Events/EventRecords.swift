@@ -28,6 +28,10 @@ package struct MessageDetails: Hashable, Sendable {
     package var account = AccountID.noAccount
     package var pool = ""
     package var meta = ""
+    /// See `MessageFact.author`.
+    package var author: String?
+    /// Only for those who may read content.
+    package var subject: String?
     /// Nil if its sender has set no time.
     package var timing: Timing?
     package var tags = MessageTags()
@@ -56,6 +60,8 @@ package struct MessageDetails: Hashable, Sendable {
             self.account = .managed(accountName, createdIndex: index)
         }
         self.tags = MessageTags(text: facts[text: .tags] ?? "")
+        self.author = facts[text: .author]
+        self.subject = facts[text: .subject]
         self.roles = RecipientRoles(in: facts)
         self.list = facts[text: .list] ?? ""
         if facts.has(.sendAt) || facts.has(.expiresIn) {
@@ -281,6 +287,7 @@ extension StaticPart {
 
         private static func isShown(_ tag: UInt8) -> Bool {
             tag == MessageFact.sendAt.rawValue || tag == MessageFact.expiresIn.rawValue
+                || tag == MessageFact.author.rawValue || tag == MessageFact.subject.rawValue
                 || tag == MessageFact.list.rawValue || tag == MessageFact.simulation.rawValue
                 || tag == MessageFact.tags.rawValue || tag == MessageFact.managedAccount.rawValue
         }

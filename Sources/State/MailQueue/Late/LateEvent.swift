@@ -110,6 +110,8 @@ extension MessageDetails {
                 UInt64(clamping: ($0 - timing.start).inMilliseconds)
             }
         }
+        facts[text: .author] = self.author
+        facts[text: .subject] = self.subject
         facts.encode(into: &writer)
         return writer.bytes
     }
