@@ -36,7 +36,8 @@ final class KeySignIns: Sendable {
             Role(rawValue: key.role)?.isForAccounts == true,
             self.accounts.account(named: key.account) != nil
         else { return nil }
-        return SignInKey(account: key.account, isTest: key.isTest, hash: key.hash)
+        return SignInKey(
+            account: key.account, isTest: key.isTest, stream: key.stream, hash: key.hash)
     }
 
     func verifier(of id: String) -> StoredPassword {

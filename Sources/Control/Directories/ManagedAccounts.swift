@@ -97,7 +97,8 @@ package final class ManagedAccounts: AccountDirectory {
 
 extension Account {
     fileprivate convenience init(_ row: ManagedAccount, _ domains: TableWatch<SigningDomain>) {
-        self.init(managed: row.id, hasRate: row.rate != nil) { [name = row.name] in
+        self.init(managed: row.id, hasRate: row.rate != nil, options: row.options) {
+            [name = row.name] in
             switch domains.rows.map(VerifiedDomains.init)?.standing(of: $0, for: name) {
             case .verified: .verified
             case .unverified(let domain): .unverified(domain)

@@ -56,6 +56,12 @@ package enum MessageFact: UInt8, Sendable {
     case simulation = 56
     /// Bytes: see `Envelope.markSkipped`.
     case skipped = 58
+    /// Number: a `StreamMark`.
+    case stream = 110
+    /// Number: see `AccountOptions.carry`.
+    case accountOptions = 111
+    /// Number, 1: this test has the quota and the turns of tests. `apply` adds it.
+    case countsAsTest = 112
 
     /// Numbers: ms since 1970, and ms. See `Timing`.
     case sendAt = 50

@@ -18,7 +18,10 @@ extension SessionHandler {
         var principal = Principal(
             smtp: self.caller, user: self.session.user, isTrusted: self.session.isTrusted,
             at: self.rules.listener)
-        if let key = self.credential?.key { principal.bind(to: key.account, isTest: key.isTest) }
+        if let key = self.credential?.key {
+            principal.bind(to: key.account, isTest: key.isTest)
+            principal.keyStream = key.stream
+        }
         return principal
     }
 

@@ -134,6 +134,10 @@ package enum FeatureLevel {
     package static let lateEvents: UInt8 = 4
     /// A report to the postmaster is held instead of failing, within a limit of its own.
     package static let heldReports: UInt8 = 5
+    /// Messages and keys have a stream, which decides about turns, quota and delay notices.
+    package static let streams: UInt8 = 5
+    /// Accounts have `AccountOptions`, and may belong to a platform.
+    package static let accountOptions: UInt8 = 5
     /// A second node confirms a failure, and a node that fails alone is set aside.
     package static let outliers: UInt8 = 5
     /// The command `reroute` moves waiting mail to the destination of its current route.

@@ -5,6 +5,9 @@ package import Primitives
 extension Settings {
     package struct Account: Hashable, Sendable {
         package enum Priority: String, Hashable, Sendable, CaseIterable { case high, normal, low }
+        package enum Reports: String, Hashable, Sendable, CaseIterable { case mail, events }
+        package enum Suppressed: String, Hashable, Sendable, CaseIterable { case refuse, skip }
+        package enum Complaints: String, Hashable, Sendable, CaseIterable { case bulk, all }
 
         package var name = ""
         package var users: [String] = []
@@ -21,6 +24,9 @@ extension Settings {
         package var priority = Priority.normal
         package var replacesSender = true
         package var forwardsBounces = true
+        package var reports = Reports.mail
+        package var suppressed = Suppressed.refuse
+        package var complaints = Complaints.bulk
         package init() {}
 
         /// Where `networks` count. Accounts were for SMTP only before `ways_in` existed.
@@ -87,6 +93,15 @@ extension Catalogue {
             Key(
                 "forward_bounces", .flag, \.forwardsBounces, of: initial, effect: .reload,
                 "false: bounces that come to [feedback] become events only."),
+            Key(
+                "reports", .choice, \.reports, of: initial, effect: .reload,
+                "\"events\": no bounce or delay notice is mailed to its senders."),
+            Key(
+                "suppressed", .choice, \.suppressed, of: initial, effect: .reload,
+                "\"skip\": SMTP accepts a suppressed recipient and leaves it out."),
+            Key(
+                "complaints", .choice, \.complaints, of: initial, effect: .reload,
+                "\"all\": a complaint about mail that is not bulk also stops its unmarked mail."),
         ]
     }
 }

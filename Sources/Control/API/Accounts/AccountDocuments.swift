@@ -49,6 +49,14 @@ package struct AccountRequest: Document {
     package var suppressesBadMailboxes: Bool?
     package var replacesSender: Bool?
     package var forwardsBounces: Bool?
+    package var reports: String?
+    package var suppressed: String?
+    package var complaints: String?
+    package var keepsSubjects: Bool?
+    package var keepContent: String?
+    package var keepContentBytes: Int?
+    package var usesDefaultHistory: Bool?
+    package var platform: String?
 
     package init() {}
 
@@ -76,6 +84,31 @@ package struct AccountRequest: Document {
         visitor.visitIfPresent(
             "forward_bounces", &self.forwardsBounces,
             "Whether bounces to that address are passed on to the sender. By default true.")
+        visitor.visitIfPresent(
+            "reports", &self.reports,
+            "`mail`, the default; or `events`: no bounce or delay notice is mailed.")
+        visitor.visitIfPresent(
+            "suppressed", &self.suppressed,
+            "What SMTP does with a suppressed recipient: `refuse`, the default, or `skip`.")
+        visitor.visitIfPresent(
+            "complaints", &self.complaints,
+            "`bulk`: complaints stop only bulk mail. `all`, the default: one about other mail "
+                + "also stops mail that is not marked `transactional`.")
+        visitor.visitIfPresent(
+            "subjects", &self.keepsSubjects,
+            "Whether the history keeps its subjects. By default as `history.subjects`.")
+        visitor.visitIfPresent(
+            "keep_content", &self.keepContent,
+            "How long its content is kept, such as `7d`, or `none`. "
+                + "By default as `history.keep_content`.")
+        visitor.visitIfPresent(
+            "keep_content_bytes", &self.keepContentBytes, in: Self.quotas,
+            "The most content that is kept. By default only the cluster's limit holds.")
+        visitor.visitIfPresent(
+            "default_history", &self.usesDefaultHistory,
+            "True returns those three to their defaults, unless the request states them.")
+        visitor.visitIfPresent(
+            "platform", &self.platform, "The platform that it belongs to. Empty: none.")
     }
 }
 
@@ -132,6 +165,13 @@ package struct AccountDocument: Document {
     package var suppressesBadMailboxes = true
     package var replacesSender = true
     package var forwardsBounces = true
+    package var reports = "mail"
+    package var suppressed = "refuse"
+    package var complaints = "bulk"
+    package var keepsSubjects: Bool?
+    package var keepContent: String?
+    package var keepContentBytes: UInt64?
+    package var platform: String?
     package var pause: Pause?
     package var results = Results()
 
@@ -154,6 +194,13 @@ package struct AccountDocument: Document {
         visitor.visit("suppress_bad_mailboxes", &self.suppressesBadMailboxes)
         visitor.visit("replace_sender", &self.replacesSender)
         visitor.visit("forward_bounces", &self.forwardsBounces)
+        visitor.visit("reports", &self.reports, "`mail` or `events`.")
+        visitor.visit("suppressed", &self.suppressed, "`refuse` or `skip`.")
+        visitor.visit("complaints", &self.complaints, "`bulk` or `all`.")
+        visitor.visit("subjects", &self.keepsSubjects, "Null: as `history.subjects`.")
+        visitor.visit("keep_content", &self.keepContent, "Null: as `history.keep_content`.")
+        visitor.visit("keep_content_bytes", &self.keepContentBytes, "Null: no limit of its own.")
+        visitor.visit("platform", &self.platform, "Null: it belongs to none.")
         visitor.visit("pause", &self.pause)
         visitor.visit("results", &self.results, "What the automatic pause goes by.")
     }

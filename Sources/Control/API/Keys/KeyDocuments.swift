@@ -6,6 +6,7 @@ package struct KeyRequest: Document {
     package var role = ""
     package var account: String?
     package var isTest: Bool?
+    package var stream: String?
     package var lifetimeMilliseconds: Int64?
 
     package init() {}
@@ -15,6 +16,8 @@ package struct KeyRequest: Document {
         visitor.visitRequired("role", &self.role, "One of \(Role.names).")
         visitor.visitIfPresent("account", &self.account, "For the roles `send` and `manage`.")
         visitor.visitIfPresent("test", &self.isTest, "The key's mail has events, but is not sent.")
+        visitor.visitIfPresent(
+            "stream", &self.stream, "`transactional` or `bulk`, for its messages that state none.")
         visitor.visitIfPresent(
             "expires_in_ms", &self.lifetimeMilliseconds,
             "From a second to 100 years. Left out: it does not expire.")
@@ -38,6 +41,7 @@ package struct KeyDocument: Document {
     package var role = ""
     package var account: String?
     package var isTest = false
+    package var stream: String?
     package var state = ""
     package var created = ""
     package var createdBy = ""
@@ -52,6 +56,7 @@ package struct KeyDocument: Document {
         visitor.visit("role", &self.role)
         visitor.visit("account", &self.account, "Null for an operator's key.")
         visitor.visit("test", &self.isTest)
+        visitor.visit("stream", &self.stream, "Null: each message decides.")
         visitor.visit("state", &self.state, "`active`, `expired` or `revoked`.")
         visitor.visit("created", &self.created)
         visitor.visit("created_by", &self.createdBy)

@@ -7,6 +7,7 @@
 package import API
 package import Cluster
 package import Directories
+import HTTPServer
 package import MailQueue
 import Networking
 import Primitives
@@ -119,6 +120,10 @@ package final class AccountService: Sendable {
         try self.apply(request.limits, to: &account)
         guard !self.accounts.configuredNames.contains(name) else { throw self.absence(of: name) }
         var former = try await self.current(account: name)
+        let level = try await self.level(forStoring: account)
+        if request.limits.complaints == nil, level >= FeatureLevel.accountOptions {
+            account.options.complaintsStopAll = true
+        }
         if let found = former, found.row.life != .active {
             former = try await self.clearName(of: found)
         }
@@ -178,6 +183,7 @@ package final class AccountService: Sendable {
             else { throw self.absence(of: name) }
             var (account, batch) = (found.row, TableBatch())
             try await change(&account)
+            _ = try await self.level(forStoring: account)
             batch.put(account, if: .version(found.version))
             let result = try await self.node.tables.change(batch, audit: audit)
             if case .conflict = result { continue }
@@ -186,6 +192,13 @@ package final class AccountService: Sendable {
             return await self.documents(of: [account])[0]
         }
         throw APIError(.conflict, "the account \(name) keeps changing; try again")
+    }
+
+    /// The cluster's feature level. Throws if an older node would not store all of the row.
+    private func level(forStoring account: ManagedAccount) async throws(NodeError) -> UInt8 {
+        let level = await self.node.peek { queue, _ in queue.level }
+        guard level >= account.level else { throw .notFinalized }
+        return level
     }
 
     private func apply(_ request: AccountRequest, to account: inout ManagedAccount) throws(APIError)
@@ -215,6 +228,13 @@ package final class AccountService: Sendable {
         if let choice = request.suppressesBadMailboxes { account.suppressesBadMailboxes = choice }
         if let choice = request.replacesSender { account.replacesSender = choice }
         if let choice = request.forwardsBounces { account.forwardsBounces = choice }
+        try account.options.apply(request)
+        if let platform = request.platform?.lowercased() {
+            guard platform.isEmpty || Settings.isName(platform) else {
+                throw .invalid("platform takes the name of a platform")
+            }
+            account.platform = platform
+        }
     }
 }
 
@@ -245,6 +265,8 @@ extension AccountDocument {
         (self.messagesMax, self.bytesMax) = (quota.messages, quota.bytes)
         self.suppressesBadMailboxes = row.suppressesBadMailboxes
         (self.replacesSender, self.forwardsBounces) = (row.replacesSender, row.forwardsBounces)
+        row.options.describe(in: &self)
+        self.platform = row.platform.isEmpty ? nil : row.platform
         self.pause = row.pause.map {
             var pause = Pause()
             (pause.reason, pause.by, pause.time) = ($0.reason, $0.by, $0.at.rfc3339)

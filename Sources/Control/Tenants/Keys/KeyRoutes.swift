@@ -8,6 +8,7 @@ import Logging
 import MailQueue
 import Networking
 import Primitives
+import SMTP
 import Tables
 
 extension RouteList<KeyService> {
@@ -76,9 +77,21 @@ extension KeyService {
         return try self.roomForKey(of: account, isOwnRequest: call.account != nil)
     }
 
+    private func stream(of request: KeyRequest) async throws -> StreamMark? {
+        guard let text = request.stream else { return nil }
+        guard let stream = StreamMark(label: text) else {
+            throw APIError.invalid("stream takes \(StreamMark.rule)")
+        }
+        guard try await self.node.read({ queue, _ in queue.level }) >= FeatureLevel.streams else {
+            throw NodeError.notFinalized
+        }
+        return stream
+    }
+
     fileprivate func createKey(_ call: Call, _ given: KeyRequest) async throws -> NewKeyDocument {
         let request = try call.narrowed(given)
         let (role, lifetime) = try request.check()
+        let stream = try await self.stream(of: request)
         let ended = role.isForAccounts ? try await self.room(call, in: request.account ?? "") : []
         let (token, by) = (KeyToken.random(), await call.caller.name)
         var facts: Logger.Metadata = [
@@ -89,7 +102,8 @@ extension KeyService {
         let key = try await call.audit("key created", facts) { row in
             try await self.createKey(
                 token, name: request.name, role: role, lifetime: lifetime, by: by,
-                account: request.account ?? "", isTest: request.isTest == true, replacing: ended,
+                account: request.account ?? "", isTest: request.isTest == true, stream: stream,
+                replacing: ended,
                 audit: row)
         }
         // A node that has the key accepts it even if the leader fails the next moment.
@@ -191,6 +205,7 @@ extension KeyDocument {
         self.init()
         (self.id, self.name, self.role) = (key.id, key.name, key.role)
         (self.account, self.isTest) = (key.account.isEmpty ? nil : key.account, key.isTest)
+        self.stream = key.stream?.label
         self.state = key.state(at: SystemClock.wallTime()).rawValue
         (self.created, self.createdBy) = (key.createdAt.rfc3339, key.createdBy)
         (self.expires, self.revoked) = (key.expiresAt?.rfc3339, key.revokedAt?.rfc3339)

@@ -118,6 +118,7 @@ extension Call {
             if let account = self.account {
                 principal.bind(to: account, isTest: self.hasTestKey)
             }
+            principal.keyStream = self.caller.key?.stream
             return principal
         }
     }

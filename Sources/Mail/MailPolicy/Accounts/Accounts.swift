@@ -89,6 +89,7 @@ package final class Account: Sendable {
 
     package let id: AccountID
     package let hasRate: Bool
+    package let options: AccountOptions
     private let from: [String]
     private let domains: DomainPatterns
     /// Only a managed account has it. It answers for a domain as things are now.
@@ -108,18 +109,25 @@ package final class Account: Sendable {
         case .low: facts[number: .priority] = UInt64(Priority.low.rawValue)
         }
         if settings.rate != nil { facts[number: .hasRate] = 1 }
+        var options = AccountOptions()
+        options.reportsAsEvents = settings.reports == .events
+        options.skipsSuppressed = settings.suppressed == .skip
+        options.complaintsStopAll = settings.complaints == .all
+        options.carry(in: &facts)
+        self.options = options
         self.facts = facts
         self.hasRate = settings.rate != nil
     }
 
     /// The queue reads its pool, priority and rate from the cluster's table, not from messages.
     package init(
-        managed id: AccountID, hasRate: Bool,
+        managed id: AccountID, hasRate: Bool, options: AccountOptions = AccountOptions(),
         verified: @escaping @Sendable (Substring) -> Claim
     ) {
         invariant(id.isManaged, "only a managed account has verified domains")
         self.id = id
         self.hasRate = hasRate
+        self.options = options
         self.verified = verified
         self.from = []
         self.domains = DomainPatterns([])
@@ -141,7 +149,9 @@ package final class Account: Sendable {
             envelope.facts = self.facts
             return
         }
-        for tag in [MessageFact.account, .pool, .priority, .hasRate, .managedAccount] {
+        for tag in [
+            MessageFact.account, .pool, .priority, .hasRate, .managedAccount, .accountOptions,
+        ] {
             envelope.facts[bytes: tag] = self.facts[bytes: tag]
         }
     }

@@ -43,6 +43,8 @@ package struct Principal: Sendable {
     package var expectedAccount: AccountID?
     /// The key is for trying things: its mail never leaves.
     package private(set) var isTest = false
+    /// The stream of its messages that state none.
+    package var keyStream: StreamMark?
     /// The message is the relay's own report. It must not be refused in its turn.
     package private(set) var isRelay = false
     package internal(set) var account: Account?

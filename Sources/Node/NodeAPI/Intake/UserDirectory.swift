@@ -3,6 +3,8 @@
 // Cost      no member depends on the number of users, and none waits for the node's loop.
 // See       Operations' ClusterUsers; Docs/Internals/Reception.md#smtp-auth.
 
+package import SMTP
+
 /// What this node's copy of the cluster's state says of one name.
 package enum StoredPassword: Equatable, Sendable {
     case none
@@ -16,10 +18,12 @@ package enum StoredPassword: Equatable, Sendable {
 package struct SignInKey: Equatable, Sendable {
     package let account: String
     package let isTest: Bool
+    package let stream: StreamMark?
     /// SHA-256 of its secret.
     package let hash: [UInt8]
 
-    package init(account: String, isTest: Bool, hash: [UInt8]) {
+    package init(account: String, isTest: Bool, stream: StreamMark? = nil, hash: [UInt8]) {
+        self.stream = stream
         (self.account, self.isTest, self.hash) = (account, isTest, hash)
     }
 }

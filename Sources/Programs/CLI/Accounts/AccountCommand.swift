@@ -45,10 +45,23 @@ struct AccountLimitOptions: ParsableArguments {
     var replaceSender: Bool?
     @Flag(inversion: .prefixedNo, help: "Pass late bounces on to the sender; on by default.")
     var forwardBounces: Bool?
+    @Option(help: "mail; or events, and no bounce or delay notice is mailed.") var reports: String?
+    @Option(help: "What SMTP does with a suppressed recipient: refuse or skip.")
+    var suppressed: String?
+    @Option(help: "What complaints can stop: bulk, or all that is not marked transactional.")
+    var complaints: String?
+    @Flag(inversion: .prefixedNo, help: "Keep its subjects; by default as history.subjects.")
+    var subjects: Bool?
+    @Option(help: "How long its content is kept, such as 7d; or none.") var keepContent: String?
+    @Option(help: "The most content that is kept, such as 1GB.") var keepContentBytes: String?
+    @Option(help: "The platform that it belongs to; \"\": none.") var platform: String?
 
     func validate() throws {
         if let text = self.maxQueuedBytes, Quantity.bytes(text) == nil, Int(text) == nil {
             throw ValidationError("--max-queued-bytes takes a size such as 500MB")
+        }
+        if let text = self.keepContentBytes, Quantity.bytes(text) == nil, Int(text) == nil {
+            throw ValidationError("--keep-content-bytes takes a size such as 500MB")
         }
     }
 
@@ -61,6 +74,13 @@ struct AccountLimitOptions: ParsableArguments {
         request.suppressesBadMailboxes = self.suppressBadMailboxes
         request.replacesSender = self.replaceSender
         request.forwardsBounces = self.forwardBounces
+        request.reports = self.reports
+        request.suppressed = self.suppressed
+        request.complaints = self.complaints
+        request.keepsSubjects = self.subjects
+        request.keepContent = self.keepContent
+        request.keepContentBytes = self.keepContentBytes.flatMap { Quantity.bytes($0) ?? Int($0) }
+        request.platform = self.platform
         return request
     }
 }
@@ -135,10 +155,12 @@ struct AccountUpdate: APICommand {
     @OptionGroup var account: AccountArgument
     @OptionGroup var limits: AccountLimitOptions
     @Flag(help: "Return its quota to the default.") var defaultQuota = false
+    @Flag(help: "Keep its subjects and content as the cluster does.") var defaultHistory = false
 
     func perform(_ api: APISession) throws(CommandFailure) {
         var request = self.limits.request
         if self.defaultQuota { request.usesDefaultQuota = true }
+        if self.defaultHistory { request.usesDefaultHistory = true }
         guard request != AccountRequest() else {
             throw CommandFailure(.usage, "name what is to change, such as --rate 50000/h")
         }
@@ -212,6 +234,13 @@ extension AccountDocument {
         ]
         if !self.replacesSender { lines.append("          its envelope sender is never replaced") }
         if !self.forwardsBounces { lines.append("          late bounces become events only") }
+        lines.append(
+            "Options   reports \(self.reports), suppressed \(self.suppressed), "
+                + "complaints \(self.complaints)")
+        if let keeps = self.keepsSubjects { lines.append("Subjects  \(keeps ? "" : "not ")kept") }
+        if let time = self.keepContent { lines.append("Content   kept: \(time)") }
+        if let most = self.keepContentBytes { lines.append("Content   up to \(Human.bytes(most))") }
+        if let platform = self.platform { lines.append("Platform  \(platform)") }
         lines += self.results.lines
         if let pause = self.pause {
             let reason = pause.reason.isEmpty ? "" : ": \(pause.reason)"

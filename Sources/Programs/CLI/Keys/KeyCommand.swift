@@ -30,6 +30,7 @@ struct KeyCreate: APICommand {
     @Option(help: "What the API key may do.") var role: Role
     @Option(help: "The account of a send or manage key.") var account: String?
     @Flag(help: "The API key's mail has events, but is not sent.") var test = false
+    @Option(help: "transactional or bulk, for its messages that state none.") var stream: String?
     @Option(help: "How long it lasts, such as 90d.") var expires = "never"
 
     func validate() throws {
@@ -42,6 +43,7 @@ struct KeyCreate: APICommand {
         var request = KeyRequest()
         (request.name, request.role) = (self.name, self.role.rawValue)
         (request.account, request.isTest) = (self.account, self.test ? true : nil)
+        request.stream = self.stream
         request.lifetimeMilliseconds =
             DurationArgument(argument: self.expires)?.duration.inMilliseconds
         let answer = try api.callAndShow(API.createKey, body: request) {
@@ -84,7 +86,7 @@ struct KeyList: APICommand {
             table.rows = list.keys.map {
                 [
                     $0.id, $0.name, $0.role, $0.state, $0.expires ?? "never", $0.created,
-                    $0.createdBy, ($0.account ?? "-") + ($0.isTest ? " (test)" : ""),
+                    $0.createdBy, $0.accountCell,
                 ]
                 .map { Human.safe($0) }
             }
@@ -162,3 +164,10 @@ extension KeyCommand: CommandWithExamples {
 
 extension KeysQuery: PagedQuery {}
 extension KeysDocument: PagedDocument {}
+
+extension KeyDocument {
+    fileprivate var accountCell: String {
+        let notes = [self.isTest ? "test" : nil, self.stream].compactMap { $0 }
+        return (self.account ?? "-") + (notes.isEmpty ? "" : " (\(notes.joined(separator: ", ")))")
+    }
+}

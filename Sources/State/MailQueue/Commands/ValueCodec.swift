@@ -130,6 +130,13 @@ extension Envelope {
             envelope.facts[text: .subject] = nil
             return envelope.reduced(to: level) ?? envelope
         }
+        if level < FeatureLevel.streams, self.facts.has(.stream) || self.facts.has(.accountOptions)
+        {
+            var envelope = self
+            envelope.facts.streamMark = nil
+            envelope.facts[number: .accountOptions] = nil
+            return envelope.reduced(to: level) ?? envelope
+        }
         let losesTrust = self.isTrusted && level < FeatureLevel.signing
         let losesWaiver = self.waivesTLSPolicy && level < FeatureLevel.tlsPolicies
         let losesFacts = !self.facts.isEmpty && level < FeatureLevel.facts

@@ -36,10 +36,16 @@ package struct MessageDetails: Hashable, Sendable {
     package var timing: Timing?
     package var tags = MessageTags()
     package var list = ""
+    /// Nil: unmarked.
+    package var streamMark: StreamMark?
     package var simulation: Simulation?
     package var roles = RecipientRoles()
 
     package init() {}
+
+    package var isBulk: Bool { self.streamMark.map { $0 == .bulk } ?? !self.list.isEmpty }
+
+    package var stream: MailStream { MailStream(isBulk: self.isBulk, simulation: self.simulation) }
 
     /// No bytes: the message had left the queue before the event.
     package init(from reader: inout ByteReader) throws(CodecError) {
@@ -64,6 +70,7 @@ package struct MessageDetails: Hashable, Sendable {
         self.subject = facts[text: .subject]
         self.roles = RecipientRoles(in: facts)
         self.list = facts[text: .list] ?? ""
+        self.streamMark = facts.streamMark
         if facts.has(.sendAt) || facts.has(.expiresIn) {
             self.timing = Timing(facts, acceptedAt: self.acceptedAt)
         }
@@ -287,6 +294,7 @@ extension StaticPart {
 
         private static func isShown(_ tag: UInt8) -> Bool {
             tag == MessageFact.sendAt.rawValue || tag == MessageFact.expiresIn.rawValue
+                || tag == MessageFact.stream.rawValue
                 || tag == MessageFact.author.rawValue || tag == MessageFact.subject.rawValue
                 || tag == MessageFact.list.rawValue || tag == MessageFact.simulation.rawValue
                 || tag == MessageFact.tags.rawValue || tag == MessageFact.managedAccount.rawValue

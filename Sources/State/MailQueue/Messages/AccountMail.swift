@@ -60,6 +60,12 @@ extension MailQueue {
         self.managedAccount(named: id.name).flatMap { $0.id == id ? $0 : nil }
     }
 
+    /// A managed account's options are those of now. An `[[account]]`'s came with the message.
+    package func accountOptions(of facts: Facts<MessageFact>) -> AccountOptions {
+        guard facts.has(.managedAccount) else { return AccountOptions(carriedIn: facts) }
+        return self.managedAccount(facts.account)?.options ?? AccountOptions()
+    }
+
     private func accountRow(_ name: String) -> ManagedAccount? {
         self.tables.row(ManagedAccount.self, RowKey(name), at: self.time)
     }

@@ -60,10 +60,19 @@ package struct ManagedAccount: Equatable, Sendable {
     package var replacesSender = true
     /// Whether bounces that come to that address are passed on by mail.
     package var forwardsBounces = true
+    package var options = AccountOptions()
+    /// The platform that it belongs to. Empty: only the operator's.
+    package var platform = ""
     package private(set) var expiry: QueueTime?
 
     package init(name: String, createdAt: WallTime) {
         (self.name, self.createdAt) = (name, createdAt)
+    }
+
+    /// The feature level from which every node stores all that this row has.
+    package var level: UInt8 {
+        self.options == AccountOptions() && self.platform.isEmpty
+            ? FeatureLevel.managedAccounts : FeatureLevel.accountOptions
     }
 
     /// Only a row that was read from the table has its index.
@@ -80,6 +89,8 @@ extension ManagedAccount: TableRow {
         case createdIndex = 1, createdAt, life, dropsMail, rateCount, rateSpan, pool, priority
         case messagesMax, bytesMax, pauseReason, pauseBy, pauseAt, keepsBadMailboxes, expiry
         case keepsSender = 24, declinesBounces
+        case reportsAsEvents = 30, skipsSuppressed, complaintsStopAll, keepsSubjects, keepContent
+        case keepContentBytes, platform
     }
 
     package var key: RowKey { RowKey(self.name) }
@@ -113,6 +124,16 @@ extension ManagedAccount: TableRow {
         facts[number: .keepsSender] = self.replacesSender ? nil : 1
         facts[number: .declinesBounces] = self.forwardsBounces ? nil : 1
         facts[number: .expiry] = self.expiry?.milliseconds
+        let options = self.options
+        facts[number: .reportsAsEvents] = options.reportsAsEvents ? 1 : nil
+        facts[number: .skipsSuppressed] = options.skipsSuppressed ? 1 : nil
+        facts[number: .complaintsStopAll] = options.complaintsStopAll ? 1 : nil
+        facts[number: .keepsSubjects] = options.keepsSubjects.map { $0 ? 1 : 0 }
+        facts[number: .keepContent] = options.keepContent.map {
+            UInt64(clamping: $0.inMilliseconds)
+        }
+        facts[number: .keepContentBytes] = options.keepContentBytes
+        facts[text: .platform] = self.platform.isEmpty ? nil : self.platform
         facts.encode(into: &writer)
     }
 
@@ -120,7 +141,7 @@ extension ManagedAccount: TableRow {
         let facts = try Facts<Member>(from: &reader)
         func number(_ tag: Member) -> Int64? { facts[number: tag].map { Int64(min($0, 1 << 50)) } }
         self.init(name: try key.text(), createdAt: WallTime(milliseconds: number(.createdAt) ?? 0))
-        let texts = [Member.pool, .pauseReason, .pauseBy].map { facts[text: $0] ?? "" }
+        let texts = [Member.pool, .pauseReason, .pauseBy, .platform].map { facts[text: $0] ?? "" }
         guard let life = Life(rawValue: UInt8(clamping: number(.life) ?? 0)),
             let priority = Priority(rawValue: UInt8(clamping: number(.priority) ?? 0)),
             texts.allSatisfy({ $0.utf8.count <= Self.textBytesMax })
@@ -138,6 +159,13 @@ extension ManagedAccount: TableRow {
         self.suppressesBadMailboxes = !facts.has(.keepsBadMailboxes)
         self.replacesSender = !facts.has(.keepsSender)
         self.forwardsBounces = !facts.has(.declinesBounces)
+        self.options.reportsAsEvents = facts.has(.reportsAsEvents)
+        self.options.skipsSuppressed = facts.has(.skipsSuppressed)
+        self.options.complaintsStopAll = facts.has(.complaintsStopAll)
+        self.options.keepsSubjects = number(.keepsSubjects).map { $0 != 0 }
+        self.options.keepContent = number(.keepContent).map { .milliseconds($0) }
+        self.options.keepContentBytes = facts[number: .keepContentBytes]
+        self.platform = texts[3]
         self.expiry = number(.expiry).map { QueueTime(milliseconds: UInt64($0)) }
     }
 

@@ -6,6 +6,7 @@
 // See       Docs/Internals/Access.md.
 
 package import Primitives
+package import SMTP
 package import Tables
 
 package struct APIKey: Hashable, Sendable {
@@ -26,6 +27,8 @@ package struct APIKey: Hashable, Sendable {
     package private(set) var account: String
     /// Its mail is accepted and has events, but is not sent.
     package let isTest: Bool
+    /// For its messages that state none. From `FeatureLevel.streams`.
+    package let stream: StreamMark?
     /// SHA-256 of the secret. It needs no salt, since the secret is long and random.
     package let hash: [UInt8]
     /// For signatures, which a hash cannot check. Nil once the key is revoked.
@@ -39,8 +42,10 @@ package struct APIKey: Hashable, Sendable {
 
     package init(
         id: String, name: String, role: String, hash: [UInt8], secret: Sealed?, createdAt: WallTime,
-        createdBy: String, lifetime: Duration?, account: String = "", isTest: Bool = false
+        createdBy: String, lifetime: Duration?, account: String = "", isTest: Bool = false,
+        stream: StreamMark? = nil
     ) {
+        self.stream = stream
         (self.account, self.isTest) = (account, isTest)
         (self.id, self.name, self.role, self.hash, self.secret) = (id, name, role, hash, secret)
         (self.createdAt, self.createdBy, self.lifetime) = (createdAt, createdBy, lifetime)
@@ -92,7 +97,7 @@ extension APIKey: SealedRow {
         writer.string(self.name)
         writer.string(self.role)
         writer.string(self.account)
-        writer.varint(self.isTest ? 1 : 0)
+        writer.varint((self.stream?.rawValue ?? 0) << 1 | (self.isTest ? 1 : 0))
         writer.blob(self.hash)
         writer.optional(self.secret) { $1.encode(into: &$0) }
         writer.varint(UInt64(max(0, self.createdAt.milliseconds)))
@@ -110,7 +115,9 @@ extension APIKey: SealedRow {
         self.name = try reader.string(atMost: Self.nameBytesMax)
         self.role = try reader.string(atMost: 32)
         self.account = try reader.string(atMost: 255)
-        self.isTest = try reader.count(atMost: 1) == 1
+        let bits = try reader.count(atMost: 5)
+        self.isTest = bits & 1 != 0
+        self.stream = StreamMark(rawValue: UInt64(bits >> 1))
         self.hash = try reader.blob(atMost: 32)
         self.secret = try reader.optional { r throws(CodecError) in try Sealed(from: &r) }
         self.createdAt = WallTime(milliseconds: try milliseconds(&reader))
