@@ -128,6 +128,9 @@ package enum FeatureLevel {
     package static let zones: UInt8 = 4
     /// Accounts have suppression lists, messages name a list, and the event `suppressed` exists.
     package static let accountSuppression: UInt8 = 4
+    /// Suppression knows streams, aliases, Unicode forms, expiry and senders that have moved, and
+    /// tells an outage by a site's deliveries.
+    package static let wishes: UInt8 = 5
     /// The queue itself answers for test mail, and for the simulator's addresses.
     package static let simulation: UInt8 = 4
     /// The events `bounced`, `complained` and `unsubscribed`, and reports that come back by mail.

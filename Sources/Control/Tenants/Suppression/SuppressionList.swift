@@ -10,6 +10,9 @@ enum SuppressionList: Equatable, Sendable {
     /// One account's rows in the table of `AccountSuppression`. The name is in lower case, and the
     /// caller has checked that it may use it. `keyID` names the key that asks, or is empty.
     case account(String, keyID: String)
+
+    /// Empty for the operator's list.
+    var accountName: String { if case .account(let name, _) = self { name } else { "" } }
 }
 
 struct SuppressionEntry: Equatable, Sendable {
@@ -19,6 +22,12 @@ struct SuppressionEntry: Equatable, Sendable {
     var reason = ""
     /// In an edit, nil means now. It is never nil in a page.
     var since: WallTime?
+    /// Refusals have added it, so a full list may evict it. Only with the cause `bounce`.
+    var isAutomatic = false
+    /// Nil: never. Like `batch`, it is not stored before the upgrade is finalized.
+    var expires: WallTime?
+    /// The import that has added it; 0: none.
+    var batch: UInt64 = 0
 }
 
 enum SuppressionEdit: Equatable, Sendable {
@@ -38,6 +47,8 @@ enum SuppressionEdit: Equatable, Sendable {
 struct SuppressionFilter: Sendable {
     var address: String?
     var scope: SuppressionScope?
+    /// Only entries that stop mail which has no mark and names no list.
+    var stopsUnmarkedMail = false
     /// Empty: all.
     var causes: [SuppressionCause] = []
     var since: WallTime?
@@ -47,6 +58,7 @@ struct SuppressionFilter: Sendable {
 
     func matches(_ entry: SuppressionEntry) -> Bool {
         if let scope, scope != entry.scope { return false }
+        if self.stopsUnmarkedMail, ![.allMail, .unmarked].contains(entry.scope) { return false }
         if let since, let time = entry.since, time < since { return false }
         if let until, let time = entry.since, time > until { return false }
         return self.causes.isEmpty || self.causes.contains(entry.cause)

@@ -54,9 +54,9 @@ package final class SuppressionService: Sendable {
         let entry = { (row: Suppression) in SuppressionEntry(row, queueStart: start) }
         if let address = filter.address {
             var row = legacy?[address]
-            if legacy == nil {
-                row = try await self.node.tables.row(Suppression.self, Suppression.key(address))?
-                    .row
+            for name in await self.storedNames(of: [address], in: .global)
+            where legacy == nil && row == nil {
+                row = try await self.node.tables.row(Suppression.self, Suppression.key(name))?.row
             }
             if let row, filter.matches(entry(row)) { page.entries = [entry(row)] }
         } else if let legacy {
@@ -88,8 +88,12 @@ package final class SuppressionService: Sendable {
     private func page(
         ofAccount account: String, _ filter: SuppressionFilter, limit: Int
     ) async throws(NodeError) -> SuppressionPage {
-        let prefix = filter.address.map { AccountSuppression.key(account, $0) } ?? RowKey(account)
         try await self.node.readBarrier()
+        var prefixes = [RowKey(account)]
+        if let address = filter.address {
+            let names = await self.storedNames(of: [address], in: .account(account, keyID: ""))
+            prefixes = names.map { AccountSuppression.key(account, $0) }.sorted()
+        }
         let start = await self.node.wallTime(of: .zero)
         var page = try await self.node.read { queue, _ in
             SuppressionPage(total: queue.tables.count(of: AccountSuppression.table, owner: account))
@@ -97,9 +101,11 @@ package final class SuppressionService: Sendable {
         var after = filter.after.map { Self.key(after: $0, of: account) }
         var searched = 0
         var last: SuppressionEntry?
-        repeat {
+        if let after { prefixes.removeAll { $0 < after && !after.hasPrefix($0) } }
+        while let prefix = prefixes.first {
             let found = try await self.node.tables.page(
-                AccountSuppression.self, prefix: prefix, after: after,
+                AccountSuppression.self, prefix: prefix,
+                after: after.flatMap { $0 < prefix ? nil : $0 },
                 limit: searched == 0 ? limit + 1 : RowScan.rowsMax)
             for row in found.rows.map(\.row) {
                 var entry = SuppressionEntry(row.entry, queueStart: start)
@@ -116,7 +122,8 @@ package final class SuppressionService: Sendable {
                 searched += 1
             }
             after = found.next
-        } while after != nil
+            if after == nil { prefixes.removeFirst() }
+        }
         return page
     }
 
@@ -167,9 +174,19 @@ package final class SuppressionService: Sendable {
     ) async throws(NodeError) -> Int {
         var batch = TableBatch()
         let now = SystemClock.wallTime()
+        let start = await self.node.wallTime(of: .zero)
+        let usesWishRules = await self.node.peek { queue, _ in queue.usesWishRules }
         for (entry, address) in zip(entries, try Self.canonical(entries.map(\.address))) {
-            var row = Suppression(address, since: .zero, isAutomatic: false, reason: entry.reason)
+            var row = Suppression(
+                usesWishRules ? Suppression.folded(address) : address, since: .zero,
+                isAutomatic: entry.isAutomatic && entry.cause == .bounce, reason: entry.reason)
             row.listedAt = entry.since ?? now
+            if usesWishRules {
+                row.expiry = entry.expires.map { QueueTime.zero + max(.zero, $0 - start) }
+                row.batch = entry.batch
+            } else if entry.scope == .unmarked {
+                throw .notFinalized
+            }
             switch list {
             case .global: batch.suppress(row)
             case .account(let name, _):
@@ -192,7 +209,7 @@ package final class SuppressionService: Sendable {
     ) async throws(NodeError) -> Int {
         var firstBounces = TableBatch()
         var entries = TableBatch()
-        for address in try Self.canonical(addresses) {
+        for address in await self.storedNames(of: try Self.canonical(addresses), in: list) {
             switch list {
             case .global:
                 firstBounces.delete(FirstBounce.self, FirstBounce.key(address))
@@ -254,6 +271,16 @@ package final class SuppressionService: Sendable {
         }
     }
 
+    func storedNames(of addresses: [String], in list: SuppressionList) async -> [String] {
+        await self.node.peek { queue, _ in
+            var names: [String] = []
+            for address in addresses {
+                names += queue.storedNames(of: address, account: list.accountName)
+            }
+            return names
+        }
+    }
+
     func queueTime(of time: WallTime) async -> QueueTime {
         QueueTime.zero + (time - (await self.node.wallTime(of: .zero)))
     }
@@ -271,7 +298,9 @@ extension SuppressionEntry {
     fileprivate init(_ row: Suppression, queueStart: WallTime) {
         self.init(
             address: row.address, cause: row.isAutomatic ? .bounce : .operatorEntry,
-            reason: row.reason, since: row.listedAt ?? queueStart + (row.since - .zero))
+            reason: row.reason, since: row.listedAt ?? queueStart + (row.since - .zero),
+            isAutomatic: row.isAutomatic, expires: row.expiry.map { queueStart + ($0 - .zero) },
+            batch: row.batch)
     }
 
     /// The entry's place, as `SuppressionFilter.after` takes it.

@@ -44,7 +44,7 @@ enum CaseFolding {
         return lower
     }
 
-    private static func isOld(_ scalar: Unicode.Scalar) -> Bool {
+    static func isOld(_ scalar: Unicode.Scalar) -> Bool {
         scalar.properties.age.map { $0.major <= Self.unicodeVersion } ?? false
     }
 }

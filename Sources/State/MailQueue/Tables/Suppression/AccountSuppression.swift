@@ -11,7 +11,9 @@ package import Tables
 /// Which of an account's mail an entry stops.
 package enum SuppressionScope: Hashable, Sendable {
     case allMail
-    /// All mail that names a list.
+    /// As `allLists`, and also mail that is not expressly transactional.
+    case unmarked
+    /// All bulk mail, and all mail that names a list.
     case allLists
     /// As `MailList.name` gives it.
     case list(String)
@@ -20,15 +22,16 @@ package enum SuppressionScope: Hashable, Sendable {
     package var text: String {
         switch self {
         case .allMail: ""
+        case .unmarked: "**"
         case .allLists: "*"
         case .list(let name): name
         }
     }
 
-    /// Nil if the text is neither empty, nor `*`, nor a list's name.
+    /// Nil if the text is neither empty, nor `*` or `**`, nor a list's name.
     package init?(text: String) {
-        if text.isEmpty || text == "*" {
-            self = text.isEmpty ? .allMail : .allLists
+        if let wide = [Self.allMail, .unmarked, .allLists].first(where: { $0.text == text }) {
+            self = wide
         } else {
             guard let name = MailList.name(text) else { return nil }
             self = .list(name)
@@ -66,9 +69,11 @@ extension AccountSuppression: TableRow {
     package static let share = Table.Share(rowsMax: 2_000_000, assuredRows: 500)
     package static let table = Table(
         id: 44, name: "accounts' suppressed addresses", level: FeatureLevel.accountSuppression,
-        rowsMax: 40_000_000, kind: .large(summaryWords: 1), backup: .included, share: Self.share)
+        rowsMax: 40_000_000, kind: .large(summaryWords: 1), expires: true, backup: .included,
+        share: Self.share)
 
     package var key: RowKey { RowKey(self.account) + self.entry.key + RowKey(self.scope.text) }
+    package var expiry: QueueTime? { self.entry.expiry }
     package var evictionOrder: QueueTime? { self.entry.evictionOrder }
     package var summary: [UInt64] { [UInt64(self.cause.rawValue)] }
 

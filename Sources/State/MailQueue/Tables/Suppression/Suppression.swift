@@ -12,7 +12,7 @@ package struct Suppression: Hashable, Sendable {
     package static let reasonBytesMax = 120
 
     /// ASCII letters in lower case. Bytes, because the order of texts depends on Unicode's version.
-    let name: [UInt8]
+    private(set) var name: [UInt8]
     package private(set) var since: QueueTime
     /// Added by refusals, not by an operator.
     package let isAutomatic: Bool
@@ -21,6 +21,10 @@ package struct Suppression: Hashable, Sendable {
     /// When the address was listed, here or by the provider that it was imported from. `since`
     /// cannot tell that, because queue time stands still during a stall.
     package var listedAt: WallTime?
+    /// Nil: the entry stays. Only from `FeatureLevel.wishes` on, like `batch`.
+    package var expiry: QueueTime?
+    /// The import that has added the entry; 0: none.
+    package var batch: UInt64 = 0
 
     package var address: String { String(decoding: self.name, as: UTF8.self) }
 
@@ -47,6 +51,13 @@ package struct Suppression: Hashable, Sendable {
         self.reason = String(decoding: reason.utf8[..<start], as: UTF8.self)
     }
 
+    /// The same entry for another name; see `MailQueue.storedNames`.
+    package func renamed(_ address: String) -> Self {
+        var entry = self
+        entry.name = Self.name(address)
+        return entry
+    }
+
     package static func key(_ address: String) -> RowKey { RowKey(text: Self.name(address)) }
 
     static func name(_ address: String) -> [UInt8] {
@@ -57,7 +68,13 @@ package struct Suppression: Hashable, Sendable {
 extension Suppression: TableRow {
     package static let table = Table(
         id: 1, name: "suppressed addresses", level: FeatureLevel.tables, rowsMax: 20_000_000,
-        kind: .large(), backup: .included)
+        kind: .large(), expires: true, backup: .included)
+
+    private enum Flag {
+        static let automatic: UInt8 = 1
+        /// The expiry and the batch follow.
+        static let extended: UInt8 = 2
+    }
 
     package var key: RowKey { RowKey(text: self.name) }
 
@@ -72,19 +89,28 @@ extension Suppression: TableRow {
 
     package func encode(into writer: inout ByteWriter) {
         writer.time(self.since)
-        writer.bool(self.isAutomatic)
+        let isExtended = self.expiry != nil || self.batch != 0
+        writer.u8((self.isAutomatic ? Flag.automatic : 0) | (isExtended ? Flag.extended : 0))
         writer.string(self.reason)
         writer.optional(self.listedAt) { $0.varint(UInt64(max(0, $1.milliseconds))) }
+        guard isExtended else { return }
+        writer.optional(self.expiry) { $0.time($1) }
+        writer.varint(self.batch)
     }
 
     package init(key: inout KeyReader, from reader: inout ByteReader) throws(CodecError) {
         self.name = try key.textBytes()
         self.since = try reader.time()
-        self.isAutomatic = try reader.bool()
+        let flags = try reader.u8()
+        guard flags <= Flag.automatic | Flag.extended else { throw .unknown("flag of an entry") }
+        self.isAutomatic = flags & Flag.automatic != 0
         self.reason = try reader.string(atMost: Self.reasonBytesMax)
         self.listedAt = try reader.optional { r throws(CodecError) in
             WallTime(milliseconds: Int64(try r.count(atMost: .max)))
         }
+        guard flags & Flag.extended != 0 else { return }
+        self.expiry = try reader.optional { r throws(CodecError) in try r.time() }
+        self.batch = try reader.varint()
     }
 
     package static func sample(_ number: Int, _ generator: inout Generator) -> Self {
@@ -107,15 +133,24 @@ extension MailQueue {
 
     /// One that the current log entry adds.
     func entry(for address: String, isAutomatic: Bool, reason: String) -> Suppression {
-        var entry = Suppression(address, since: self.time, isAutomatic: isAutomatic, reason: reason)
+        var entry = Suppression(
+            self.storedName(of: address), since: self.time, isAutomatic: isAutomatic, reason: reason
+        )
         entry.listedAt = self.statistics.wallTime(of: self.time)
         return entry
     }
 
     func suppression(of address: String) -> Suppression? {
         guard self.usesTables else { return self.legacy.suppressions[address] }
-        return self.tables.info(in: Suppression.table, Suppression.key(address), at: self.time)
-            .map { Suppression(address, since: .zero, isAutomatic: $0.isEvictable, reason: "") }
+        var found: Suppression?
+        for name in self.storedNames(of: address, account: "") where found?.isAutomatic != false {
+            let key = Suppression.key(name)
+            guard let info = self.tables.info(in: Suppression.table, key, at: self.time) else {
+                continue
+            }
+            found = Suppression(address, since: .zero, isAutomatic: info.isEvictable, reason: "")
+        }
+        return found
     }
 }
 
