@@ -57,11 +57,11 @@ package enum MessageFact: UInt8, Sendable {
     /// Bytes: see `Envelope.markSkipped`.
     case skipped = 58
     /// Number: a `StreamMark`.
-    case stream = 110
+    case stream = 61
     /// Number: see `AccountOptions.carry`.
-    case accountOptions = 111
+    case accountOptions = 62
     /// Number, 1: this test has the quota and the turns of tests. `apply` adds it.
-    case countsAsTest = 112
+    case countsAsTest = 63
 
     /// Numbers: ms since 1970, and ms. See `Timing`.
     case sendAt = 50
