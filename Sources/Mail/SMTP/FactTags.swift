@@ -26,6 +26,10 @@ package enum MessageFact: UInt8, Sendable {
 
     /// Text: the value of the Message-ID field.
     case messageID = 10
+    /// Text: the first address of the From field. Empty if it is the envelope's sender.
+    case author = 80
+    /// Text: the decoded Subject field, if subjects are kept. It is content.
+    case subject = 81
     /// Text: a JSON object from the application that injected the message.
     case meta = 20
     /// These three make an `IdempotencyKey`: 16 bytes and two numbers.
@@ -52,6 +56,12 @@ package enum MessageFact: UInt8, Sendable {
     case simulation = 56
     /// Bytes: see `Envelope.markSkipped`.
     case skipped = 58
+    /// Number: a `StreamMark`.
+    case stream = 61
+    /// Number: see `AccountOptions.carry`.
+    case accountOptions = 62
+    /// Number, 1: this test has the quota and the turns of tests. `apply` adds it.
+    case countsAsTest = 63
 
     /// Numbers: ms since 1970, and ms. See `Timing`.
     case sendAt = 50

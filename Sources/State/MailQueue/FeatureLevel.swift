@@ -80,6 +80,8 @@ package enum FeatureLevel {
     package static let sharedReplies: UInt8 = 5
     /// The cluster knows how much memory each node has.
     package static let memoryBudget: UInt8 = 5
+    /// Messages have their From and their subject, and refusals are events.
+    package static let messageRecord: UInt8 = 5
     /// Events name a recipient's original address.
     package static let originalRecipients: UInt8 = 4
     /// The cluster keeps accounts, with their quotas and pauses.
@@ -126,12 +128,19 @@ package enum FeatureLevel {
     package static let zones: UInt8 = 4
     /// Accounts have suppression lists, messages name a list, and the event `suppressed` exists.
     package static let accountSuppression: UInt8 = 4
+    /// Suppression knows streams, aliases, Unicode forms, expiry and senders that have moved, and
+    /// tells an outage by a site's deliveries.
+    package static let wishes: UInt8 = 5
     /// The queue itself answers for test mail, and for the simulator's addresses.
     package static let simulation: UInt8 = 4
     /// The events `bounced`, `complained` and `unsubscribed`, and reports that come back by mail.
     package static let lateEvents: UInt8 = 4
     /// A report to the postmaster is held instead of failing, within a limit of its own.
     package static let heldReports: UInt8 = 5
+    /// Messages and keys have a stream, which decides about turns, quota and delay notices.
+    package static let streams: UInt8 = 5
+    /// Accounts have `AccountOptions`, and may belong to a platform.
+    package static let accountOptions: UInt8 = 5
     /// A second node confirms a failure, and a node that fails alone is set aside.
     package static let outliers: UInt8 = 5
     /// The command `reroute` moves waiting mail to the destination of its current route.

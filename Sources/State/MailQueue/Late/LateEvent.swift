@@ -102,6 +102,7 @@ extension MessageDetails {
         if !self.tags.text.isEmpty { facts[text: .tags] = self.tags.text }
         if !self.list.isEmpty { facts[text: .list] = self.list }
         if !self.roles.bytes.isEmpty { facts[bytes: .recipientRoles] = self.roles.bytes }
+        facts.streamMark = self.streamMark
         facts[number: .managedAccount] = self.account.createdIndex
         facts[number: .simulation] = self.simulation.map { UInt64($0.rawValue) }
         if let timing {
@@ -110,6 +111,8 @@ extension MessageDetails {
                 UInt64(clamping: ($0 - timing.start).inMilliseconds)
             }
         }
+        facts[text: .author] = self.author
+        facts[text: .subject] = self.subject
         facts.encode(into: &writer)
         return writer.bytes
     }
