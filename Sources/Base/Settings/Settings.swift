@@ -42,6 +42,10 @@ package struct Settings: Hashable, Sendable {
     package var feedback = Feedback()
     package var suppression = Suppression()
     package var brake = Brake()
+    /// Set by `posthouse dev` alone; no file can state it.
+    package var isDev = false
+    /// There, mail without an account's key belongs to this managed account.
+    package static let devAccount = "dev"
     /// Warnings about valid but risky settings, in line order.
     package var warnings: [SettingsFault] = []
     package internal(set) var origins = Origins()

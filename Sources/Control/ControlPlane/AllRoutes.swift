@@ -22,6 +22,7 @@ extension RouteList<Services> {
         routes.include(.sitePauses) { $0.sites }
         routes.include(.routeCheck) { $0.sites }
         routes.include(.accounts) { $0.accounts }
+        routes.include(.platforms) { $0.accounts }
         routes.include(.suppressions) { $0.suppression }
         routes.include(.reports) { $0.reports }
         routes.include(.feedbackSecret) { $0.feedback }
@@ -39,6 +40,13 @@ extension RouteList<Services> {
         routes.include(.seal) { $0.seal }
         routes.include(.openAPI)
         routes.include(.page)
+        return routes
+    }
+
+    /// What the one port of `posthouse dev` serves.
+    package static var forDevelopment: Self {
+        var routes = Self.all
+        routes.include(.ses) { $0.ses }
         return routes
     }
 

@@ -137,7 +137,13 @@ extension Services: AdminNode {
 
     package var hasKeys: Bool { self.keyDirectory.hasKeys }
 
-    package func keeps(account name: String) -> Bool { self.accountDirectory.row(name) != nil }
+    package func account(_ name: String) -> ManagedAccount? { self.accountDirectory.row(name) }
+
+    package func catchUp() async {
+        if self.node.isClustered { _ = await self.node.sharedReadBarrier() }
+    }
+
+    package func noteUse(ofKey id: String) { self.keyDirectory.uses.note(id) }
 
     package func key(_ id: String) -> APIKey? { self.keyDirectory[id] }
 

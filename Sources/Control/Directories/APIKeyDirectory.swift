@@ -41,12 +41,16 @@ package final class APIKeyDirectory: Sendable {
         }
     }
 
+    package let uses: KeyUses
     private let node: NodeAccess
+    private let accounts: TableWatch<ManagedAccount>
     private let known = Mutex(Known())
     private let searchers = Atomic(0)
 
     package init(_ node: NodeAccess) {
         self.node = node
+        self.uses = KeyUses(node)
+        self.accounts = node.tables.watch(ManagedAccount.self)
         // In this order, so that no key of the checkpoint is ever seen without its revocation.
         node.tables.watchUnapplied(APIKey.table) { changes in
             let keys = Self.newest(of: changes)
@@ -79,6 +83,10 @@ package final class APIKeyDirectory: Sendable {
     package func refuseRevoked(_ id: String?) throws(NodeError) {
         guard let id else { return }
         guard let key = self[id], key.revokedAt == nil else { throw .keyRevoked }
+        guard let grant = PlatformGrant.current, case let name = grant.account.name,
+            !grant.holds(for: self.accounts.rows?[RowKey(name)])
+        else { return }
+        throw .noSuchAccount(name)
     }
 
     /// The applied keys. It takes time in proportion to their number.

@@ -72,6 +72,8 @@ package final class ClusterUsers: UserDirectory {
         return self.hash(of: user).map { .hash($0) } ?? .sealed
     }
 
+    package func noteUse(ofKey id: String) { self.keys.noteUse(of: id) }
+
     package var hasAccounts: Bool { self.keys.mayExist }
 
     package func key(_ id: String) -> SignInKey? { self.keys.key(id) }

@@ -40,6 +40,8 @@ final class KeySignIns: Sendable {
             account: key.account, isTest: key.isTest, stream: key.stream, hash: key.hash)
     }
 
+    func noteUse(of id: String) { self.keys.uses.note(id) }
+
     func verifier(of id: String) -> StoredPassword {
         if let known = self.verifiers.withLock({ $0[id] }) { return .hash(known) }
         guard let key = self.keys[id], let sealed = key.secret else { return .none }

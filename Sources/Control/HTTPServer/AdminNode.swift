@@ -16,7 +16,15 @@ package protocol AdminNode: AnyObject, Sendable {
     ) -> AuditRow
     func record(_ row: AuditRow) async
     var hasKeys: Bool { get }
-    func keeps(account name: String) -> Bool
+    /// Nil unless it is active.
+    func account(_ name: String) -> ManagedAccount?
+    /// Waits until the node knows what was committed before, if it has a leader.
+    func catchUp() async
+    func noteUse(ofKey id: String)
     func key(_ id: String) -> APIKey?
     func searchKey(_ id: String) async throws(KeySearchFailure) -> APIKey?
+}
+
+extension AdminNode {
+    func keeps(account name: String) -> Bool { self.account(name) != nil }
 }

@@ -5,6 +5,7 @@ import Settings
 package struct AdminRules: Sendable {
     let token: [UInt8]?
     package let messageBytes: Int
+    package let isDev: Bool
     let portPolicy: APIPortPolicy
 
     /// `api.url`.
@@ -13,6 +14,7 @@ package struct AdminRules: Sendable {
     init(_ settings: Settings) {
         self.token = settings.admin.token.isEmpty ? nil : Array(settings.admin.token.utf8)
         self.portPolicy = APIPortPolicy(api: settings.api)
+        self.isDev = settings.isDev
         self.messageBytes = settings.relay.maxMessageBytes
     }
 }

@@ -21,8 +21,8 @@ package enum CommandTree {
             CommandGroup(
                 name: "Access",
                 subcommands: [
-                    AccountCommand.self, KeyCommand.self, LoginCommand.self, LogoutCommand.self,
-                    AuditCommand.self,
+                    AccountCommand.self, PlatformCommand.self, KeyCommand.self, LoginCommand.self,
+                    LogoutCommand.self, AuditCommand.self,
                 ]),
             CommandGroup(name: "Sending", subcommands: [SendCommand.self, SendmailCommand.self]),
             CommandGroup(

@@ -34,6 +34,7 @@ final class HTTPPort: Sendable {
     private let task: Task<Void, any Error>
     private let socket: (file: AdminSocket, task: Task<Void, Never>)
     private let listen: Endpoint
+    private let boundURL = Mutex("")
     private let hasNodeCertificate: Bool
     private let current: Current
     private let loop: any EventLoop
@@ -59,8 +60,9 @@ final class HTTPPort: Sendable {
                 TLSHandler(try context.makeConnection(), handshakeTimeout: .seconds(10)))
         }
         let (bound, boundSource) = AsyncStream<Int>.makeStream()
+        let routes: RouteList<Services> = settings.isDev ? .forDevelopment : .all
         let server = AdminServer(
-            node: services, routes: RouteList.all.served(by: services), settings: settings,
+            node: services, routes: routes.served(by: services), settings: settings,
             secure: secure, metrics: registry,
             group: loops, logger: logger, intakeMeter: services.node.intakeMeter
         ) { boundSource.yield($0) }
@@ -79,9 +81,13 @@ final class HTTPPort: Sendable {
         self.watch(first.certificates)
         let port = try await self.announce(bound)
         let scheme = first.certificates == nil && ofNode == nil ? "http" : "https"
-        services.node.tellPeers(
-            adminURL: "\(scheme)://\(Endpoint(host: self.listen.host, port: port))")
+        self.boundURL.withLock {
+            $0 = "\(scheme)://\(Endpoint(host: self.listen.host, port: port))"
+        }
+        services.node.tellPeers(adminURL: self.url)
     }
+
+    var url: String { self.boundURL.withLock { $0 } }
 
     var servedCertificates: CertificateStore? { self.current.change.withLock { $0.certificates } }
 

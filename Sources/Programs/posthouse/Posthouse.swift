@@ -19,7 +19,7 @@ struct Posthouse: AsyncParsableCommand {
             + "'posthouse status' is short for 'posthouse cluster status'.",
         version: VersionCommand.text,
         groupedSubcommands: CommandTree.groups(servers: [
-            Serve.self, DemoCommand.self, DocsCommand.self,
+            Serve.self, DevCommand.self, DemoCommand.self, DocsCommand.self,
         ]))
 
     static func main() async {

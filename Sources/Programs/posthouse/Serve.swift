@@ -52,6 +52,7 @@ struct Serve: AsyncParsableCommand {
     func run() async throws {
         let path = try self.settingsFile()
         var (loaded, unused) = try self.load(path)
+        try Self.refuseDevData(loaded.settings)
         // A closed peer must fail one write, not terminate the process.
         signal(SIGPIPE, SIG_IGN)
         // Every connection needs a file descriptor.
@@ -100,6 +101,15 @@ struct Serve: AsyncParsableCommand {
         }
     }
 
+    private static func refuseDevData(_ settings: Settings) throws {
+        do {
+            try DevOptions.refuseOwnData(settings.node.data)
+        } catch {
+            say("posthouse: \(error.message)", .critical)
+            throw ExitCode(error.status.rawValue)
+        }
+    }
+
     private func load(_ path: String) throws -> (LoadedSettings, SettingsRefusal?) {
         do {
             return try LoadedSettings.atStart(path, ignoresCluster: self.withoutClusterSettings)
@@ -133,7 +143,7 @@ struct Serve: AsyncParsableCommand {
         return min(max(1, UsableCores.count - 1), Settings.Node.loopsMax)
     }
 
-    private static func serve(_ start: StartSettings, sink: LogSink) async -> ExitStatus {
+    static func serve(_ start: StartSettings, sink: LogSink) async -> ExitStatus {
         Scheduling.preferBatches()
         let loops = MultiThreadedEventLoopGroup(numberOfThreads: Self.loopCount(start.settings))
         let signals = await UnixSignalsSequence(trapping: .sigterm, .sigint, .sighup)
@@ -170,9 +180,10 @@ struct Serve: AsyncParsableCommand {
         opened.isOpen.store(true, ordering: .releasing)
         server.node.note(isListening: true)
         FreeMemory.startCollecting(on: loops.next())
+        if start.settings.isDev { DevCommand.greet(server) }
         say("ready")
         for await signal in later {
-            if signal == .sighup {
+            if signal == .sighup, !start.settings.isDev {
                 await server.reloader.reload()
                 continue
             }

@@ -124,11 +124,7 @@ final class Server: Sendable {
         let admin = try await HTTPPort(
             settings, services: services, registry: registry, loops: loops, logger: logger)
         Rejoining.watch(node.access, settings, sink: sink)
-        do {
-            try await node.start()
-        } catch {
-            throw StartFailure(remedy: "\(error)", status: .configuration)
-        }
+        try await Self.start(node, services, settings)
         // The version on the disk may name a port that a newer one has given up.
         if await reloader.takesListeners() {
             (settings.listeners, settings.api.listen) = ([], nil)
@@ -153,6 +149,17 @@ final class Server: Sendable {
             logger: logger)
         await server.startWatching(settings)
         return server
+    }
+
+    private static func start(
+        _ node: RunningNode, _ services: Services, _ settings: Settings
+    ) async throws(StartFailure) {
+        do {
+            try await node.start()
+            if settings.isDev { try await services.accounts.createDevAccount() }
+        } catch {
+            throw StartFailure(remedy: "\(error)", status: .configuration)
+        }
     }
 
     /// Lets the services watch the node and its deliveries.

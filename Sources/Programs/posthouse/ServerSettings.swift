@@ -48,6 +48,7 @@ extension Server: SettingsConsumer {
     func use(
         _ settings: Settings, because cause: SettingsReloader.Cause
     ) async throws(SettingsRefusal) {
+        guard !self.started.isDev else { return }
         var fresh = settings
         let shortages = fresh.fitFiles()
         let old = self.inForce.withLock { $0 }

@@ -103,7 +103,10 @@ package final class AdmissionSession {
         self.report = .open
         self.releaseRecipients()
         if !self.tally.counted.isEmpty { self.tally = TargetTally() }
-        let managed = principal.keyAccount.flatMap { self.service.accounts?.account(named: $0) }
+        self.policy.confineToTests(&self.principal)
+        let managed = self.principal.keyAccount.flatMap {
+            self.service.accounts?.account(named: $0)
+        }
         self.policy.identify(&self.principal, managed: managed)
         self.userLimit = self.policy.userLimit(of: self.principal)
         if self.hasNewRules { self.changeFilters() }

@@ -86,6 +86,8 @@ package enum FeatureLevel {
     package static let originalRecipients: UInt8 = 4
     /// The cluster keeps accounts, with their quotas and pauses.
     package static let managedAccounts: UInt8 = 4
+    /// The roles `platform` and `support`; the cluster keeps platforms, and when keys were used.
+    package static let roles: UInt8 = 5
     /// The cluster keeps the webhooks of accounts, and their progress.
     package static let accountWebhooks: UInt8 = 4
     /// The cluster keeps the secret of tokens and unsubscribe links.

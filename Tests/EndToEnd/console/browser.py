@@ -14,6 +14,7 @@ from kit.system import Failure, wait_for
 
 DESKTOP, PHONE = (1280, 800), (375, 740)
 LOOKS = Path(__file__).with_name("looks.js").read_text()
+TOKEN_ITEM = "localStorage[`token ${new URL('.', location).pathname}`]"
 # The visible element for a selector, and for a text that it has. An open dialog hides all else.
 FIND = """const [selector, text] = arguments, box = document.querySelector('dialog[open]');
 const all = [...(box ?? document).querySelectorAll(selector)].filter(one => one.checkVisibility());
@@ -33,9 +34,10 @@ class Browser:
     def open(self, url: str, place: str = "", token: str = "") -> None:
         """Shows `#/PLACE`. Loads the console anew only for another URL or token."""
         if (self.driver.current_url.partition("#")[0] != url or not self.count("#menu")
-                or self.value("sessionStorage.token") != token):
+                or self.value(f"JSON.parse({TOKEN_ITEM} ?? '{{}}').token ?? ''") != token):
             self.driver.get(f"{url}icon.svg")
-            self.value("sessionStorage.token = arguments[0]", token)
+            self.value(f"{TOKEN_ITEM} = JSON.stringify({{token: arguments[0], until: 1e15}})",
+                       token or None)
             self.driver.get(f"{url}#/{place}")
         else:
             self.value("history.pushState(null, '', arguments[0]), "

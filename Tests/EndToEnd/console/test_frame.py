@@ -10,6 +10,7 @@ from console.file_server import FILES, file_server
 from kit.http_client import request
 from kit.node import TOKEN, Node
 from kit.system import wait_for
+from operators.dev.dev_rig import start_dev
 
 SECTIONS = ["Overview", "Providers", "Messages", "Senders", "Cluster"]
 # With a module of the console and a function: what the function gives for it.
@@ -42,7 +43,7 @@ def sign_in(rig: ConsoleRig) -> None:
     page.shows("h1", "Cluster")
     page.choose("Sign out")
     page.shows("#door", "API key or admin token")
-    rig.equal("the token afterwards", page.value("sessionStorage.length"), 0)
+    rig.equal("the token afterwards", page.value("localStorage.length"), 0)
 
     key = rig.relay.request("/v1/keys", {"name": "anna", "role": "read"}).json
     page.driver.get(f"{rig.url}#key={key['token']}")
@@ -50,6 +51,33 @@ def sign_in(rig: ConsoleRig) -> None:
     rig.equal("the URL of a link with a key", page.place, "overview")
     rig.relay.request(f"/v1/keys/{key['id']}", method="DELETE")
     page.shows("#door .notice", "revoked")
+
+
+def other_tabs(rig: ConsoleRig) -> None:
+    page = rig.page
+    page.open(rig.url)
+    page.use("#token", rig.token("support"), Keys.ENTER)
+    page.shows("h1", "Messages")
+    first = page.driver.current_window_handle
+    page.driver.switch_to.new_window("tab")
+    page.driver.get(f"{rig.url}#/messages")
+    page.shows("#who", "support")
+    page.choose("Sign out")
+    page.shows("#door", "Sign in")
+    page.driver.close()
+    page.driver.switch_to.window(first)
+    page.shows("#door", "Sign in")
+
+
+def development(rig: ConsoleRig) -> None:
+    node = Node(rig.program, rig.folder, "dev")
+    rig.callback(node.kill)
+    start_dev(node, "--data", str(node.data))
+    rig.page.open(rig.front(node.admin, node.admin))
+    rig.page.shows("#who", "No mail is delivered")
+    node.send("jo@far.test", header="Subject: Your code")
+    rig.page.shows("main", "Your code")
+    rig.page.check_looks("development")
 
 
 def keyboard(rig: ConsoleRig) -> None:
@@ -152,6 +180,7 @@ def without_token(rig: ConsoleRig) -> None:
 
 @pytest.mark.slow
 def test_frame(rig: ConsoleRig) -> None:
-    for case in (files, sign_in, keyboard, text_stays_text, wrong_clock, hidden_tab, without_token):
+    for case in (files, sign_in, other_tabs, development, keyboard, text_stays_text, wrong_clock,
+                 hidden_tab, without_token):
         with rig.case(case.__name__):
             case(rig)

@@ -3,6 +3,7 @@
 import re
 
 import pytest
+from selenium.webdriver import Keys
 
 from console.console_rig import HOSTILE, HOSTILE_SHOWN, MARKUP, ConsoleRig
 from console.test_senders import REQUESTS, post
@@ -71,4 +72,13 @@ def test_roles(rig: ConsoleRig) -> None:
     visit(rig, "admin", own | others | keys | {"senders/keys": "Revoke"})
     closed = {place: "may not see" for place in others if not place.startswith("senders")}
     visit(rig, "manage", own | keys | closed)
+    visit(rig, "support", own | {OWN: MARKUP, "senders": "Suppressions", "cluster": "may not see"})
+    rig.token("platform")
+    rig.relay.ask(f"account update {NAME} --platform platform")
+    page = rig.open("", "platform")
+    page.check_looks("platform-choice")
+    page.use("input", NAME, Keys.ENTER)
+    page.shows("#who", "platform", NAME)
+    visit(rig, "platform", own | keys)
+    page.check_looks("platform-keys")
     post(rig, "/v1/queue/drop", filter={"to": FULL})

@@ -173,7 +173,13 @@ final class FakeNode: AdminNode, StatusServing, MessageServing, QueueServing, Si
 
     var hasKeys: Bool { self.state.withLock { !$0.keys.isEmpty } }
 
-    func keeps(account name: String) -> Bool { name != "deleted" }
+    func account(_ name: String) -> ManagedAccount? {
+        var account = ManagedAccount(name: name, createdAt: WallTime(milliseconds: 1))
+        account.platform = name == "shop" ? "anna" : ""
+        return name == "deleted" ? nil : account
+    }
+    func catchUp() {}
+    func noteUse(ofKey id: String) {}
 
     func summary(ofAccount name: String) async throws -> SummaryDocument { SummaryDocument() }
 

@@ -42,14 +42,15 @@ extension AdminServerTests {
     private static let granted: [String: [Permission]] = {
         let metrics: [Permission] = [.open, .page, .identify, .metrics]
         let read = metrics + [.readAccount, .readCluster]
-        let operate = read + [.readContent, .send, .operateAccount, .operateCluster]
+        let support: [Permission] = [
+            .open, .page, .identify, .readAccount, .readContent, .resend, .liftBounces,
+        ]
+        let operate: [Permission] = read + support + [.send, .operateAccount, .operateCluster]
+        let manage = support + [.send, .operateAccount, .manageKeys, .erase]
         return [
             "metrics": metrics, "read": read, "operate": operate, "admin": Permission.allCases,
             "send": [.open, .page, .identify, .send],
-            "manage": [
-                .open, .page, .identify, .send, .readAccount, .readContent, .operateAccount,
-                .manageKeys,
-            ],
+            "manage": manage, "platform": manage, "support": support,
             "of a later release": [.open, .page],
         ]
     }()
@@ -63,13 +64,15 @@ extension AdminServerTests {
         let node = FakeNode()
         try await self.serve(node, routes: Self.probes, token: token) { client async throws in
             for (role, permissions) in Self.granted {
-                let field = node.addKey(role)
+                let isPlatform = role == "platform"
+                let fields = [node.addKey(role)] + (isPlatform ? ["Posthouse-Account: shop"] : [])
                 for endpoint in Self.declared {
-                    let answer = try await client.call(endpoint, [field])
-                    let isConfined = Role(rawValue: role)?.isForAccounts == true
+                    let answer = try await client.call(endpoint, fields)
+                    let isConfined = isPlatform || Role(rawValue: role)?.isForAccounts == true
                     let may =
                         permissions.contains(endpoint.permission)
                         && (!isConfined || endpoint.isForAccounts || endpoint.permission == .page)
+                        || isPlatform && endpoint.isForPlatforms
                     #expect(answer.status == (may ? 200 : 403), "\(role): \(endpoint.title)")
                     #expect((answer.headers["probe"] != nil) == may, "\(role): \(endpoint.title)")
                 }
@@ -86,7 +89,7 @@ extension AdminServerTests {
                 ["keys", "backup"].contains(path) || endpoint.path.contains("token")
                 || (["config", "users", "seal"].contains(path) && endpoint.method != .get)
             if isGuarded {
-                let roles: [Role] = path == "keys" ? [.admin, .manage] : [.admin]
+                let roles: [Role] = path == "keys" ? [.admin, .manage, .platform] : [.admin]
                 #expect(Role.all(with: endpoint.permission) == roles, "\(path)")
             }
         }

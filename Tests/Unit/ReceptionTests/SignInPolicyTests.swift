@@ -11,6 +11,7 @@ import Testing
 private final class FakeDirectory: UserDirectory {
     var hasAccounts: Bool { false }
     func key(_ id: String) -> SignInKey? { nil }
+    func noteUse(ofKey id: String) {}
     func verifier(ofKey id: String) -> StoredPassword { .none }
 
     let passwords = Mutex<[String: StoredPassword]>([:])

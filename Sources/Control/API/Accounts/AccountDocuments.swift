@@ -172,6 +172,7 @@ package struct AccountDocument: Document {
     package var keepContent: String?
     package var keepContentBytes: UInt64?
     package var platform: String?
+    package var hasFixedLimits = false
     package var pause: Pause?
     package var results = Results()
 
@@ -201,6 +202,9 @@ package struct AccountDocument: Document {
         visitor.visit("keep_content", &self.keepContent, "Null: as `history.keep_content`.")
         visitor.visit("keep_content_bytes", &self.keepContentBytes, "Null: no limit of its own.")
         visitor.visit("platform", &self.platform, "Null: it belongs to none.")
+        visitor.visit(
+            "fixed_limits", &self.hasFixedLimits,
+            "An operator has set its limits, so its platform cannot change them.")
         visitor.visit("pause", &self.pause)
         visitor.visit("results", &self.results, "What the automatic pause goes by.")
     }

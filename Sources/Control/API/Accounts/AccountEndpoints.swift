@@ -3,39 +3,44 @@
 extension API {
     package static let listAccounts = HTTPEndpoint(
         .get, "/v1/accounts", name: "listAccounts", topic: "Accounts", permission: .readCluster,
-        summary: "Lists the managed accounts.", query: AccountsQuery.self,
+        isForPlatforms: true, summary: "Lists the managed accounts.", query: AccountsQuery.self,
         answer: AccountsDocument.self, errors: [.conflict] + .ofReading)
 
     package static let createAccount = HTTPEndpoint(
         .post, "/v1/accounts", name: "createAccount", topic: "Accounts", permission: .administer,
-        summary: "Creates an account.", request: NewAccountRequest.self,
-        answer: AccountDocument.self, errors: [.accountExists, .fromFile] + .ofChanging)
+        isForPlatforms: true, summary: "Creates an account.", request: NewAccountRequest.self,
+        answer: AccountDocument.self,
+        errors: [.accountExists, .fromFile, .noSuchPlatform] + .ofChanging)
 
     package static let showAccount = HTTPEndpoint(
         .get, "/v1/accounts/{name}", name: "showAccount", topic: "Accounts",
-        permission: .readCluster, summary: "Shows an account, and how much it has in the queue.",
+        permission: .readCluster,
+        isForPlatforms: true, summary: "Shows an account, and how much it has in the queue.",
         parameters: AccountPath.self, answer: AccountDocument.self,
         errors: [.noSuchAccount, .fromFile] + .ofReading)
 
     package static let updateAccount = HTTPEndpoint(
         .patch, "/v1/accounts/{name}", name: "updateAccount", topic: "Accounts",
-        permission: .operateCluster, summary: "Changes an account's limits.",
+        permission: .operateCluster,
+        isForPlatforms: true, summary: "Changes an account's limits.",
         parameters: AccountPath.self, request: AccountRequest.self, answer: AccountDocument.self,
-        errors: [.noSuchAccount, .fromFile] + .ofChanging,
+        errors: [.noSuchAccount, .fromFile, .noSuchPlatform] + .ofChanging,
         details:
             "Members that are left out stay as they are. The change applies to queued mail too."
     )
 
     package static let pauseAccount = HTTPEndpoint(
         .post, "/v1/accounts/{name}/pause", name: "pauseAccount", topic: "Accounts",
-        permission: .operateCluster, summary: "Holds all mail of an account.",
+        permission: .operateCluster,
+        isForPlatforms: true, summary: "Holds all mail of an account.",
         parameters: AccountPath.self, request: PauseRequest.self, answer: AccountDocument.self,
         errors: [.noSuchAccount, .fromFile] + .ofChanging,
         details: "New mail is accepted within the quota, and is held too.")
 
     package static let resumeAccount = HTTPEndpoint(
         .post, "/v1/accounts/{name}/resume", name: "resumeAccount", topic: "Accounts",
-        permission: .operateCluster, summary: "Ends an account's pause.",
+        permission: .operateCluster,
+        isForPlatforms: true, summary: "Ends an account's pause.",
         parameters: AccountPath.self, answer: AccountDocument.self,
         errors: [.noSuchAccount, .fromFile] + .ofChanging,
         details: "Mail that an operator, a rule or a filter has held stays held.")
@@ -43,6 +48,7 @@ extension API {
     package static let deleteAccount = HTTPEndpoint(
         .delete, "/v1/accounts/{name}", name: "deleteAccount", topic: "Accounts",
         permission: .administer,
+        isForPlatforms: true,
         summary: "Deletes an account with its keys, domains, webhooks and suppressions.",
         parameters: AccountPath.self, query: AccountDeletionQuery.self,
         answer: AccountDocument.self,

@@ -38,6 +38,8 @@ package struct Declaration: Sendable {
     package let permission: Permission
     /// Served on `api.listen`, and to accounts' keys. Its handler must obey `call.account`.
     package let isForAccounts: Bool
+    /// Served to platforms' keys whatever its permission. Its handler must obey `caller.platform`.
+    package let isForPlatforms: Bool
     package let testKeys: TestKeyAccess
     package let summary: String
     /// Markdown. Links are relative to Docs/Reference.
@@ -94,8 +96,8 @@ package struct HTTPEndpoint<
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     package init(
         _ method: Declaration.Method, _ path: String, name: String, topic: String,
-        permission: Permission, isForAccounts: Bool = false, testKeys: TestKeyAccess = .closed,
-        summary: String,
+        permission: Permission, isForAccounts: Bool = false, isForPlatforms: Bool = false,
+        testKeys: TestKeyAccess = .closed, summary: String,
         parameters: Parameters.Type = Nothing.self,
         query: Query.Type = Nothing.self, headers: [Declaration.Header] = [],
         request: Request.Type = Nothing.self, answer: Answer.Type, statuses: [Int] = [200],
@@ -116,7 +118,7 @@ package struct HTTPEndpoint<
         }
         self.declaration = Declaration(
             method: method, path: path, name: name, topic: topic, permission: permission,
-            isForAccounts: isForAccounts, testKeys: testKeys,
+            isForAccounts: isForAccounts, isForPlatforms: isForPlatforms, testKeys: testKeys,
             summary: summary, details: details, parameters: Parameters.schema.members,
             query: Query.schema.members, headers: headers, request: Request.forms,
             requestMayBeLeftOut: Request.mayBeLeftOut,

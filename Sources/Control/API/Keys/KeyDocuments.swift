@@ -14,7 +14,7 @@ package struct KeyRequest: Document {
     package mutating func visitMembers(_ visitor: inout MemberVisitor) {
         visitor.visitRequired("name", &self.name, "Whose key it is. Several keys may share a name.")
         visitor.visitRequired("role", &self.role, "One of \(Role.names).")
-        visitor.visitIfPresent("account", &self.account, "For the roles `send` and `manage`.")
+        visitor.visitIfPresent("account", &self.account, "For `send`, `manage` and `support`.")
         visitor.visitIfPresent("test", &self.isTest, "The key's mail has events, but is not sent.")
         visitor.visitIfPresent(
             "stream", &self.stream, "`transactional` or `bulk`, for its messages that state none.")
@@ -47,6 +47,7 @@ package struct KeyDocument: Document {
     package var createdBy = ""
     package var expires: String?
     package var revoked: String?
+    package var lastUsed: String?
 
     package init() {}
 
@@ -62,6 +63,7 @@ package struct KeyDocument: Document {
         visitor.visit("created_by", &self.createdBy)
         visitor.visit("expires", &self.expires)
         visitor.visit("revoked", &self.revoked)
+        visitor.visit("last_used", &self.lastUsed, "Exact to 5 minutes. Null: no use is known.")
     }
 }
 
@@ -141,6 +143,7 @@ package struct CallerDocument: Document {
     package var role: String?
     package var account: String?
     package var isTest = false
+    package var isDev: Bool?
     package var permissions: [String] = []
     package var expires: String?
 
@@ -153,6 +156,7 @@ package struct CallerDocument: Document {
         visitor.visit("role", &self.role, "`admin` for root and the admin token too.")
         visitor.visit("account", &self.account, "The account to which the caller is confined.")
         visitor.visit("test", &self.isTest, "Whether the key is a test key.")
+        visitor.visitIfPresent("dev", &self.isDev, "True in `posthouse dev`.")
         visitor.visit("permissions", &self.permissions)
         visitor.visit("expires", &self.expires)
     }

@@ -39,6 +39,7 @@ extension Call {
         guard let id = self.caller.key?.id else { return }
         guard let key = self.node.key(id) else { throw APIError(.unauthorized, "the key is gone") }
         try self.node.check(key)
+        try self.checkGrant()
     }
 
     /// A handler reads by the account's name, which may have passed to another account meanwhile.

@@ -15,11 +15,13 @@ import MailQueue
 import NIOCore
 import Networking
 import Primitives
+import Settings
 import Synchronization
 
 struct Authentication {
     let permission: Permission
     let isForAccounts: Bool
+    let isForPlatforms: Bool
     let node: any AdminNode  // `any`: tests have their own
     let port: PortState
 
@@ -31,6 +33,14 @@ struct Authentication {
             return
         }
         let id = try dialect.keyID(call.request)
+        if call.rules.isDev, self.node.key(id) == nil {
+            try self.admitDeveloper(call.request)
+            call.context.caller.accept(.developer(account: Settings.devAccount))
+            let body = try await call.body(limit: 2 * call.rules.messageBytes)
+            call.signedBody = body
+            call.signedBodyHash = "\(Array(body.readableBytesView).hashValue)"
+            return
+        }
         let key = try await self.key(id, from: call.caller.address)
         call.context.caller.credential = .claimed(key)
         let body = try await call.body(limit: dialect.bodyLimit(call, key))
@@ -40,8 +50,10 @@ struct Authentication {
             try self.countFailure(of: call.caller.address)
             throw error
         }
-        (call.context.caller.credential, call.signedBody) = (.key(key), body)
+        call.context.caller.accept(.key(key))
+        call.signedBody = body
         try call.checkKey()
+        self.node.noteUse(ofKey: key.id)
         try await self.authorize(call.caller)
     }
 
@@ -53,7 +65,7 @@ struct Authentication {
                 AdminSocket.permittedUser(of: channel)
             }.get()
         }
-        caller.credential = try await self.credential(of: request, caller)
+        caller.accept(try await self.credential(of: request, caller))
         try await self.authorize(caller)
         return caller
     }
@@ -62,7 +74,11 @@ struct Authentication {
         of request: Request, _ caller: Caller
     ) async throws(APIError) -> Caller.Credential {
         let (field, bearer) = (request.headers[.authorization], request.bearer)
-        let token = self.port.rules.withLock { $0.token }
+        let (token, isDev) = self.port.rules.withLock { ($0.token, $0.isDev) }
+        if isDev, request.keyID.flatMap(self.node.key) == nil {
+            try self.admitDeveloper(request)
+            return .developer(account: nil)
+        }
         if self.port.kind == .admin, let token, let bearer,
             Self.isEqualInConstantTime(Array(bearer.utf8), token)
         {
@@ -75,6 +91,7 @@ struct Authentication {
                 throw Self.wrongKey
             }
             try self.node.check(key)
+            self.node.noteUse(ofKey: key.id)
             return .key(key)
         }
         // A key that was pasted badly must not leave its user with root's rights.
@@ -92,6 +109,15 @@ struct Authentication {
         try Self.refuseBrowser(request)
         try self.refuseForeignHost(request)
         return .localUser
+    }
+
+    /// `posthouse dev` asks for no key, so nothing else keeps foreign web pages out.
+    private func admitDeveloper(_ request: Request) throws(APIError) {
+        try self.refuseForeignHost(request)
+        try Self.refuseBrowser(request, except: "http://\(request.head.authority ?? "")")
+        guard self.node.keeps(account: Settings.devAccount) else {
+            throw APIError(.busy, "the node is starting; try again")
+        }
     }
 
     /// - Parameter speakingForAnother: the request brings a token, or has come through a proxy.
@@ -151,8 +177,10 @@ struct Authentication {
             throw APIError(
                 .unauthorized, "this port takes only accounts' keys, and this key has no account")
         }
+        if caller.platform != nil, self.isForPlatforms { return }
         if caller.account != nil, !self.isForAccounts {
-            throw APIError(.forbidden, "this is for operators, and this key is an account's")
+            let owner = caller.platform == nil ? "an account's" : "a platform's"
+            throw APIError(.forbidden, "this is for operators, and this key is \(owner)")
         }
         if await caller.role?.has(self.permission) == true { return }
         guard let key = caller.key else {
@@ -161,8 +189,8 @@ struct Authentication {
                 "without a key or admin.token_file this is for root and the relay's own user only")
         }
         let needed = Role.all(with: self.permission)
-            .filter { $0.isForAccounts == (caller.account != nil) }.map(\.rawValue).joined(
-                separator: ", ")
+            .filter { caller.account == nil ? !$0.isForAccounts : $0.mayHaveAccount }
+            .filter { $0 != .platform }.map(\.rawValue).joined(separator: ", ")
         throw APIError(
             .forbidden, "the key \(key.name) has the role \(key.role); this is for: \(needed)")
     }
@@ -177,7 +205,7 @@ struct Authentication {
             "an HTTP request is refused",
             metadata: [
                 "client": "\(context.caller.text)", "reason": "\(refusal.reason)",
-                "key": "\(request.bearer.flatMap { KeyToken($0) }?.id ?? "-")",
+                "key": "\(request.keyID ?? "-")",
                 "endpoint": "\(context.endpointPath ?? "-")",
             ])
     }
@@ -185,9 +213,12 @@ struct Authentication {
     /// Without a token, the account of the operator's browser is the only credential, and every
     /// web page can use it. So browsers may only read, and only from our own page. They send Origin
     /// with each POST and with each request whose answer a foreign script could read.
-    private static func refuseBrowser(_ request: Request) throws(APIError) {
+    private static func refuseBrowser(
+        _ request: Request, except ownOrigin: String? = nil
+    ) throws(APIError) {
+        let origin = request.headers[.origin]
         let site = request.headers[named: "Sec-Fetch-Site"] ?? "none"
-        guard request.headers[.origin] == nil, site == "none" || site == "same-origin" else {
+        guard origin == nil || origin == ownOrigin, site == "none" || site == "same-origin" else {
             throw APIError(
                 .forbidden, "without a key or admin.token_file, only our own page may read")
         }
@@ -221,6 +252,9 @@ extension Request {
         let words = (self.headers[.authorization] ?? "").split(separator: " ")
         return words.count == 2 && words[0].lowercased() == "bearer" ? words[1] : nil
     }
+
+    /// As the bearer token claims it.
+    var keyID: String? { self.bearer.flatMap { KeyToken($0) }?.id }
 
     fileprivate var isForwarded: Bool {
         ["Forwarded", "X-Forwarded-For", "X-Real-IP", "Via"].contains {

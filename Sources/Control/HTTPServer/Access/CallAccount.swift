@@ -5,10 +5,16 @@
 
 package import API
 import MailQueue
+import Settings
 
 extension Call {
     /// Nil for an operator. Any other caller may see and change only what is this account's.
     package var account: String? { self.caller.account }
+
+    /// The account that owns new mail or a new webhook, unless the request names one.
+    package var defaultAccount: String? {
+        self.account ?? (self.rules.isDev ? Settings.devAccount : nil)
+    }
 
     /// An account itself asks, and no operator.
     package var isConfined: Bool { self.account != nil }
@@ -24,7 +30,7 @@ extension Call {
     ///
     /// - Parameter permission: what it needs, if only its body has told that.
     package func claimShare(needing permission: Permission? = nil) throws(APIError) {
-        guard let account else { return }
+        guard let account = self.caller.share else { return }
         // A cancellation takes a log entry, and may search the history.
         let isQuery =
             permission ?? self.endpoint.permission != .send || self.endpoint.method == .delete

@@ -17,6 +17,8 @@ package struct Caller: Sendable {
         case claimed(APIKey)
         /// On the `AdminSocket`, or on loopback without a token. The kernel knows the user.
         case localUser
+        /// Any client of `posthouse dev` without one of its keys. SES's clients have an account.
+        case developer(account: String?)
     }
 
     var client: SocketAddress?
@@ -26,6 +28,8 @@ package struct Caller: Sendable {
     package internal(set) var credential = Credential.none
     /// Root or the relay's user, if the request has come through the `AdminSocket`.
     var socketUser: UInt32?
+    /// Set if the key is a platform's.
+    var platformAccess: PlatformAccess?
 
     /// The other end of the connection.
     package var address: IPAddress? {
@@ -51,7 +55,19 @@ package struct Caller: Sendable {
     package var key: APIKey? { if case .key(let key) = self.credential { key } else { nil } }
 
     /// Nil for an operator.
-    package var account: String? { self.key.flatMap { $0.account.isEmpty ? nil : $0.account } }
+    package var account: String? {
+        if let platformAccess { return platformAccess.account }
+        if case .developer(let account) = self.credential { return account }
+        return self.key.flatMap { $0.account.isEmpty ? nil : $0.account }
+    }
+
+    package var platform: String? { self.platformAccess?.name }
+
+    mutating func accept(_ credential: Credential) {
+        self.credential = credential
+        guard case .key(let key) = credential, key.role == Role.platform.rawValue else { return }
+        self.platformAccess = PlatformAccess(key.name.lowercased())
+    }
 
     /// Whose upload memory a body takes. Who knows only a key's id must not use up its account's
     /// share, and an account must not get one more for each of its keys.
@@ -59,7 +75,7 @@ package struct Caller: Sendable {
         if case .claimed(let key) = self.credential {
             "unsigned \(key.account)"
         } else {
-            self.account
+            self.platformAccess?.share ?? self.account
         }
     }
 
@@ -71,7 +87,7 @@ package struct Caller: Sendable {
         get async {
             switch self.credential {
             case .none, .claimed: return nil
-            case .token: return .admin
+            case .token, .developer: return .admin
             case .key(let key): return Role(rawValue: key.role)
             case .localUser:
                 let user = await self.user
@@ -93,6 +109,7 @@ package struct Caller: Sendable {
             switch self.credential {
             case .none, .claimed: return ""
             case .token: return "token"
+            case .developer: return "developer"
             case .key(let key): return key.name
             case .localUser:
                 guard let user = await self.user else { return "" }

@@ -49,6 +49,7 @@ final class PortState: Sendable {
         self.metrics = metrics
         self.logger = logger
         self.endpoints = routes.filter { $0.dialect == nil }.map(\.declaration)
+            .filter { kind == .admin || !$0.isForPlatforms }
         self.dialect = routes.lazy.compactMap(\.dialect).first
     }
 
@@ -120,7 +121,12 @@ package struct Call: Sendable {
     }
 
     var queryParameters: [Parameter] {
-        self.request.uri.queryParameters.map { (String($0.key), String($0.value)) }
+        let all: [Parameter] = self.request.uri.queryParameters.map {
+            (String($0.key), String($0.value))
+        }
+        // A platform may name its account in the query of any endpoint.
+        guard self.caller.platform != nil, self.endpoint.isForAccounts else { return all }
+        return all.filter { $0.name != "account" }
     }
 }
 

@@ -9,6 +9,7 @@ import HTTPTypes
 import Hummingbird
 import HummingbirdCore
 import Logging
+import MailQueue
 import Primitives
 import Synchronization
 
@@ -72,10 +73,13 @@ struct Dispatcher: RouterMiddleware {
         defer { self.port.clients.endRequest(on: context.channel) }
         let authentication = Authentication(
             permission: declaration.permission, isForAccounts: declaration.isForAccounts,
-            node: self.node, port: self.port)
+            isForPlatforms: declaration.isForPlatforms, node: self.node, port: self.port)
         do {
             try await authentication.admit(&call, in: route.dialect)
         } catch {
+            if self.hides(declaration, from: request) {
+                return await self.refuseUnrouted(request, context)
+            }
             let error = self.answer(for: error, context)
             call.countRefusal(error.apiError)
             authentication.log(error.apiError, request, context)
@@ -100,6 +104,14 @@ struct Dispatcher: RouterMiddleware {
         }
     }
 
+    /// On `api.listen`, the endpoints that make and change accounts exist only for platforms. A
+    /// key that this node does not know may be one.
+    private func hides(_ endpoint: Declaration, from request: Request) -> Bool {
+        guard self.port.kind == .api, endpoint.isForPlatforms else { return false }
+        guard let id = request.keyID else { return true }
+        return self.node.key(id).map { $0.role != Role.platform.rawValue } ?? false
+    }
+
     /// An error that has no answer is a fault of ours. `any`: handlers throw many types.
     private func answer(for error: any Error, _ context: CallContext) -> any APIErrorConvertible {
         if let error = error as? any APIErrorConvertible { return error }
@@ -120,7 +132,8 @@ struct Dispatcher: RouterMiddleware {
     /// 405 if the path takes other methods, else 404. The admin port tells strangers neither.
     private func refuseUnrouted(_ request: Request, _ context: CallContext) async -> Response {
         let path = request.uri.path
-        let others = self.routes.map(\.declaration).filter { $0.matches(path: path) }
+        let others = self.routes.map(\.declaration)
+            .filter { $0.matches(path: path) && !self.hides($0, from: request) }
         let methods = others.map(\.method.rawValue).joined(separator: ", ")
         let place = self.port.kind == .api ? "on this port, which serves applications" : "here"
         let error =
@@ -133,7 +146,8 @@ struct Dispatcher: RouterMiddleware {
             let guarded = others.first { $0.permission.audience != .anybody }
             let authentication = Authentication(
                 permission: guarded?.permission ?? .readCluster,
-                isForAccounts: guarded?.isForAccounts ?? false, node: self.node, port: self.port)
+                isForAccounts: guarded?.isForAccounts ?? false,
+                isForPlatforms: guarded?.isForPlatforms ?? false, node: self.node, port: self.port)
             do {
                 caller = try await authentication.caller(of: request, context)
             } catch {

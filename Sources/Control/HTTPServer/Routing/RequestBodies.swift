@@ -95,7 +95,7 @@ extension Call {
 
     /// For a request that may keep its connection for long.
     package func refuseIfCrowded() throws(APIError) {
-        guard self.port.clients.isCrowded(for: self.account) else { return }
+        guard self.port.clients.isCrowded(for: self.caller.share) else { return }
         throw APIError(.busy, "too many requests are in progress; try again")
     }
 }

@@ -107,7 +107,9 @@ package struct RouteList<Service: Sendable>: Sendable {
             HTTPRoute(declaration: declaration) { call in
                 let input = try await read(call)
                 try call.checkTestKey(declaration.testKeys, body: input.body)
-                return try await handler(service, call, input)
+                return try await call.actingForAccount(body: input.body) {
+                    try await handler(service, call, input)
+                }
             }
         }
         self.entries.append(entry)
@@ -118,7 +120,9 @@ package struct RouteList<Service: Sendable>: Sendable {
     package var declarations: [Declaration] { self.entries.map(\.declaration) }
 
     /// Our own endpoints on `api.listen`.
-    package var forAccounts: Self { Self(self.entries.filter(\.declaration.isForAccounts)) }
+    package var forAccounts: Self {
+        Self(self.entries.filter { $0.declaration.isForAccounts || $0.declaration.isForPlatforms })
+    }
 
     /// Appends a feature's routes.
     ///

@@ -53,6 +53,9 @@ extension ConfigService {
     fileprivate func make(
         _ call: Call, _ change: ConfigChange, _ options: ConfigChangeOptions
     ) async throws -> ConfigChangeDocument {
+        guard !call.rules.isDev else {
+            throw APIError(.forbidden, "posthouse dev takes no settings, so that no mail can leave")
+        }
         let plan = try await self.plan(change, options)
         guard options.dryRun != true, !plan.document.isUnchanged else {
             call.changedNothing()

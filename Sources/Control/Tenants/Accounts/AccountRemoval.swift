@@ -31,9 +31,11 @@ extension AccountService {
     }
 
     package func deleteAccount(
-        _ name: String, dropsMail: Bool, audit: AuditRow
+        _ name: String, dropsMail: Bool, of platform: String?, audit: AuditRow
     ) async throws -> AccountDocument {
-        var document = try await self.edit(name, audit) { account in
+        var document = try await self.edit(name, of: platform, audit) { account, platform in
+            // It could make the account anew, without the pause.
+            try platform?.refuseForeignPause(of: account)
             let name = account.name
             let count = await self.node.peek { queue, _ in queue.load(ofAccount: name).messages }
             guard dropsMail || count == 0 else {

@@ -3,57 +3,103 @@
 import API
 package import HTTPServer
 import Logging
+import MailQueue
 import Primitives
+import Settings
 
 extension RouteList<AccountService> {
     package static var accounts: Self {
         var routes = Self()
-        routes.add(API.listAccounts) { service, _, input in
-            try await service.listAccounts(input.query)
+        routes.add(API.listAccounts) { service, call, input in
+            var list = try await service.listAccounts(input.query, of: call.caller.platform)
+            list.accounts = list.accounts.map(call.shown)
+            return list
         }
         routes.add(API.createAccount) { service, call, input in
-            let facts = input.body.limits.facts(of: input.body.name)
-            return try await call.audit("account created", facts) {
-                try await service.createAccount(input.body, audit: $0)
+            try await call.change("account created", input.body.limits.facts(of: input.body.name)) {
+                try await service.createAccount(input.body, of: $0, audit: $1)
             }
         }
-        routes.add(API.showAccount) { service, _, input in
-            try await service.showAccount(input.parameters.name)
+        routes.add(API.showAccount) { service, call, input in
+            call.shown(
+                try await service.showAccount(input.parameters.name, of: call.caller.platform))
         }
         routes.add(API.updateAccount) { service, call, input in
             let name = input.parameters.name
-            return try await call.audit("account changed", input.body.facts(of: name)) {
-                try await service.updateAccount(name, input.body, audit: $0)
+            // A platform can make keys for the accounts that it is given.
+            if input.body.platform != nil, await !call.has(.administer) {
+                throw APIError(.forbidden, "platform: to assign an account needs the role admin")
+            }
+            return try await call.change("account changed", input.body.facts(of: name)) {
+                try await service.updateAccount(name, input.body, of: $0, audit: $1)
             }
         }
         routes.add(API.pauseAccount) { service, call, input in
             let (name, reason) = (input.parameters.name, input.body.reason ?? "")
             let by = await call.caller.name
-            return try await call.audit(
+            return try await call.change(
                 "account paused", ["account": "\(name)", "reason": "\(reason)"]
-            ) { try await service.pauseAccount(name, reason: reason, by: by, audit: $0) }
+            ) { try await service.pauseAccount(name, reason: reason, by: by, of: $0, audit: $1) }
         }
         routes.add(API.resumeAccount) { service, call, input in
             let name = input.parameters.name
-            return try await call.audit("account resumed", ["account": "\(name)"]) {
-                try await service.resumeAccount(name, audit: $0)
+            return try await call.change("account resumed", ["account": "\(name)"]) {
+                try await service.resumeAccount(name, of: $0, audit: $1)
             }
         }
         routes.add(API.deleteAccount) { service, call, input in
             let (name, dropsMail) = (input.parameters.name, input.query.dropsMail ?? false)
-            return try await call.audit(
+            guard !call.rules.isDev || name.lowercased() != Settings.devAccount else {
+                throw APIError(.forbidden, "posthouse dev needs this account")
+            }
+            return try await call.change(
                 "account deleted", ["account": "\(name)", "drop_mail": "\(dropsMail)"]
-            ) { try await service.deleteAccount(name, dropsMail: dropsMail, audit: $0) }
+            ) { try await service.deleteAccount(name, dropsMail: dropsMail, of: $0, audit: $1) }
         }
         routes.add(API.showOwnAccount) { service, call, _ in
-            guard let name = call.account else {
+            guard let name = call.defaultAccount else {
                 throw APIError(.noSuchAccount, "the caller has no account; see /v1/accounts")
             }
-            var account = try await service.showAccount(name)
-            account.pause?.by = nil
-            return account
+            return call.shown(try await service.showAccount(name))
         }
         return routes
+    }
+
+    package static var platforms: Self {
+        var routes = Self()
+        routes.add(API.listPlatforms) { service, call, _ in
+            var list = PlatformsDocument()
+            list.platforms = try await service.platforms(named: call.caller.platform)
+            return list
+        }
+        routes.add(API.updatePlatform) { service, call, input in
+            let name = input.parameters.name.lowercased()
+            try await call.audit(
+                "platform changed", ["platform": "\(name)", "request": "\(input.body.line)"]
+            ) { try await service.updatePlatform(name, input.body, audit: $0) }
+            return try await service.platforms(named: name).first ?? PlatformDocument()
+        }
+        return routes
+    }
+}
+
+extension Call {
+    /// Neither an account nor a platform learns the names of operators.
+    fileprivate func shown(_ account: AccountDocument) -> AccountDocument {
+        var account = account
+        if self.isConfined { account.pause?.by = nil }
+        return account
+    }
+
+    /// - Parameter work: gets the platform that asks, if one does.
+    fileprivate func change(
+        _ message: Logger.Message, _ facts: Logger.Metadata,
+        _ work: (String?, AuditRow) async throws -> AccountDocument
+    ) async throws -> AccountDocument {
+        let account = try await self.audit(message, facts) { row in
+            try await work(self.caller.platform, row)
+        }
+        return self.shown(account)
     }
 }
 

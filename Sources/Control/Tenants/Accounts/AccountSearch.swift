@@ -67,9 +67,11 @@ private struct AccountSearch: Sendable {
 }
 
 extension AccountService {
-    package func listAccounts(_ query: AccountsQuery) async throws -> AccountsDocument {
+    package func listAccounts(
+        _ query: AccountsQuery, of platform: String?
+    ) async throws -> AccountsDocument {
         let search = try AccountSearch(query)
-        let found = try await self.accounts(foundBy: search)
+        let found = try await self.accounts(foundBy: search, of: platform)
         let start = search.offset ?? found.prefix { $0.name <= query.after ?? "" }.count
         let limit = query.limit ?? AccountsQuery.usualLimit
         let page = found.dropFirst(start).prefix(limit)
@@ -78,7 +80,7 @@ extension AccountService {
         if page.endIndex < found.count {
             list.next = search.offset == nil ? page.last?.name : "\(page.endIndex)"
         }
-        if query.after == nil, search.state == nil {
+        if query.after == nil, search.state == nil, platform == nil {
             list.inSettings = Array(
                 self.accounts.configuredNames.filter(search.finds).sorted().prefix(limit))
         }
@@ -86,14 +88,16 @@ extension AccountService {
     }
 
     /// Equal ones go by name, so all nodes agree.
-    private func accounts(foundBy search: AccountSearch) async throws -> [ManagedAccount] {
+    private func accounts(
+        foundBy search: AccountSearch, of platform: String?
+    ) async throws -> [ManagedAccount] {
         let (accounts, domains) = try await self.node.readLastKnown { queue, now in
             (
                 queue.tables.rows(ManagedAccount.self, at: now),
                 queue.tables.rows(SigningDomain.self, at: now)
             )
         }
-        var rows = accounts.all().filter { $0.life != .deleted }
+        var rows = accounts.all().filter { $0.life != .deleted && $0.isReached(by: platform) }
         if !search.text.isEmpty {
             let owners = Set(domains.all().filter { search.finds($0.name) }.map(\.account))
             rows = rows.filter { search.finds($0.name) || owners.contains($0.name) }

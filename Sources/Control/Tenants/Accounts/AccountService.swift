@@ -21,16 +21,18 @@ package final class AccountService: Sendable {
     private struct Configuration {
         let queueLimit: AccountLoad
         let poolNames: [String]
+        let routedAccounts: [String]
 
         init(_ settings: Settings) {
             self.queueLimit = settings.queueLimit
             self.poolNames = settings.pools.map(\.name)
+            self.routedAccounts = settings.routes.flatMap(\.accounts).map { $0.lowercased() }
         }
     }
 
     private static let reasonBytesMax = 500
     /// Attempts of a change while others change the same account.
-    private static let attemptsMax = 10
+    static let attemptsMax = 10
 
     let node: NodeAccess
     let accounts: ManagedAccounts
@@ -38,6 +40,8 @@ package final class AccountService: Sendable {
     let queue: any TenantQueue  // `any`: Operations is beside this target
     /// The accounts that a task of this node is removing.
     let removals = Mutex<Set<String>>([])
+    /// A platform makes one account at a time at this node.
+    let creations = KeyedLock()
     private let configuration: Mutex<Configuration>
 
     package init(
@@ -58,16 +62,26 @@ package final class AccountService: Sendable {
 
     var queueLimit: AccountLoad { self.configuration.withLock { $0.queueLimit } }
     var poolNames: [String] { self.configuration.withLock { $0.poolNames } }
+    var routedAccounts: [String] { self.configuration.withLock { $0.routedAccounts } }
+
+    /// In a path, a name of dots alone would mean a folder.
+    static func isName(_ name: String) -> Bool {
+        Settings.isName(name) && name.contains { $0 != "." }
+    }
 
     // MARK: Reading.
 
-    package func showAccount(_ given: String) async throws -> AccountDocument {
+    package func showAccount(
+        _ given: String, of platform: String? = nil
+    ) async throws -> AccountDocument {
         let name = given.lowercased()
         if self.accounts.row(name) == nil, self.node.isClustered {
             _ = await self.node.tryReadBarrier()
         }
-        guard let row = try await self.stored(name)?.row, row.life != .deleted else {
-            throw self.absence(of: name)
+        guard let row = try await self.stored(name)?.row, row.life != .deleted,
+            row.isReached(by: platform)
+        else {
+            throw self.absence(of: name, for: platform)
         }
         return await self.documents(of: [row])[0]
     }
@@ -83,8 +97,8 @@ package final class AccountService: Sendable {
         return try await self.stored(name)
     }
 
-    func absence(of name: String) -> APIError {
-        self.accounts.configuredNames.contains(name)
+    func absence(of name: String, for platform: String? = nil) -> APIError {
+        platform == nil && self.accounts.configuredNames.contains(name)
             ? APIError(.fromFile, "\(name) is an [[account]] of the settings; change it there")
             : APIError(.noSuchAccount, "no account is named \(name.prefix(100))")
     }
@@ -108,16 +122,20 @@ package final class AccountService: Sendable {
 
     // MARK: Changes.
 
-    package func createAccount(
-        _ request: NewAccountRequest, audit: AuditRow
+    /// - Throws: `PlatformChanged`, if `platform` is outdated.
+    func createAccount(
+        _ request: NewAccountRequest, within platform: Versioned<Platform>?, audit: AuditRow
     ) async throws -> AccountDocument {
         let name = request.name.lowercased()
-        // In a path, a name of dots alone would mean a folder.
-        guard Settings.isName(name), name.contains(where: { $0 != "." }) else {
+        guard Self.isName(name) else {
             throw APIError.invalid("name takes 1 to 63 of a-z, 0-9, \"-\", \"_\" and \".\"")
         }
         var account = ManagedAccount(name: name, createdAt: SystemClock.wallTime())
-        try self.apply(request.limits, to: &account)
+        if let platform = platform?.row {
+            account = platform.fitted(account, inQueueOf: self.queueLimit)
+            account.platform = platform.name
+        }
+        try await self.apply(request.limits, to: &account, within: platform?.row)
         guard !self.accounts.configuredNames.contains(name) else { throw self.absence(of: name) }
         var former = try await self.current(account: name)
         let level = try await self.level(forStoring: account)
@@ -142,24 +160,38 @@ package final class AccountService: Sendable {
         }
         var batch = TableBatch()
         batch.put(account, if: former.map { .version($0.version) } ?? .absent)
+        if let platform { batch.append(try await self.takePlace(for: name, in: platform)) }
         let result = try await self.node.tables.change(batch, audit: audit)
+        if case .conflict(1) = result { throw PlatformChanged() }
         if case .conflict = result { throw APIError(.accountExists, "the account \(name) exists") }
         guard case .applied = result else { throw NodeError(result) }
         await self.node.waitUntilPeersApply()
         return await self.documents(of: [account])[0]
     }
 
+    /// Does nothing if an earlier run of `posthouse dev` has made it.
+    package func createDevAccount() async throws {
+        guard try await self.current(account: Settings.devAccount) == nil else { return }
+        var request = NewAccountRequest()
+        request.name = Settings.devAccount
+        let audit = self.node.auditRow(
+            action: "createAccount", summary: "account created", facts: ["account": request.name])
+        _ = try await self.createAccount(request, within: nil, audit: audit)
+    }
+
     package func updateAccount(
-        _ name: String, _ request: AccountRequest, audit: AuditRow
+        _ name: String, _ request: AccountRequest, of platform: String?, audit: AuditRow
     ) async throws -> AccountDocument {
-        try await self.edit(name, audit) { try self.apply(request, to: &$0) }
+        try await self.edit(name, of: platform, audit) { account, platform in
+            try await self.apply(request, to: &account, within: platform)
+        }
     }
 
     /// A later pause replaces the reason of an earlier one.
     ///
     /// - Parameter by: an operator, or the part of the cluster that decides it.
     package func pauseAccount(
-        _ name: String, reason: String, by: String, audit: AuditRow
+        _ name: String, reason: String, by: String, of platform: String?, audit: AuditRow
     ) async throws -> AccountDocument {
         guard reason.utf8.count <= Self.reasonBytesMax,
             !reason.unicodeScalars.contains(where: \.isControlling)
@@ -167,22 +199,40 @@ package final class AccountService: Sendable {
         let pause = ManagedAccount.Pause(
             reason: reason, by: String(String.UnicodeScalarView(by.unicodeScalars.prefix(200))),
             at: SystemClock.wallTime())
-        return try await self.edit(name, audit) { $0.pause = pause }
+        return try await self.edit(name, of: platform, audit) { account, platform in
+            try platform?.refuseForeignPause(of: account)
+            account.pause = pause
+            account.pause?.isByPlatform = platform != nil
+        }
     }
 
-    package func resumeAccount(_ name: String, audit: AuditRow) async throws -> AccountDocument {
-        try await self.edit(name, audit) { $0.pause = nil }
+    package func resumeAccount(
+        _ name: String, of platform: String?, audit: AuditRow
+    ) async throws -> AccountDocument {
+        try await self.edit(name, of: platform, audit) { account, platform in
+            try platform?.refuseForeignPause(of: account)
+            account.pause = nil
+        }
     }
 
+    /// - Parameter platform: the one that asks; nil for an operator.
     func edit(
-        _ given: String, _ audit: AuditRow, _ change: (inout ManagedAccount) async throws -> Void
+        _ given: String, of platform: String?, _ audit: AuditRow,
+        _ change: (inout ManagedAccount, Platform?) async throws -> Void
     ) async throws -> AccountDocument {
         let name = given.lowercased()
         for _ in 0..<Self.attemptsMax {
-            guard let found = try await self.current(account: name), found.row.life == .active
-            else { throw self.absence(of: name) }
+            guard let found = try await self.current(account: name), found.row.life == .active,
+                found.row.isReached(by: platform)
+            else { throw self.absence(of: name, for: platform) }
             var (account, batch) = (found.row, TableBatch())
-            try await change(&account)
+            var limits: Platform?
+            if let platform {
+                let stored = try await self.stored(platform: platform)
+                batch.require(stored)
+                limits = stored.row
+            }
+            try await change(&account, limits)
             _ = try await self.level(forStoring: account)
             batch.put(account, if: .version(found.version))
             let result = try await self.node.tables.change(batch, audit: audit)
@@ -201,8 +251,7 @@ package final class AccountService: Sendable {
         return level
     }
 
-    private func apply(_ request: AccountRequest, to account: inout ManagedAccount) throws(APIError)
-    {
+    func apply(_ request: AccountRequest, to account: inout ManagedAccount) throws(APIError) {
         if let text = request.rate {
             let rate = Settings.Rate(text)
             guard rate != nil || text.isEmpty else {
@@ -229,17 +278,11 @@ package final class AccountService: Sendable {
         if let choice = request.replacesSender { account.replacesSender = choice }
         if let choice = request.forwardsBounces { account.forwardsBounces = choice }
         try account.options.apply(request)
-        if let platform = request.platform?.lowercased() {
-            guard platform.isEmpty || Settings.isName(platform) else {
-                throw .invalid("platform takes the name of a platform")
-            }
-            account.platform = platform
-        }
     }
 }
 
 extension Priority {
-    fileprivate var label: String {
+    var label: String {
         switch self {
         case .low: "low"
         case .normal: "normal"
@@ -265,6 +308,7 @@ extension AccountDocument {
         (self.messagesMax, self.bytesMax) = (quota.messages, quota.bytes)
         self.suppressesBadMailboxes = row.suppressesBadMailboxes
         (self.replacesSender, self.forwardsBounces) = (row.replacesSender, row.forwardsBounces)
+        self.hasFixedLimits = row.hasFixedLimits
         row.options.describe(in: &self)
         self.platform = row.platform.isEmpty ? nil : row.platform
         self.pause = row.pause.map {

@@ -14,7 +14,7 @@ import Tables
 extension RouteList<KeyService> {
     package static var keys: Self {
         var routes = Self()
-        routes.add(API.showCaller) { _, call, _ in await CallerDocument(call.caller) }
+        routes.add(API.showCaller) { _, call, _ in await CallerDocument(call) }
         routes.add(API.createKey) { service, call, input in
             try await service.createKey(call, input.body)
         }
@@ -57,6 +57,7 @@ extension KeyService {
     /// An account does not learn the names of operators.
     private func document(of key: APIKey, for account: String?) -> KeyDocument {
         var document = KeyDocument(key)
+        document.lastUsed = self.keys.uses[key.id]?.rfc3339
         guard let account else { return document }
         let maker = key.createdBy.split(separator: " ").last.map { String($0.dropLast()) } ?? ""
         if self.keys[maker]?.account != account { document.createdBy = "operator" }
@@ -92,7 +93,13 @@ extension KeyService {
         let request = try call.narrowed(given)
         let (role, lifetime) = try request.check()
         let stream = try await self.stream(of: request)
-        let ended = role.isForAccounts ? try await self.room(call, in: request.account ?? "") : []
+        if role == .support || role == .platform {
+            // An older node would refuse every request with such a key.
+            let level = try await self.node.read { queue, _ in queue.level }
+            guard level >= FeatureLevel.roles else { throw NodeError.notFinalized }
+        }
+        let account = request.account ?? ""
+        let ended = account.isEmpty ? [] : try await self.room(call, in: account)
         let (token, by) = (KeyToken.random(), await call.caller.name)
         var facts: Logger.Metadata = [
             "id": "\(token.id)", "name": "\(request.name)", "role": "\(role.rawValue)",
@@ -102,7 +109,7 @@ extension KeyService {
         let key = try await call.audit("key created", facts) { row in
             try await self.createKey(
                 token, name: request.name, role: role, lifetime: lifetime, by: by,
-                account: request.account ?? "", isTest: request.isTest == true, stream: stream,
+                account: account, isTest: request.isTest == true, stream: stream,
                 replacing: ended,
                 audit: row)
         }
@@ -156,12 +163,13 @@ extension Call {
         var request = given
         request.account = try self.account(named: given.account)?.lowercased()
         guard self.account != nil, let maker = self.caller.key else { return request }
-        guard Role(rawValue: given.role)?.isForAccounts == true else {
-            throw .invalid("role takes send or manage")
+        guard Role(rawValue: given.role)?.mayHaveAccount == true else {
+            throw .invalid("role takes send, manage or support")
         }
         try self.checkAccess(isTestData: given.isTest != false)
         if self.reachesOnlyTestData { request.isTest = true }
-        guard let end = maker.expiresAt else { return request }
+        // The keys of its customers must not all end when a platform replaces its own.
+        guard self.caller.platform == nil, let end = maker.expiresAt else { return request }
         let rest = (end - SystemClock.wallTime()).inMilliseconds
         guard given.lifetimeMilliseconds ?? 0 <= rest else {
             throw .invalid("expires_in_ms: the key must end by \(end.rfc3339), as its maker does")
@@ -183,14 +191,21 @@ extension KeyRequest {
         guard !["root", "token", "cluster"].contains(self.name) else {
             throw .invalid("name is taken: \(self.name) has its own meaning in the audit log")
         }
-        guard let role = Role(rawValue: self.role), role != .platform else {
+        guard let role = Role(rawValue: self.role) else {
             throw .invalid("role takes one of \(Role.names)")
         }
-        guard role.isForAccounts == (self.account?.isEmpty == false) else {
-            throw .invalid("the roles send and manage need an account, and no other role takes one")
+        guard self.account?.isEmpty == false ? role.mayHaveAccount : !role.isForAccounts else {
+            throw .invalid(
+                "the roles send and manage need an account, support may have one, and no other "
+                    + "role takes one")
+        }
+        // An unset variable in a script must not give a key for all accounts.
+        guard role != .support || self.account != "" else { throw .invalid("account is empty") }
+        guard role != .platform || AccountService.isName(self.name.lowercased()) else {
+            throw .invalid("name is the platform's, and takes 1 to 63 of a-z, 0-9, -, _ and .")
         }
         guard role.isForAccounts || self.isTest != true else {
-            throw .invalid("test is for an account's key")
+            throw .invalid("test is for an account's key with the role send or manage")
         }
         let lifetime = self.lifetimeMilliseconds.map { Duration.milliseconds($0) }
         guard lifetime.map(APIKey.lifetimes.contains) ?? true else {
@@ -213,11 +228,14 @@ extension KeyDocument {
 }
 
 extension CallerDocument {
-    fileprivate init(_ caller: Caller) async {
+    fileprivate init(_ call: Call) async {
         self.init()
+        let caller = call.caller
+        self.isDev = call.rules.isDev ? true : nil
         self.name = await caller.who
         (self.keyID, self.expires) = (caller.key?.id, caller.key?.expiresAt?.rfc3339)
         (self.account, self.isTest) = (caller.account, caller.key?.isTest == true)
+        if caller.platform != nil { self.account = PlatformGrant.current?.account.name }
         let role = await caller.role
         self.role = role?.rawValue
         self.permissions = Permission.allCases

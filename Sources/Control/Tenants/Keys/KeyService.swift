@@ -44,6 +44,9 @@ package final class KeyService: Sendable {
         var batch = TableBatch()
         for id in ended { batch.delete(APIKey.self, RowKey(id)) }
         batch.put(key, if: .absent)
+        if role == .platform {
+            batch.put(Platform(name: name.lowercased()), if: .absent, else: .skip)
+        }
         try await self.node.tables.commit(batch, audit: audit)
         return key
     }

@@ -23,7 +23,7 @@ extension MessageService {
         let account = principal.keyAccount.flatMap { self.accounts.row($0) }?.id ?? .noAccount
         // A batch may take long, and each of its messages looks the account up by its name.
         var principal = principal
-        principal.expectedAccount = account
+        principal.expectedAccount = PlatformGrant.current?.account ?? account
         let isTest = principal.isTest
         let keysMax = self.idempotencyKeysMax
         let hashedKey: @Sendable (Injection) -> IdempotencyKey? = {

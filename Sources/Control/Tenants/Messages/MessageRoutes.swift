@@ -89,8 +89,8 @@ extension MessageServing {
         try call.refuseIfCrowded()
         var batch = batch
         for index in batch.indices {
-            batch[index].keyOwner = call.account
-            batch[index].skipsSuppressed = call.isOnAPIPort
+            batch[index].keyOwner = call.defaultAccount
+            batch[index].skipsSuppressed = call.isOnAPIPort || call.rules.isDev
         }
         // Reading a large message takes time.
         try call.checkKey()
@@ -115,7 +115,7 @@ extension Call {
                 http: self.caller.address, localUser: user,
                 hasToken: self.caller.credential == .token,
                 key: self.caller.key == nil ? nil : await self.caller.name)
-            if let account = self.account {
+            if let account = self.defaultAccount {
                 principal.bind(to: account, isTest: self.hasTestKey)
             }
             principal.keyStream = self.caller.key?.stream

@@ -50,7 +50,9 @@ struct WebhookAddressPolicy: Sendable {
         if last.allSatisfy(\.isNumber) || last.hasPrefix("0x") {
             return "\(host) is neither a name nor an address in the usual form"
         }
-        if last == "localhost" { return self.refusal(of: url) }
+        if last == "localhost", !self.permits(IPAddress(v4: 0x7F00_0001), isSecure: url.isSecure) {
+            return self.refusal(of: url)
+        }
         let mayBePlain = self.settings.allowsPlainHTTP || !self.settings.allow.isEmpty
         return url.isSecure || mayBePlain ? nil : self.refusal(of: url)
     }

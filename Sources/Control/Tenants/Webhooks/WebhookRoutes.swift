@@ -89,7 +89,8 @@ extension WebhookService {
     fileprivate func createWebhook(_ call: Call, _ request: NewWebhookRequest) async throws
         -> WebhookDocument
     {
-        guard let account = try call.account(named: request.account)?.lowercased() else {
+        let named = request.account ?? call.defaultAccount
+        guard let account = try call.account(named: named)?.lowercased() else {
             throw APIError.invalid(
                 "account is missing; for all mail, use [[webhook]] in the settings")
         }

@@ -28,6 +28,7 @@ package final class AdmissionPolicy: Sendable {
     package let recipients: RecipientRewriting?
     /// `[feedback]` is on.
     package let takesReports: Bool
+    private let isDev: Bool
     private let rewrites: ClientRewriting
     private let hidesClients: Bool
     /// An SMTP session applies these itself, while it reads.
@@ -46,6 +47,7 @@ package final class AdmissionPolicy: Sendable {
         self.relay = RelayPolicy(domains: relay.domains, local: self.routes.local)
         self.access = AccessRules(settings, local: self.routes.local)
         self.recipients = RecipientRewriting(settings, local: self.routes.local)
+        self.isDev = settings.isDev
         self.takesReports = settings.feedback.isOn
         self.rewrites = ClientRewriting(settings, local: self.routes.local)
         self.hidesClients = relay.hidesClient
@@ -60,6 +62,12 @@ package final class AdmissionPolicy: Sendable {
     }
 
     // MARK: The principal
+
+    /// In `posthouse dev`, every client is like one with a test key. Call before `identify`.
+    package func confineToTests(_ principal: inout Principal) {
+        guard self.isDev else { return }
+        principal.bind(to: principal.keyAccount ?? Settings.devAccount, isTest: true)
+    }
 
     /// Gives the principal its account. One that may not relay has none.
     ///
@@ -117,7 +125,7 @@ package final class AdmissionPolicy: Sendable {
         _ recipient: inout Recipient, from sender: String = "", of principal: Principal
     ) -> RecipientDecision {
         // A customer has no users on this machine, so a mistyped address would reach the operator.
-        if principal.account?.isManaged == true, !recipient.isPostmaster,
+        if principal.account?.isManaged == true, !recipient.isPostmaster, !self.isDev,
             self.routes.local.isLocal(recipient.domain)
         {
             return .refuse(.badAddress(recipient.address))

@@ -22,12 +22,20 @@ extension TableService {
             // First, since the batch may revoke this very key.
             var guarded = TableBatch()
             guarded.require(try await self.activeKey(keyID))
+            if let grant = PlatformGrant.current {
+                let found = try await self.row(ManagedAccount.self, RowKey(grant.account.name))
+                guard let found, grant.holds(for: found.row) else {
+                    throw .noSuchAccount(grant.account.name)
+                }
+                guarded.require(found)
+            }
+            let guards = UInt32(guarded.changes.count)
             guarded.append(batch)
             guard guarded.isWithinLimits else { return try await self.change(batch) }
             switch try await self.change(guarded) {
-            case .conflict(0): continue
-            case .conflict(let index): return .conflict(index: index - 1)
-            case .invalid(let index): return .invalid(index: max(1, index) - 1)
+            case .conflict(let index) where index < guards: continue
+            case .conflict(let index): return .conflict(index: index - guards)
+            case .invalid(let index): return .invalid(index: max(guards, index) - guards)
             case let result: return result
             }
         }

@@ -46,6 +46,9 @@ package protocol UserDirectory: Sendable {
     /// Nil if no key has this id, if it has ended, or if it has no account.
     func key(_ id: String) -> SignInKey?
 
+    /// A client has signed in with that key.
+    func noteUse(ofKey id: String)
+
     /// What SCRAM needs of that key.
     func verifier(ofKey id: String) -> StoredPassword
 

@@ -79,6 +79,8 @@ package struct AdminClient {
 
     var url: ServerURL
     var token: String?
+    /// The account for which a platform acts.
+    var account: String?
     /// For https; nil: what the system trusts.
     var authority: String?
     /// For https: the hash of the only public key to trust, whatever its certificate says.
@@ -199,6 +201,7 @@ package struct AdminClient {
     ) throws -> HTTPClient.Response {
         var request = request
         if let token { request.headers.append(("Authorization", "Bearer \(token)")) }
+        if let account { request.headers.append((API.accountField, percentEncoded(account))) }
         let client = HTTPClient(
             host: self.url.host, port: self.url.port, timeout: .silence(self.silenceMax),
             security: self.url.isSecure ? try self.security() : nil)

@@ -22,7 +22,8 @@ package final class APISession {
     package var client: AdminClient {
         get throws(CommandFailure) {
             if let knownClient { return knownClient }
-            let client = try self.address.client(self.terminal)
+            var client = try self.address.client(self.terminal)
+            client.account = self.terminal.variable("POSTHOUSE_ACCOUNT")
             self.knownClient = client
             return client
         }

@@ -23,12 +23,14 @@ struct KeyCreate: APICommand {
             + "also changes members, settings, users and keys, and makes backups. With "
             + "--account: send only sends mail, and manage also reaches that "
             + "account's domains, keys, "
-            + "suppressions, webhooks, events and queued mail.")
+            + "suppressions, webhooks, events and queued mail. support finds, reads and resends "
+            + "mail, and lifts suppressions that came from bounces. platform makes accounts, and "
+            + "is like a manage key for each of them; keys of one name are one platform.")
     @OptionGroup var server: AdminOptions
     @Argument(help: "Whose API key it is; events and the audit log show this name.") var name:
         String
     @Option(help: "What the API key may do.") var role: Role
-    @Option(help: "The account of a send or manage key.") var account: String?
+    @Option(help: "The account of a send, manage or support key.") var account: String?
     @Flag(help: "The API key's mail has events, but is not sent.") var test = false
     @Option(help: "transactional or bulk, for its messages that state none.") var stream: String?
     @Option(help: "How long it lasts, such as 90d.") var expires = "never"
@@ -56,6 +58,14 @@ struct KeyCreate: APICommand {
                 "This is the token of the key \(key.id) (\(key.name), role \(key.role)"
                     + "\(key.expires.map { ", until \($0)" } ?? "")). It is not shown again."))
         guard self.role != .metrics else { return }
+        guard self.role != .support else {
+            return api.terminal.tell("Its owner signs in to the console with it.")
+        }
+        guard self.role != .platform else {
+            return api.terminal.tell(
+                "It reaches the accounts of all platform keys with this name. "
+                    + "posthouse platform update sets their limits.")
+        }
         guard key.account == nil else {
             return api.terminal.tell(
                 "Send it to api.listen as Authorization: Bearer TOKEN. Its form is phk_ID_SECRET: "
@@ -81,12 +91,14 @@ struct KeyList: APICommand {
             self.all || $0.revoked == nil
         }
         api.show(document: list) { list in
-            let titles = ["ID", "NAME", "ROLE", "STATE", "EXPIRES", "CREATED", "BY", "ACCOUNT"]
+            let titles = [
+                "ID", "NAME", "ROLE", "STATE", "EXPIRES", "CREATED", "USED", "BY", "ACCOUNT",
+            ]
             var table = TextTable(titles.map { ($0, .left) })
             table.rows = list.keys.map {
                 [
                     $0.id, $0.name, $0.role, $0.state, $0.expires ?? "never", $0.created,
-                    $0.createdBy, $0.accountCell,
+                    $0.lastUsed ?? "-", $0.createdBy, $0.accountCell,
                 ]
                 .map { Human.safe($0) }
             }

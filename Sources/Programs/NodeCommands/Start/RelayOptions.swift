@@ -82,6 +82,7 @@ package struct RelayOptions: ParsableArguments {
     private func write(into data: String, _ variables: RelayVariables) throws(CommandFailure)
         -> String
     {
+        try DevOptions.refuseOwnData(data)
         var draft = try self.draft(data: data, variables)
         let file = SetupFiles.settings(inData: data)
         let folder = SettingsParser.folder(beside: file)

@@ -60,7 +60,8 @@ extension SessionHandler {
             let isRight = Secrets.equal(SHA256.digest(password).bytes, key.hash)
             return self.decide(isRight ? .user(name) : .failed, for: user, credential)
         }
-        if credential.isMadeUp, self.session.isTrusted, rules.listener.acceptsAnyLogin {
+        let isMadeUp = credential.isMadeUp || rules.signIn.isDev
+        if isMadeUp, self.session.isTrusted, rules.listener.acceptsAnyLogin {
             return self.refuse(credential, as: .ignored) { $0.authenticate(user, password, $1) }
         }
         let bound = NIOLoopBound(self, eventLoop: context.eventLoop)
@@ -162,7 +163,12 @@ extension SessionHandler {
     private func decide(
         _ decision: AuthDecision, for user: [UInt8], _ credential: Credential? = nil
     ) {
-        if case .user = decision { self.credential = credential }
+        if case .user = decision {
+            self.credential = credential
+            if let credential, credential.key != nil {
+                self.shared.currentRules.signIn.cluster?.noteUse(ofKey: credential.name)
+            }
+        }
         var reason: String?
         if case .dovecot(_, let request)? = self.exchange { reason = request.objection }
         if case .challenge = decision {} else { self.endExchange() }

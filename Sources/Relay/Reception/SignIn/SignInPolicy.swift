@@ -44,6 +44,8 @@ final class SignInPolicy: Sendable {
     /// Nil: any.
     private let clientNames: DomainPatterns?
     let acceptsProxiedUsers: Bool
+    /// No mail can leave, so a key of another cluster is as good as any other login.
+    let isDev: Bool
 
     /// - Parameter users: the content of `relay.users`; nil if there is no such file.
     init(_ settings: Settings, users: UserFile?, cluster: (any UserDirectory)? = nil) {
@@ -55,6 +57,7 @@ final class SignInPolicy: Sendable {
         let names = settings.relay.clientNames
         self.clientNames = names.isEmpty ? nil : DomainPatterns(names)
         self.acceptsProxiedUsers = settings.relay.authProxyChecksPasswords
+        self.isDev = settings.isDev
     }
 
     private var clusterHasUsers: Bool { self.cluster?.isEmpty == false }

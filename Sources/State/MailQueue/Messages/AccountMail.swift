@@ -206,7 +206,7 @@ extension MailQueue {
         for (index, change) in batch.changes.enumerated()
         where change.table == ManagedAccount.table.id {
             let old = self.tables.row(ManagedAccount.self, change.key, at: self.time)
-            if let old, old.pause != nil, self.account(in: change)?.pause == nil {
+            if let old, old.pause?.isByPlatform == false, self.account(in: change)?.pause == nil {
                 resumed.append(old.id)
             }
             guard let name = old?.name ?? self.account(in: change)?.name,

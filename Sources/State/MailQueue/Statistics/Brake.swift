@@ -222,7 +222,8 @@ extension MailQueue {
         self.statistics.brake.due = []
         for owner in due {
             guard var account = self.managedAccount(owner),
-                account.pause == nil, let now = self.statistics.wallTime(of: self.time),
+                account.pause?.isByPlatform ?? true,
+                let now = self.statistics.wallTime(of: self.time),
                 case let finding = self.brakeFinding(of: owner, at: now), finding.pauses
             else { continue }
             account.pause = ManagedAccount.Pause(reason: finding.text, by: Self.brakeName, at: now)

@@ -50,5 +50,7 @@ extension MailQueue {
         BrakePolicy.self,  // 63
         Annotation.self,  // 64
         MemberMemory.self,  // 70
+        Platform.self,  // 76
+        KeyUse.self,  // 77
     ]
 }

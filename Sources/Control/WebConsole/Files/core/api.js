@@ -1,5 +1,7 @@
 // Requests to the node that served the console, and who makes them.
 
+import { storedToken } from "./token.js";
+
 /** @typedef {Record<string, string | number | boolean | null | undefined>} Query */
 /**
  * @typedef {object} Caller what `/v1/whoami` says
@@ -8,11 +10,13 @@
  * @property {string | null} role
  * @property {string | null} account
  * @property {boolean} [test]
+ * @property {boolean} [dev]
  * @property {string[]} permissions
  */
 
 const PATIENCE_MS = 40000;
-const CHANGING = ["send", "operate_account", "operate_cluster", "manage_keys", "administer"];
+const CHANGING = ["send", "operate_account", "operate_cluster", "manage_keys", "administer",
+  "resend", "erase", "lift_bounces"];
 
 /** The header `Date` has whole seconds, and takes time to arrive. */
 const CLOCK_SLACK_MS = 30000;
@@ -40,11 +44,9 @@ export class Refusal extends Error {
 export const session = {
   /** @type {Caller} */
   caller: { name: "", key: null, role: null, account: null, permissions: [] },
-  get token() { return sessionStorage.getItem("token"); },
-  set token(value) {
-    if (value) sessionStorage.setItem("token", value);
-    else sessionStorage.removeItem("token");
-  },
+  token: storedToken(),
+  /** The account for which a platform's key acts in this tab. */
+  account: sessionStorage.getItem("account"),
   /**
    * Called when the node no longer takes the token.
    * @type {(refusal: Refusal) => void}
@@ -58,7 +60,7 @@ export const session = {
  */
 export function may(permission) {
   return session.caller.permissions.includes(permission)
-    && (Boolean(session.token) || !CHANGING.includes(permission));
+    && (Boolean(session.token || session.caller.dev) || !CHANGING.includes(permission));
 }
 
 /**
@@ -95,6 +97,9 @@ export async function request(method, target, options = {}) {
   // A header carries bytes, and the token may be any UTF-8.
   const bytes = String.fromCharCode(...new TextEncoder().encode(token ?? ""));
   if (token) headers.Authorization = `Bearer ${bytes}`;
+  if (session.caller.role === "platform" && session.account) {
+    headers["Posthouse-Account"] = encodeURIComponent(session.account);
+  }
   const ending = new AbortController();
   const end = () => ending.abort();
   const timer = setTimeout(end, patience);

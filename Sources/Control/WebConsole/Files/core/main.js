@@ -5,6 +5,7 @@ import { fill, h } from "./dom.js";
 import { sentence } from "./format.js";
 import { button, card, empty, field, form, heading, icon, link, notice, toasts } from "./parts.js";
 import { SECTIONS } from "./sections.js";
+import { storeToken, storedToken, watchToken } from "./token.js";
 import { View, go, url } from "./view.js";
 
 const main = h("main", { tabindex: -1 });
@@ -26,12 +27,18 @@ function addStyle(href) {
   return styles.get(href);
 }
 
+function home() {
+  const { dev, role, account } = session.caller;
+  if (dev && may("read_content")) return ["messages", "inbox"];
+  return [role === "support" ? "messages" : account ? "senders" : "overview"];
+}
+
 async function route() {
   if (!menu.isConnected) return;
   const isFirst = !current;
   current?.ending.abort();
-  const home = session.caller.account ? "senders" : "overview";
-  if (!new View(location.hash).section) history.replaceState(null, "", url([home]));
+  if (session.token === storedToken()) storeToken(session.token);
+  if (!new View(location.hash).section) history.replaceState(null, "", url(home()));
   const view = current = new View(location.hash);
   fill(menu, allowed().map(({ name, title }) => h("a",
     { href: url([name]), "aria-current": name === view.section ? "page" : null },
@@ -65,8 +72,29 @@ async function show(view) {
 }
 
 function signOut() {
-  session.token = null;
+  storeToken(null);
+  actFor("");
+}
+
+/** @param {string} account for which a platform acts from now on; empty: none */
+function actFor(account) {
+  if (account) sessionStorage.setItem("account", account);
+  else sessionStorage.removeItem("account");
   location.reload();
+}
+
+/** A platform sees the console of one of its accounts at a time. */
+async function showAccountChoice(refusal = "") {
+  const { accounts } = await request("GET", "/v1/accounts");
+  document.title = "Choose an account · Posthouse";
+  fill(document.body, h("main", { id: "door" }, h("h1.brand", brand()),
+    card("Choose an account", refusal && notice("bad", sentence(refusal)),
+      form(({ account }) => actFor(account),
+        field("Account", "account", { list: "accounts", required: true, wide: true }),
+        h("button.main", "Open")),
+      h("datalist", { id: "accounts" }, accounts.map((/** @type {any} */ { name }) => h("option", name))),
+      h("div.row", button("Sign out", signOut, "small")))), toasts);
+  document.querySelector("input")?.focus();
 }
 
 function showFrame() {
@@ -78,7 +106,9 @@ function showFrame() {
   addEventListener("hashchange", () => /** @type {HTMLFormElement} */ (search).reset());
   const who = session.token
     ? [h("span", h("b", name), h("small", role), account && h("small", account)),
+      role === "platform" && button("Switch", () => (history.replaceState(null, "", "#/"), actFor("")), "small"),
       button("Sign out", signOut, "small")]
+    : session.caller.dev ? h("span", h("b", "Development"), h("small", "No mail is delivered."))
     : [h("span", h("b", "Not signed in"), h("small", "read-only")),
       button("Sign in", () => showDoor(""), "small")];
   fill(document.body, h("button.skip", { onclick: () => main.focus() }, "Skip to the content"),
@@ -90,7 +120,9 @@ function showFrame() {
 /** @param {string} refusal */
 function showDoor(refusal) {
   current?.ending.abort();
+  if (session.token === storedToken()) storeToken(null);
   session.token = null;
+  session.caller.role = null;
   document.title = "Sign in · Posthouse";
   const readiness = h("p.quiet", { id: "readiness" });
   const signIn = form(({ token }) => {
@@ -102,7 +134,7 @@ function showDoor(refusal) {
   fill(document.body, h("main", { id: "door" }, h("h1.brand", brand()),
     card("Sign in", h("div", { role: "alert" }, refusal && notice("bad", sentence(refusal))), signIn,
       h("p.quiet", "An operator makes an API key with ", h("code", "posthouse key create"), "."),
-      h("p.quiet", "This tab keeps the key until you sign out or close it.")), readiness), toasts);
+      h("p.quiet", "All tabs of this browser keep the key until you sign out, or for 12 hours without use.")), readiness), toasts);
   signIn.querySelector("input")?.focus();
   fetch("readyz").then(
     answer => fill(readiness, answer.ok ? "This node takes mail." : "This node takes no mail."),
@@ -114,8 +146,14 @@ async function enter() {
   session.onEnd = () => {};
   try {
     session.caller = await request("GET", "/v1/whoami");
+    if (session.caller.role === "platform") {
+      storeToken(session.token);
+      if (!session.account) return await showAccountChoice();
+      session.caller = await request("GET", "/v1/whoami");
+    }
   } catch (error) {
     const { status, message } = /** @type {Refusal} */ (error);
+    if (status === 404 && session.caller.role === "platform") return showAccountChoice(message);
     if (status === 401 || status === 403) return showDoor(hasToken ? message : "");
     // Behind a proxy, a loopback port refuses the host's name unless a key comes with it.
     if (status === 400 && !hasToken) return showDoor("");
@@ -129,6 +167,7 @@ async function enter() {
       + `the cluster; use one with the role ${session.caller.account ? "manage" : "read"}` : "");
   }
   session.onEnd = refusal => showDoor(session.token ? refusal.message : "");
+  if (hasToken) storeToken(session.token);
   showFrame();
 }
 
@@ -144,6 +183,7 @@ function takeKey() {
   if (["127.0.0.1", "localhost", "[::1]"].includes(location.hostname)
     && (!session.token || session.token === token || confirm("Sign out, and use the key in this link?"))) {
     session.token = token;
+    storeToken(token);
   }
   return true;
 }
@@ -155,5 +195,6 @@ addEventListener("keydown", event => {
   event.preventDefault();
   /** @type {HTMLElement | null} */ (document.querySelector("#find input"))?.focus();
 });
+watchToken(() => storedToken() !== session.token && location.reload());
 takeKey();
 enter();

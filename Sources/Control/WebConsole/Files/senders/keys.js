@@ -15,10 +15,12 @@ import { SLOW_MS, about, pager } from "./owner.js";
 const PAGE_KEYS = 100;
 const DAY_MS = 86400000;
 /** @type {[string, string][]} */
-const ACCOUNT_ROLES = [["send", "send: sends mail"], ["manage", "manage: everything of the account"]];
+const ACCOUNT_ROLES = [["send", "send: sends mail"], ["manage", "manage: everything of the account"],
+  ["support", "support: finds, reads and resends its mail"]];
 /** @type {[string, string][]} */
 const OPERATOR_ROLES = [["read", "read: sees all but the content of mail"],
   ["operate", "operate: also acts on mail and providers"], ["admin", "admin: everything"],
+  ["support", "support: finds, reads and resends mail"], ["platform", "platform: makes and runs its own accounts"],
   ["metrics", "metrics: only metrics"]];
 /** @type {[string, string][]} */
 const LIFETIMES = [["", "never"], ["1", "in a day"], ["30", "in 30 days"], ["90", "in 90 days"],
@@ -47,6 +49,7 @@ export function showKeys(owner) {
       { title: "State", cell: key => stateBadge(key.state) },
       { title: "Ends", kind: "tight", cell: key => key.revoked || key.expires
         ? time(key.revoked ?? key.expires) : "never" },
+      { title: "Last used", kind: "tight", cell: key => key.last_used ? time(key.last_used) : h("span.quiet", "not yet") },
       { title: "Made", kind: "text", cell: key => [time(key.created), ` by ${key.created_by}`] },
       { title: "", kind: "actions", cell: key => key.state === "active" && (key.test || !session.caller.test)
         && about(button("Revoke", () => revoke(owner, key), "small.danger"), key.name) },
@@ -67,11 +70,12 @@ async function create({ view, account }) {
       expires_in_ms: days ? Number(days) * DAY_MS : undefined }) });
   if (!key) return;
   view.refresh();
+  const sends = account && key.role !== "support";
   await dialog({ title: `The API key ${key.name}`, body: [
     notice("warn", "Copy it now. It is shown only once."),
     h("div.senders-record", facts([["Token", copyable(key.token)],
-      ["SMTP user, or AWS access key", account && copyable(key.id)],
-      ["Password, or AWS secret", account && copyable(key.secret)]]))] });
+      ["SMTP user, or AWS access key", sends && copyable(key.id)],
+      ["Password, or AWS secret", sends && copyable(key.secret)]]))] });
 }
 
 /** @param {Owner} owner @param {any} key */

@@ -13,6 +13,9 @@ export const PAGE_ROWS = 50;
 /** Between polls of what seldom changes. */
 export const SLOW_MS = 60000;
 
+/** Support staff see no account's limits and results. */
+export const seesAccounts = () => session.caller.role !== "support";
+
 export class Owner {
   /**
    * @param {View} view
@@ -48,7 +51,7 @@ export class Owner {
     const title = page =>
       page === "keys" ? "API keys"
         : page ? page[0].toUpperCase() + page.slice(1) : this.account ? "Results" : "Accounts";
-    const shown = ["", ...pages].filter(page => page !== "keys" || may("manage_keys"));
+    const shown = ["", ...pages].filter(page => page ? page !== "keys" || may("manage_keys") : seesAccounts());
     const bar = tabs(shown.map(page => [title(page), this.url(page)]), title(this.page));
     bar.classList.add("senders-tabs");
     return [heading(this.account ?? "Senders", { above: this.above, beside, actions }), bar];

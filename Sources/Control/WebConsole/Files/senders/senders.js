@@ -9,7 +9,7 @@ import { url } from "../core/view.js";
 import { showAccount } from "./account.js";
 import { showDomain, showDomains } from "./domains.js";
 import { showKeys } from "./keys.js";
-import { Owner } from "./owner.js";
+import { Owner, seesAccounts } from "./owner.js";
 import { showSuppressions } from "./suppressions.js";
 import { showWebhook, showWebhooks } from "./webhooks.js";
 
@@ -19,7 +19,7 @@ export const style = "senders/senders.css";
 export async function show(view) {
   const own = session.caller.account;
   const named = view.path[0] === "account" ? view.path[1]?.toLowerCase() : undefined;
-  const [page = "", item] = view.path.slice(named ? 2 : 0);
+  const [page = seesAccounts() ? "" : "suppressions", item] = view.path.slice(named ? 2 : 0);
   /** @param {string} title @param {string} text */
   const refuse = (title, text) =>
     fill(view.root, heading(title), card("", empty(text, link(url(["senders"]), "Go to Senders"))));

@@ -34,6 +34,8 @@ package struct ManagedAccount: Equatable, Sendable {
         /// An operator, or the part of the cluster that has set it.
         package var by: String
         package var at: WallTime
+        /// Only such a pause can be ended by a platform. Its end does not release the brake.
+        package var isByPlatform = false
 
         package init(reason: String, by: String, at: WallTime) {
             (self.reason, self.by, self.at) = (reason, by, at)
@@ -63,6 +65,8 @@ package struct ManagedAccount: Equatable, Sendable {
     package var options = AccountOptions()
     /// The platform that it belongs to. Empty: only the operator's.
     package var platform = ""
+    /// An operator has set its limits, so its platform cannot change them.
+    package var hasFixedLimits = false
     package private(set) var expiry: QueueTime?
 
     package init(name: String, createdAt: WallTime) {
@@ -91,6 +95,7 @@ extension ManagedAccount: TableRow {
         case keepsSender = 24, declinesBounces
         case reportsAsEvents = 30, skipsSuppressed, complaintsStopAll, keepsSubjects, keepContent
         case keepContentBytes, platform
+        case hasFixedLimits = 40, pauseIsByPlatform
     }
 
     package var key: RowKey { RowKey(self.name) }
@@ -123,6 +128,8 @@ extension ManagedAccount: TableRow {
         facts[number: .keepsBadMailboxes] = self.suppressesBadMailboxes ? nil : 1
         facts[number: .keepsSender] = self.replacesSender ? nil : 1
         facts[number: .declinesBounces] = self.forwardsBounces ? nil : 1
+        facts[number: .hasFixedLimits] = self.hasFixedLimits ? 1 : nil
+        facts[number: .pauseIsByPlatform] = self.pause?.isByPlatform == true ? 1 : nil
         facts[number: .expiry] = self.expiry?.milliseconds
         let options = self.options
         facts[number: .reportsAsEvents] = options.reportsAsEvents ? 1 : nil
@@ -166,6 +173,8 @@ extension ManagedAccount: TableRow {
         self.options.keepContent = number(.keepContent).map { .milliseconds($0) }
         self.options.keepContentBytes = facts[number: .keepContentBytes]
         self.platform = texts[3]
+        self.hasFixedLimits = facts.has(.hasFixedLimits)
+        self.pause?.isByPlatform = facts.has(.pauseIsByPlatform)
         self.expiry = number(.expiry).map { QueueTime(milliseconds: UInt64($0)) }
     }
 

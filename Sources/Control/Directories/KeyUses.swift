@@ -1,0 +1,94 @@
+// KeyUses.swift - notes when API keys are used, and tells the cluster now and then.
+//
+// Cost      a use is one lookup. A node stores a key's use at most once in `precision`.
+// Never     delays or fails a request.
+// See       Docs/Internals/Access.md#last-use.
+
+import Cluster
+import MailQueue
+import Networking
+package import Primitives
+import Synchronization
+import Tables
+
+package final class KeyUses: Sendable {
+    private static let precision = Duration.seconds(300)
+    /// Between two log entries, and after a failure.
+    private static let pause = Duration.seconds(2)
+    private static let batchRows = 250
+
+    private struct State {
+        var noted: [String: WallTime] = [:]
+        /// The ids whose noted time is not stored yet.
+        var owed: Set<String> = []
+        var isStoring = false
+    }
+
+    private let node: NodeAccess
+    private let stored: TableWatch<KeyUse>
+    private let state = Mutex(State())
+
+    init(_ node: NodeAccess) {
+        self.node = node
+        self.stored = node.tables.watch(KeyUse.self)
+    }
+
+    package subscript(id: String) -> WallTime? {
+        [self.state.withLock { $0.noted[id] }, self.stored.rows?[RowKey(id)]?.time]
+            .compactMap(\.self).max()
+    }
+
+    /// Call once the key's secret is proved.
+    package func note(_ id: String) {
+        let now = SystemClock.wallTime()
+        let mustBegin = self.state.withLock { state in
+            if let last = state.noted[id], now - last < Self.precision { return false }
+            if state.noted.count >= APIKey.table.rowsMax {
+                state = State(isStoring: state.isStoring)
+            }
+            state.noted[id] = now
+            state.owed.insert(id)
+            defer { state.isStoring = true }
+            return !state.isStoring
+        }
+        if mustBegin { Task { try await self.storeAll() } }
+    }
+
+    private func storeAll() async throws {
+        while case let uses = self.takeOwed(), !uses.isEmpty {
+            do {
+                try await self.store(uses)
+            } catch {
+                // There is no quorum, or the upgrade is not finalized. The status tells of both.
+                self.state.withLock { $0.owed.formUnion(uses.map(\.id)) }
+            }
+            try await Task.sleep(for: Self.pause)
+        }
+    }
+
+    private func takeOwed() -> [KeyUse] {
+        self.state.withLock { state in
+            let ids = state.owed.prefix(Self.batchRows).sorted()
+            state.owed.subtract(ids)
+            let uses = ids.compactMap { id in state.noted[id].map { KeyUse(id: id, time: $0) } }
+            state.isStoring = !uses.isEmpty
+            return uses
+        }
+    }
+
+    private func store(_ uses: [KeyUse]) async throws(NodeError) {
+        let (keys, excess) = try await self.node.read { queue, now in
+            (
+                queue.tables.rows(APIKey.self, at: now),
+                queue.tables.count(of: KeyUse.table) - queue.tables.count(of: APIKey.table)
+            )
+        }
+        var batch = TableBatch()
+        if excess >= Self.batchRows {
+            let orphans = (self.stored.rows?.all() ?? []).filter { keys[$0.key] == nil }
+            for use in orphans.prefix(Self.batchRows) { batch.delete(KeyUse.self, use.key) }
+        }
+        for use in uses { batch.put(KeyUse(id: use.id, time: self[use.id] ?? use.time)) }
+        try await self.node.tables.commit(batch)
+    }
+}

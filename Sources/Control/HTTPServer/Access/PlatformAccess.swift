@@ -1,0 +1,85 @@
+// PlatformAccess.swift - makes a platform's request that of one of its accounts.
+//
+// Order     `RouteList` calls `actingForAccount` after it has read a request, around every handler.
+// Why       a handler then needs to know nothing of platforms: it sees an account's `manage` key.
+// See       PlatformGrant; Docs/Internals/Access.md#platforms.
+
+import API
+import Cluster
+import HTTPTypes
+import Hummingbird
+import HummingbirdCore
+import Primitives
+import Synchronization
+
+/// One for each request with a platform's key.
+final class PlatformAccess: Sendable {
+    let name: String
+    fileprivate let grant = Mutex<PlatformGrant?>(nil)
+
+    init(_ name: String) { self.name = name }
+
+    /// All its accounts count as one against the limits of the port. No account has such a name.
+    var share: String { "(platform \(self.name))" }
+
+    /// Never nil, so that no code can take a platform for an operator.
+    var account: String { self.grant.withLock { $0?.account.name } ?? self.share }
+}
+
+extension Call {
+    private static var noSuchAccount: APIError {
+        APIError(.noSuchAccount, "this key has no account of that name")
+    }
+
+    /// `any`: one check serves all types of bodies.
+    func actingForAccount(
+        body: any Document, _ handler: () async throws -> Response
+    ) async throws -> Response {
+        let field = self.headers[Self.accountField]
+        guard let access = self.caller.platformAccess else {
+            if let field { try self.checkNamedAccount(field) }
+            return try await handler()
+        }
+        if self.endpoint.isForPlatforms { return try await handler() }
+        let json = body.json
+        let inQuery = self.request.uri.queryParameters["account"].map { String($0) }
+        let given = [field, inQuery, json["account"]?.asText, json["filter"]?["account"]?.asText]
+        let names = Set(given.compactMap { $0?.lowercased() })
+        if names.isEmpty, self.endpoint.permission == .identify { return try await handler() }
+        guard let name = names.first, names.count == 1 else {
+            throw APIError.invalid(
+                "a platform's request names one account: with ?account=NAME or the header field "
+                    + "\(API.accountField), and in a command with --account or $POSTHOUSE_ACCOUNT")
+        }
+        if self.grant(of: name, access) == nil { await self.node.catchUp() }
+        guard let grant = self.grant(of: name, access) else { throw Self.noSuchAccount }
+        access.grant.withLock { $0 = grant }
+        return try await PlatformGrant.$current.withValue(grant) { try await handler() }
+    }
+
+    /// Throws if the account that a platform has chosen is no longer its own.
+    func checkGrant() throws(APIError) {
+        guard let access = self.caller.platformAccess, let grant = access.grant.withLock({ $0 }),
+            !grant.holds(for: self.node.account(grant.account.name))
+        else { return }
+        throw Self.noSuchAccount
+    }
+
+    private func grant(of account: String, _ access: PlatformAccess) -> PlatformGrant? {
+        PlatformGrant(self.node.account(account), to: access.name)
+    }
+
+    /// If the field were ignored, an operator's request for one account would act on all.
+    private func checkNamedAccount(_ name: String) throws(APIError) {
+        guard self.caller.credential != .none else { return }
+        guard self.isConfined else {
+            throw .invalid("\(API.accountField) ($POSTHOUSE_ACCOUNT) needs a platform's key")
+        }
+        _ = try self.account(named: name)
+    }
+
+    private static let accountField: HTTPField.Name = {
+        guard let name = HTTPField.Name(API.accountField) else { unreachable("it is a token") }
+        return name
+    }()
+}

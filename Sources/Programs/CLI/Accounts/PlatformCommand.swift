@@ -1,0 +1,80 @@
+// PlatformCommand.swift - posthouse platform: the limits within which platforms make accounts.
+
+import API
+package import ArgumentParser
+import CommandIO
+import Primitives
+import Settings
+
+package struct PlatformCommand: ParsableCommand {
+    package static let configuration = CommandConfiguration(
+        commandName: "platform", abstract: "Limit the programs that make accounts for customers.",
+        discussion: "posthouse key create NAME --role platform makes the platform NAME.",
+        subcommands: [PlatformList.self, PlatformUpdate.self])
+    package init() {}
+}
+
+struct PlatformList: APICommand {
+    static let configuration = CommandConfiguration(
+        commandName: "list", abstract: "List the platforms, with their limits.")
+    @OptionGroup var server: AdminOptions
+
+    func perform(_ api: APISession) throws(CommandFailure) {
+        try api.callAndShow(API.listPlatforms) { table(of: $0.platforms) }
+    }
+}
+
+struct PlatformUpdate: APICommand {
+    static let configuration = CommandConfiguration(
+        commandName: "update", abstract: "Change a platform's limits, also for its accounts.")
+    @OptionGroup var server: AdminOptions
+    @Argument(help: "The name of the platform's keys.") var name: String
+    @Option(help: "How many accounts it may have; at first 1000.") var maxAccounts: Int?
+    @Option(help: "A [[pool]] that it may use; '': the default. New accounts get the first.")
+    var pool: [String] = []
+    @Option(help: "The most for each account, such as 5000/h; or none.") var rate: String?
+    @Option(help: "The highest for an account: high, normal or low.") var priority: String?
+    @Option(help: "The largest quota for each account.") var maxQueuedMessages: Int?
+    @Option(help: "The same in bytes, such as 1GB.") var maxQueuedBytes: String?
+
+    func perform(_ api: APISession) throws(CommandFailure) {
+        var (path, request) = (AccountPath(), PlatformRequest())
+        path.name = self.name
+        request.accountsMax = self.maxAccounts
+        request.pools = self.pool.isEmpty ? nil : self.pool
+        request.rate = self.rate == "none" ? "" : self.rate
+        request.priority = self.priority
+        request.messagesMax = self.maxQueuedMessages
+        request.bytesMax = self.maxQueuedBytes.flatMap { Quantity.bytes($0) ?? Int($0) }
+        guard self.maxQueuedBytes == nil || request.bytesMax != nil else {
+            throw CommandFailure(.usage, "--max-queued-bytes takes a size such as 500MB")
+        }
+        guard request != PlatformRequest() else {
+            throw CommandFailure(.usage, "name what is to change, such as --rate 5000/h")
+        }
+        try api.callAndShow(API.updatePlatform, path, body: request) { table(of: [$0]) }
+    }
+}
+
+private func table(of platforms: [PlatformDocument]) -> String {
+    let titles = ["NAME", "ACCOUNTS", "POOLS", "RATE", "PRIORITY", "MESSAGES", "BYTES"]
+    var table = TextTable(titles.map { ($0, .left) })
+    for platform in platforms {
+        let pools = platform.pools.map { $0.isEmpty ? "(default)" : $0 }.joined(separator: ", ")
+        let messages = platform.messagesMax.map { Human.count($0) } ?? "default"
+        let bytes = platform.bytesMax.map { Human.bytes($0) } ?? "default"
+        let cells = [
+            platform.name, "\(platform.accounts) of \(platform.accountsMax)", pools,
+            platform.rate ?? "-", platform.priority, messages, bytes,
+        ]
+        table.rows.append(cells.map { Human.safe($0) })
+    }
+    return table.text
+}
+
+extension PlatformCommand: CommandWithExamples {
+    package static let examples = [
+        CommandExample("List the platforms.", "platform list"),
+        CommandExample("Limit one.", "platform update shops --max-accounts 200 --rate 5000/h"),
+    ]
+}

@@ -1,0 +1,1 @@
+"""The roles platform and support."""
