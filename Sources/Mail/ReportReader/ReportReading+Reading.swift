@@ -75,6 +75,9 @@ extension ReportReading {
             guard recipient.kind != .delivered else { return recipient }
             let address = recipient.finalAddress ?? recipient.address
             recipient.explain(by: text.reason(for: address, isOnly: stated.count == 1))
+            if stated.count == 1, let whole = recipient.cutReply.flatMap(text.wholeReply) {
+                recipient.setDiagnostic(whole)
+            }
             return recipient
         }
     }

@@ -32,17 +32,34 @@ package struct ReportedRecipient: Equatable, Sendable {
     /// them.
     package var replyClass: ReplyClass? { self.judged()?.judgement.replyClass }
 
-    /// Whether `address` surely has no mailbox. Nothing else may count towards suppression.
-    package var isBadMailbox: Bool {
+    /// Whether `address` surely has no mailbox.
+    package var isBadMailbox: Bool { self.isDead && self.replyClass == .badMailbox }
+
+    /// Whether its mailbox or domain is surely gone. Nothing else may count towards suppression.
+    package var isDead: Bool {
         guard self.isCertain, self.kind == .failed, self.finalAddress == nil, self.hasAddress,
             self.status != nil || self.replyCode != nil, let (reply, judgement) = self.judged()
         else { return false }
         // Subject 7 is policy (RFC 3463 §3.8).
-        return reply.isPermanent && judgement.replyClass == .badMailbox
-            && judgement.scope == .recipient
+        return reply.isPermanent && judgement.blamesAddress
+            // A reply's enhanced code is the same in all its lines (RFC 2034 §4).
+            && (self.cutReply == nil || reply.enhanced.map { $0.detail != 0 } == true)
             && [self.status, reply.enhanced].allSatisfy { code in
                 code.map { $0.kind == 5 && $0.subject != 7 } ?? true
             }
+    }
+
+    /// The reply in `diagnostic`, if its last line is missing (RFC 5321 §4.2.1).
+    var cutReply: TextLine? {
+        let text = Array(self.diagnostic.utf8)[...]
+        guard let found = Codes(in: text).reply else { return nil }
+        let reply = text[found.offset...]
+        // Some gateways write each whole reply as 550-'text'.
+        guard reply.starts(with: "\(found.code)-".utf8),
+            reply.dropFirst(4).first.map({ "'\"".utf8.contains($0) }) != true,
+            !reply.string.contains("\(found.code) ")
+        else { return nil }
+        return reply
     }
 
     private func judged() -> (reply: Reply, judgement: Judgement)? {

@@ -129,6 +129,21 @@ struct TextRecipients {
         return passages.first { !$0.isEmpty } ?? []
     }
 
+    /// All lines of the reply that begins so, if the text has a transcript of the session.
+    func wholeReply(beginning first: TextLine) -> TextLine? {
+        let bare = self.lines.lazy.map { $0.trimmed.drop { "< ".utf8.contains($0) } }
+        guard let start = bare.firstIndex(of: first) else { return nil }
+        var reply: [UInt8] = []
+        for line in bare[start...] {
+            guard line.starts(with: first.prefix(3)),
+                reply.count + line.count < ReportReading.Limit.diagnosticBytes
+            else { return nil }
+            reply += line + [UInt8(ascii: " ")]
+            if line.dropFirst(3).first != UInt8(ascii: "-") { return reply[...] }
+        }
+        return nil
+    }
+
     private func passage(of entry: Entry) -> TextLine {
         let line = self.lines[entry.line]
         // Sendmail puts the reply's code before the address.

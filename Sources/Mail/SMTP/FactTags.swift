@@ -47,11 +47,13 @@ package enum MessageFact: UInt8, Sendable {
     case statedReturnPath = 49
     /// Number, 1: a report on mail of a client that may relay; see `RouteClient`.
     case reportsOnClient = 30
-    /// Bytes: `RecipientRoles`. Only with `account` or `list`.
+    /// Bytes: `RecipientRoles`. Only if the envelope `isScreened`.
     case recipientRoles = 31
 
     /// Text: the `MailList` that the message belongs to.
     case list = 55
+    /// Number, 1: see `SuppressibleMail.hasTopic`.
+    case hasTopic = 120
     /// Number: a `Simulation`.
     case simulation = 56
     /// Bytes: see `Envelope.markSkipped`.

@@ -29,11 +29,23 @@ extension AdmissionSession {
         self.tally.newest = new
     }
 
-    /// A recipient is refused only if none of its targets can get the message.
+    /// An entry for an alias stops all its targets.
     func judge(_ recipient: Recipient, by targets: [String]) {
         guard self.looksUpSuppression, !targets.isEmpty else {
             return self.verify(recipient, by: targets)
         }
+        self.findSuppression(of: recipient.address) { reply in
+            if let reply { return self.answer(recipient, .suppressed(reply)) }
+            guard let cause = self.skipping?.causes[recipient.address] else {
+                return self.judgeTargets(targets, of: recipient)
+            }
+            for target in targets { self.skipping?.causes[target] = cause }
+            self.answer(recipient, nil)
+        }
+    }
+
+    /// The recipient is refused only if none of its targets can get the message.
+    private func judgeTargets(_ targets: [String], of recipient: Recipient) {
         var (awaited, usable) = (targets.count, [String]())
         for target in targets {
             self.findSuppression(of: target) { reply in

@@ -4,16 +4,41 @@
 // See       MailQueue/Deliveries/Screening and Simulator; Docs/Internals/Delivery.md#suppression.
 
 import MailPolicy
+import NIOCore
 import NodeAPI
 import Primitives
 import SMTP
 
 /// For a message whose suppressed recipients are skipped instead of refused.
 struct Skipping {
-    /// The one that the message names.
-    let list: String?
+    /// Nil: the message is not known yet.
+    var mail: SuppressibleMail?
     /// By address. Only looked up.
     var causes: [String: SuppressionCause] = [:]
+}
+
+extension Skipping {
+    /// The header is read only after the recipients. If it may name a stream, the queue decides.
+    init(_ message: WholeMessage, of principal: Principal) {
+        var mail = SuppressibleMail(message.envelope)
+        if mail.mark == nil {
+            mail.mark = Self.namesStream(message.content) ? .transactional : principal.keyStream
+        }
+        self.init(mail: mail)
+    }
+
+    private static func namesStream(_ content: ByteBuffer) -> Bool {
+        content.withUnsafeReadableBytes { bytes in
+            var rest = bytes[...]
+            while let first = rest.first, first != 0x0D, first != 0x0A {
+                if rest.starts(with: "posthouse-stream".utf8, by: { $0 | 0x20 == $1 }) {
+                    return true
+                }
+                rest = rest.drop { $0 != 0x0A }.dropFirst()
+            }
+            return false
+        }
+    }
 }
 
 extension AdmissionSession {
@@ -32,8 +57,9 @@ extension AdmissionSession {
         guard let account = self.managedAccount else {
             return intake.findSuppression(of: address, on: self.loop, answer: answer)
         }
-        let list = self.skipping?.list
-        intake.findSuppression(of: address, account: account, list: list, on: self.loop) { found in
+        var mail = self.skipping?.mail ?? SuppressibleMail(account: account)
+        mail.account = account
+        intake.findSuppression(of: address, for: mail, on: self.loop) { found in
             guard self.skipping != nil else { return answer(found?.reply) }
             let isSimulated = SimulatedResult(address: address) == .suppressed
             self.skipping?.causes[address] = isSimulated ? .bounce : found

@@ -79,7 +79,7 @@ final class WholeAdmission {
         self.session = AdmissionSession(
             service, rules, client: self, principal: self.principal, on: self.loop)
         if self.message.skipsSuppressed {
-            self.session?.skipping = Skipping(list: self.message.envelope.facts[text: .list])
+            self.session?.skipping = Skipping(self.message, of: self.principal)
         }
         self.session?.startFilters()
         self.watchDisk()

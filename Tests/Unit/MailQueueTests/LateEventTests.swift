@@ -41,8 +41,9 @@ import Testing
     }
 
     private func cause(_ account: String = "shop", list: String? = nil) -> SuppressionCause? {
-        self.mail.rig.queue.suppression(
-            of: self.jo, account: self.account(named: account), list: list)
+        var mail = SuppressibleMail(account: self.account(named: account))
+        mail.list = list
+        return self.mail.rig.queue.suppression(of: self.jo, for: mail)
     }
 
     private func passADay() { self.mail.rig.time = self.mail.rig.time + .seconds(86_400) }

@@ -65,7 +65,7 @@ final class FakeIntake: MessageIntake, Sendable {
     var suppresses: Bool { self.state.withLock { !$0.suppressed.isEmpty } }
 
     func findSuppression(
-        of address: String, account: AccountID, list: String?, on loop: any EventLoop,
+        of address: String, for mail: SuppressibleMail, on loop: any EventLoop,
         answer: @escaping (SuppressionCause?) -> Void
     ) {
         self.findSuppression(of: address, on: loop) { answer($0 == nil ? nil : .bounce) }

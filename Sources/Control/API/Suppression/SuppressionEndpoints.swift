@@ -18,7 +18,7 @@ extension API {
 
     package static let removeSuppressions = HTTPEndpoint(
         .post, "/v1/suppressions/remove", name: "removeSuppressions", topic: "Suppression list",
-        permission: .operateAccount, isForAccounts: true, testKeys: .noSuppressionChanges,
+        permission: .liftBounces, isForAccounts: true, testKeys: .noSuppressionChanges,
         summary: "Allows mail to addresses again.",
         query: IgnoredQuery.self, request: SuppressionRequest.self,
         answer: SuppressedDocument.self, errors: [.noSuchAccount] + .ofChanging,

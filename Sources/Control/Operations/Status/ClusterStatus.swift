@@ -50,6 +50,7 @@ extension ClusterStatus {
             + StatusReason.onAccounts(pace.settings, queue)
             + StatusReason.onBrake(pace.settings, queue)
         notes += StatusReason.onHeldReports(queue.heldReports, at: pace.now)
+        notes += StatusReason.onIgnoredRefusals(queue, at: pace.now)
         let found = (inputs.reasons + notes).filter(\.label.isSeenByOneNode)
         notes = report.adding(.note, to: report.adding(.warning, to: notes + keys))
         let rules = queue.ruleDocuments(at: pace.now)

@@ -70,6 +70,7 @@ package struct StatusReason: Hashable, Sendable {
         case accountPaused = "account_paused"
         case accountReported = "account_reported"
         case complaintsUncounted = "complaints_uncounted"
+        case refusalsIgnored = "refusals_ignored"
         case accountClash = "account_clash"
         case accountMissing = "account_missing"
         case reportsHeld = "reports_held"

@@ -38,6 +38,8 @@ extension FeedbackService {
         guard result == .done || result == .refused(.repeated) else {
             throw await self.node.error(for: result)
         }
+        // Other nodes may have leased mail to this reader.
+        if event.kind != .bounced { await self.node.waitUntilPeersApply() }
         return result == .done
     }
 

@@ -31,7 +31,7 @@ extension TrialNode: MessageIntake {
     }
 
     func findSuppression(
-        of address: String, account: AccountID, list: String?, on loop: any EventLoop,
+        of address: String, for mail: SuppressibleMail, on loop: any EventLoop,
         answer: @escaping (SuppressionCause?) -> Void
     ) { answer(nil) }
 

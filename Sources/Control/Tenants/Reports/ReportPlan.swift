@@ -67,7 +67,8 @@ extension Verdict {
         let isDoubted = said.replyClass == .badMailbox && !said.isBadMailbox
         let found: ReplyClass? = said.isBadMailbox ? .badMailbox : isDoubted ? nil : said.replyClass
         self.facts[number: .replyClass] = UInt64((found ?? .unknown).rawValue)
-        self.facts[number: .scope] = UInt64(ReplyScope.recipient.rawValue)
+        let isSpared = (found == .inactiveMailbox || found == .badDomain) && !said.isDead
+        self.facts[number: .scope] = UInt64((isSpared ? ReplyScope.message : .recipient).rawValue)
     }
 }
 

@@ -39,12 +39,14 @@ package final class SESService: Sendable {
     func isPaused(_ call: Call) -> Bool { self.accounts.row(call.ownAccount)?.pause != nil }
 
     func showAccount(_ call: Call) async throws -> JSON {
-        let suppresses = self.accounts.row(call.ownAccount)?.suppressesBadMailboxes == true
+        let account = self.accounts.row(call.ownAccount)
+        var reasons: [JSON] = account?.suppressesBadMailboxes == true ? ["BOUNCE"] : []
+        if account?.options.complaintsStopAll == true { reasons.append("COMPLAINT") }
         return [
             "SendQuota": try await self.quota(call), "SendingEnabled": .flag(!self.isPaused(call)),
             "EnforcementStatus": self.isPaused(call) ? "SHUTDOWN" : "HEALTHY",
             "ProductionAccessEnabled": true, "DedicatedIpAutoWarmupEnabled": false,
-            "SuppressionAttributes": ["SuppressedReasons": .list(suppresses ? ["BOUNCE"] : [])],
+            "SuppressionAttributes": ["SuppressedReasons": .list(reasons)],
         ]
     }
 

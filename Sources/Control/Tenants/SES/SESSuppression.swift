@@ -1,4 +1,4 @@
-// SESSuppression.swift - SES's suppressed destinations: the entries that stop all mail.
+// SESSuppression.swift - SES's suppressed destinations: the entries that stop unmarked mail.
 
 import API
 import HTTPServer
@@ -19,7 +19,8 @@ extension SESService {
             filter.until = try members.time("EndDate")
             return try Paging(&members, size: "PageSize")
         }
-        (filter.scope, filter.after) = (.allMail, paging.after)
+        filter.stopsUnmarkedMail = true
+        filter.after = paging.after
         let page = try await self.suppression.page(of: call.ownList, filter, limit: paging.size)
         return Paging.page(
             "SuppressedDestinationSummaries", page.entries.map(JSON.init), next: page.next)
@@ -41,7 +42,8 @@ extension SESService {
 
     func showSuppressed(_ call: Call) async throws -> JSON {
         var filter = SuppressionFilter()
-        (filter.scope, filter.address) = (.allMail, try call.addressInPath())
+        filter.stopsUnmarkedMail = true
+        filter.address = try call.addressInPath()
         guard
             let entry = try await self.suppression.page(of: call.ownList, filter, limit: 1).entries
                 .first
@@ -53,7 +55,11 @@ extension SESService {
 
     func deleteSuppressed(_ call: Call) async throws -> JSON {
         let address = try call.addressInPath()
-        let removed = try await self.suppression.edit(call.ownList, .remove([address]))
+        var removed = 0
+        for scope in [SuppressionScope.allMail, .unmarked] {
+            removed += try await self.suppression.edit(
+                call.ownList, .remove([address], scope: scope))
+        }
         guard removed > 0 else { throw call.notListed }
         await call.audit("address no longer suppressed", call.facts(address))
         return [:]

@@ -86,7 +86,11 @@ extension SuppressionService {
         } else if request.entries?.contains(where: { $0.list != nil || $0.cause != nil }) == true {
             throw APIError.invalid("an entry's list and cause need an account")
         }
-        answer.changed = try await self.edit(list, request.withScopesAndCauses(edit))
+        if await call.has(.operateAccount) {
+            answer.changed = try await self.edit(list, request.withScopesAndCauses(edit))
+        } else {
+            answer.changed = try await self.liftBounces(list, request.withScopesAndCauses(edit))
+        }
         details["changed"] = "\(answer.changed)"
         await call.audit(
             list == .global

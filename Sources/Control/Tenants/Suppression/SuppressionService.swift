@@ -38,7 +38,12 @@ package final class SuppressionService: Sendable {
         switch list {
         case .global: return try await self.globalPage(filter, limit: limit)
         case .account(let name, _):
-            return try await self.page(ofAccount: name, filter, limit: limit)
+            var page = try await self.page(ofAccount: name, filter, limit: limit)
+            if let address = filter.address, page.next == nil, !filter.stopsUnmarkedMail {
+                let inherited = try await self.inheritedEntries(of: address, account: name)
+                page.entries += inherited.filter(filter.matches)
+            }
+            return page
         }
     }
 
@@ -140,6 +145,18 @@ package final class SuppressionService: Sendable {
     /// - Returns: how many entries were added or removed.
     @discardableResult
     func edit(_ list: SuppressionList, _ edit: SuppressionEdit) async throws(NodeError) -> Int {
+        let changed = try await self.apply(edit, to: list)
+        // Other nodes may have leased mail that the new entries stop.
+        switch edit {
+        case .add, .addImported, .replace: await self.node.waitUntilPeersApply()
+        case _: break
+        }
+        return changed
+    }
+
+    private func apply(_ edit: SuppressionEdit, to list: SuppressionList) async throws(NodeError)
+        -> Int
+    {
         if list == .global, try await self.prepareGlobalList(for: edit) < FeatureLevel.tables {
             return try await self.editLegacy(edit)
         }
@@ -221,7 +238,10 @@ package final class SuppressionService: Sendable {
             }
         }
         if scope == .allMail { _ = try await self.commit(firstBounces, to: list) }
-        return try await self.commit(entries, to: list)
+        let removed = try await self.commit(entries, to: list)
+        guard case .account(let name, let keyID) = list else { return removed }
+        let given = try Self.canonical(addresses)
+        return try await removed + self.liftInherited(given, scope, account: name, by: keyID)
     }
 
     private func removeAutomatic(
@@ -262,7 +282,7 @@ package final class SuppressionService: Sendable {
         return count
     }
 
-    private func commit(_ batch: TableBatch, to list: SuppressionList) async throws(NodeError)
+    func commit(_ batch: TableBatch, to list: SuppressionList) async throws(NodeError)
         -> Int
     {
         switch list {

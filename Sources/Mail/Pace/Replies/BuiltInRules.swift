@@ -79,8 +79,9 @@ package enum BuiltInRules {
             let ruled = match == nil ? nil : judgement.replyClass
             let best = Self.best(evidence, ruled: ruled, reply, at: stage)
             if isWeak || evidence.blamesUs, best != judgement.replyClass {
-                // Only the scope `recipient` counts towards suppression, and a guess must not.
-                let scope = best == .badMailbox ? .message : stage.subject
+                // The scope `message` never counts towards suppression, and a guess must not.
+                let isDead = Self.endsMailbox.contains(best) || best == .badDomain
+                let scope = isDead ? .message : stage.subject
                 let guess = Judgement(replyClass: best, scope: scope, rule: Self.guess)
                 return best == unmatched.replyClass ? unmatched : guess
             }

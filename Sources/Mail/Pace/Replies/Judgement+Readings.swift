@@ -24,9 +24,16 @@ extension Judgement {
         if reply.namesAnother { self.spareRecipient() }
     }
 
-    /// Only the scope `recipient` counts towards suppression.
+    /// Whether it says that the recipient's mailbox or domain is gone.
+    package var blamesAddress: Bool {
+        self.replyClass == .badDomain
+            ? self.scope == .organisation
+            : self.scope == .recipient && [.badMailbox, .inactiveMailbox].contains(self.replyClass)
+    }
+
+    /// The scope `message` never counts towards suppression.
     private mutating func spareRecipient() {
-        if self.replyClass == .badMailbox, self.scope == .recipient { self.scope = .message }
+        if self.blamesAddress { self.scope = .message }
     }
 
     private mutating func reconcile(with strict: Judgement, ofOwnAddress: Bool) {

@@ -21,6 +21,8 @@ package enum MailList {
 }
 
 extension Envelope {
-    /// Whether an account's suppression list can concern the message.
-    package var isScreened: Bool { self.facts.has(.account) || self.facts.has(.list) }
+    /// Whether a suppression list can concern the message.
+    package var isScreened: Bool {
+        self.isTrusted || self.facts.has(.account) || self.facts.has(.list)
+    }
 }

@@ -81,8 +81,10 @@ final class NodeRecalls {
     private var isWanted = false
     /// How many local leases have been recalled.
     private var askedCount: UInt64 = 0
-    /// Local leases with a recipient who has unsubscribed or complained since.
+    /// Local leases with a recipient who has been suppressed since.
     private var stopped: [DeliveryID] = []
+    /// The `suppressionDigest` at the last `stopSuppressed`.
+    private var checkedDigest: UInt64 = 0
 
     init(_ context: NodeContext) { self.context = context }
 
@@ -112,14 +114,26 @@ final class NodeRecalls {
         self.isWanted = true
     }
 
-    /// Call after a reader's objection was applied.
+    /// Call after an entry for this address was applied.
+    ///
+    /// - Parameter address: empty for any.
     func stop(mailTo address: String) {
         let session = self.context.machine.session
+        let known = Set(self.stopped)
         for delivery in self.context.machine.queue.leases(of: session, stoppedFor: address) {
-            if !self.stopped.contains(delivery) { self.stopped.append(delivery) }
+            if !known.contains(delivery) { self.stopped.append(delivery) }
             self.askedCount += 1
             self.isWanted = true
         }
+    }
+
+    /// Call once a second. It finds what nobody waits for, such as the entries that refusals add.
+    func stopSuppressed() {
+        let digest = self.context.machine.queue.suppressionDigest
+        guard digest != self.checkedDigest else { return }
+        self.checkedDigest = digest
+        self.stop(mailTo: "")
+        self.askIfWanted()
     }
 
     func want() { self.isWanted = true }

@@ -17,6 +17,7 @@ struct ClusterSettingsFile {
     let suppression: SuppressionPolicy
     /// Also while `suppression` is off.
     let suppressionInterval: Duration
+    let suppressionLifetime: Duration
     let brake: BrakePolicy
     /// The digests of the settings that stay local, for peers to compare.
     private(set) var digests: SettingsDigests
@@ -45,6 +46,7 @@ struct ClusterSettingsFile {
         self.copiesFollowVoters = settings.cluster.map { $0.copies == nil } ?? false
         self.suppression = SuppressionPolicy(settings.suppression)
         self.suppressionInterval = settings.suppression.interval
+        self.suppressionLifetime = settings.suppression.expireAfter
         self.brake = BrakePolicy(settings.brake)
         let path = settings.relay.users
         // Reception refuses settings whose users cannot be read.

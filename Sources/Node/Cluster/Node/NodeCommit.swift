@@ -187,10 +187,8 @@ extension Node {
             self.context.consumer?.flushHostCache()
         }
         if kind == .suppress || kind == .change { self.shareSuppressionPolicy() }
-        if kind == .lateEvent, case .lateEvent(let event) = command.action, result == .done,
-            event.kind != .bounced
-        {
-            self.recalls.stop(mailTo: event.copy.address)
+        if kind == .lateEvent || kind == .change, let address = command.action.suppressedAddress {
+            self.recalls.stop(mailTo: address)
         }
         self.tables.applied(command.action)
         if self.options.isClustered { self.watchLateArrival(command) }

@@ -75,6 +75,7 @@ extension Node {
         self.seal.review()
         self.inventories.tellChanges()
         self.proposeSuppressionPolicy()
+        self.recalls.stopSuppressed()
         self.proposeBrakePolicy()
         self.pace.eachSecond()
         self.outliers.eachSecond()

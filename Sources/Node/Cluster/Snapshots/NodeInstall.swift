@@ -37,6 +37,7 @@ extension Node {
         if !news.foreign.isEmpty || !news.work.isEmpty {
             self.deliverVerdicts(news.foreign, news.work)
         }
+        self.recalls.stopSuppressed()
         self.recalls.ask()
         self.snapshots.receiver.answerInstalled(snapshot)
         self.resumeSession(found)

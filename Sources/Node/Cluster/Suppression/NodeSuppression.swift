@@ -4,7 +4,7 @@
 
 import MailQueue
 package import NIOCore
-package import Primitives
+import Primitives
 import Replication
 package import SMTP
 import Settings
@@ -28,6 +28,13 @@ extension Node {
         else { return }
         if self.context.machine.queue.suppressionPolicy != wanted {
             self.proposeAsLeader(Command(self.context.machine.queue.action(setting: wanted)))
+        }
+        let lifetime = self.context.clusterSettings.suppressionLifetime
+        if self.context.machine.queue.usesWishRules,
+            self.context.machine.queue.automaticLifetime ?? .zero != lifetime
+        {
+            let action = self.context.machine.queue.action(settingAutomaticLifetime: lifetime)
+            self.proposeAsLeader(Command(action))
         }
         let interval = self.context.clusterSettings.suppressionInterval
         guard self.context.machine.queue.level >= FeatureLevel.accountSuppression,
@@ -58,13 +65,12 @@ extension Intake {
     }
 
     package func findSuppression(
-        of address: String, account: AccountID, list: String?, on loop: any EventLoop,
+        of address: String, for mail: SuppressibleMail, on loop: any EventLoop,
         answer: @escaping (SuppressionCause?) -> Void
     ) {
         let bound = NIOLoopBound(answer, eventLoop: loop)
         self.node.onLoop { node in
-            let cause = node.context.machine.queue.suppression(
-                of: address, account: account, list: list)
+            let cause = node.context.machine.queue.suppression(of: address, for: mail)
             loop.execute { bound.value(cause) }
         }
     }

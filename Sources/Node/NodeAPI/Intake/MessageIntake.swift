@@ -63,7 +63,7 @@ package protocol MessageIntake: Sendable {
     ///
     /// - Parameter answer: called later on `loop`; with nil if the address gets such mail.
     func findSuppression(
-        of address: String, account: AccountID, list: String?, on loop: any EventLoop,
+        of address: String, for mail: SuppressibleMail, on loop: any EventLoop,
         answer: @escaping (SuppressionCause?) -> Void)
 
     /// - Parameter answer: called later on `loop`, with the refusal if the address is suppressed.

@@ -47,7 +47,9 @@ struct RefusalClassifier {
         }
         guard var judgement = self.last?.judgement else { return nil }
         // One reply for several recipients does not say which of them it means.
-        if judgement.scope == .recipient, self.piece.positions.count > 1, !self.isOwn(index) {
+        if judgement.scope == .recipient || judgement.blamesAddress, self.piece.positions.count > 1,
+            !self.isOwn(index)
+        {
             judgement.scope = .message
         }
         self.isRefused = self.isRefused || judgement.concernsSource

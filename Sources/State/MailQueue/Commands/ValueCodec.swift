@@ -137,6 +137,11 @@ extension Envelope {
             envelope.facts[number: .accountOptions] = nil
             return envelope.reduced(to: level) ?? envelope
         }
+        if level < FeatureLevel.wishes, self.facts.has(.hasTopic) {
+            var envelope = self
+            envelope.facts[number: .hasTopic] = nil
+            return envelope.reduced(to: level) ?? envelope
+        }
         let losesTrust = self.isTrusted && level < FeatureLevel.signing
         let losesWaiver = self.waivesTLSPolicy && level < FeatureLevel.tlsPolicies
         let losesFacts = !self.facts.isEmpty && level < FeatureLevel.facts

@@ -4,7 +4,7 @@
 // Order     inside the entry that would lease the delivery. So no attempt begins after an entry of
 //           the list has been committed, on whichever node.
 // Cost      mail that no entry can concern is told by the tags of its facts, and is not decoded.
-// See       Tables/AccountSuppression; Simulator; Docs/Internals/Delivery.md#suppression.
+// See       Tables/SuppressionLookup; Simulator; Docs/Internals/Delivery.md#suppression.
 
 import Primitives
 import SMTP
@@ -39,9 +39,14 @@ extension MailQueue {
     }
 
     /// The recipients of a new message that are suppressed already. Nil: it may be leased at once.
-    func stoppedOnArrival(_ message: UInt32, _ envelope: Envelope) -> [Stopped]? {
+    mutating func stoppedOnArrival(_ message: UInt32, _ envelope: Envelope) -> [Stopped]? {
         let lane = self.deliveries[self.messages[message].deliverySlot(0)].lane
         guard self.mayStop(message, lane: lane) || envelope.facts.has(.skipped) else { return nil }
+        if envelope.isTrusted, envelope.facts.isBulk, envelope.simulation != .all {
+            let account = envelope.facts.account
+            let hasWishes = !account.isManaged && self.hasEntries(account.name)
+            self.noteBulkSender(envelope.sender, of: account, hasWishes: hasWishes)
+        }
         let all = envelope.recipients.enumerated().map {
             DeliveryWork.Entry(index: UInt16($0), recipient: $1)
         }
@@ -67,22 +72,28 @@ extension MailQueue {
         return !self.stopped(self.pendingEntries(of: slot), of: envelope).isEmpty
     }
 
-    private func mayStop(_ message: UInt32, lane: UInt32) -> Bool {
+    func mayStop(_ message: UInt32, lane: UInt32) -> Bool {
         guard self.entryLevel >= FeatureLevel.accountSuppression else { return false }
         let tags = self.messages[message].factTags
         if tags.has(.simulation) { return true }
-        if Self.obeysOperator(tags.has), self.tables.count(of: Suppression.table) > 0 {
+        if self.usesWishRules, self.messages[message].flags.contains(.isReport) { return false }
+        if self.obeysOperator(tags.has, isReport: false),
+            self.tables.count(of: Suppression.table) > 0
+        {
             return true
         }
-        guard tags.has(.account) || tags.has(.list) else { return false }
+        guard self.tables.count(of: AccountSuppression.table) > 0,
+            self.usesWishRules || tags.has(.account) || tags.has(.list)
+        else { return false }
+        // Bulk mail may have inherited entries.
+        if self.usesWishRules, tags.has(.list) || tags.has(.stream) { return true }
         let sender = self.turns.senders[self.turns.lanes[lane].sender].sender
-        let account = tags.has(.account) ? sender.name : ""
-        return self.tables.count(of: AccountSuppression.table, owner: account) > 0
+        return self.hasEntries(tags.has(.account) ? sender.name : "")
     }
 
-    /// For all other mail, the operator's list applies only at admission.
-    private static func obeysOperator(_ has: (MessageFact) -> Bool) -> Bool {
-        has(.managedAccount) || has(.sendAt)
+    /// At earlier levels, the operator's list applies to other mail only at admission.
+    private func obeysOperator(_ has: (MessageFact) -> Bool, isReport: Bool) -> Bool {
+        has(.managedAccount) || has(.sendAt) || self.usesWishRules && !isReport
     }
 
     /// - Parameter skipped: what admission has found.
@@ -92,22 +103,21 @@ extension MailQueue {
         // Reports and strangers' mail are not an account's to stop.
         guard envelope.isTrusted else { return [] }
         let (facts, simulation) = (envelope.facts, envelope.simulation)
-        let account = facts.account
-        let list = facts[text: .list]
-        let obeysOperator = Self.obeysOperator(facts.has)
+        let mail = SuppressibleMail(envelope)
+        let obeysOperator = self.obeysOperator(facts.has, isReport: envelope.sender.isEmpty)
         let roles = RecipientRoles(in: facts)
         return entries.filter { roles[Int($0.index)] != .copy }.compactMap { entry in
             let (index, address) = (entry.index, entry.recipient.address)
-            let cause =
-                if Int(index) < skipped.count, let found = skipped[Int(index)] {
-                    SuppressionCause?.some(found)
-                } else if simulation?.result(for: address) == .suppressed {
-                    SuppressionCause?.some(.bounce)
-                } else if obeysOperator {
-                    self.suppression(of: address, account: account, list: list)
-                } else {
-                    self.ownSuppression(of: address, account: account.name, list: list)
-                }
+            var cause = Int(index) < skipped.count ? skipped[Int(index)] : nil
+            if cause == nil, simulation?.result(for: address) == .suppressed { cause = .bounce }
+            let hasAlias = self.usesWishRules && roles[Int(index)] == .alias
+            for case let name? in [address, hasAlias ? entry.recipient.original : nil]
+            where cause == nil {
+                cause =
+                    obeysOperator
+                    ? self.suppression(of: name, for: mail)
+                    : self.accountSuppression(of: name, for: mail)
+            }
             return cause.map { Stopped(index: index, address: address, cause: $0) }
         }
     }

@@ -40,6 +40,8 @@ package struct MessageDetails: Hashable, Sendable {
     package var streamMark: StreamMark?
     package var simulation: Simulation?
     package var roles = RecipientRoles()
+    /// Those of an `[[account]]`, for a later complaint.
+    var carriedOptions = AccountOptions()
 
     package init() {}
 
@@ -71,6 +73,7 @@ package struct MessageDetails: Hashable, Sendable {
         self.roles = RecipientRoles(in: facts)
         self.list = facts[text: .list] ?? ""
         self.streamMark = facts.streamMark
+        self.carriedOptions = AccountOptions(carriedIn: facts)
         if facts.has(.sendAt) || facts.has(.expiresIn) {
             self.timing = Timing(facts, acceptedAt: self.acceptedAt)
         }
@@ -294,7 +297,7 @@ extension StaticPart {
 
         private static func isShown(_ tag: UInt8) -> Bool {
             tag == MessageFact.sendAt.rawValue || tag == MessageFact.expiresIn.rawValue
-                || tag == MessageFact.stream.rawValue
+                || tag == MessageFact.stream.rawValue || tag == MessageFact.accountOptions.rawValue
                 || tag == MessageFact.author.rawValue || tag == MessageFact.subject.rawValue
                 || tag == MessageFact.list.rawValue || tag == MessageFact.simulation.rawValue
                 || tag == MessageFact.tags.rawValue || tag == MessageFact.managedAccount.rawValue

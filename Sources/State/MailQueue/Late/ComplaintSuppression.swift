@@ -12,22 +12,29 @@ extension MailQueue {
     mutating func suppressReader(of event: LateEvent) {
         let copy = event.copy
         guard copy.message.roles[copy.recipient] != .copy else { return }
+        var scope = Self.scope(of: copy)
+        if self.usesWishRules, scope == .allLists, !copy.message.isBulk {
+            let options = self.managedAccount(named: copy.account.name)?.options
+            if (options ?? copy.message.carriedOptions).complaintsStopAll { scope = .unmarked }
+        }
         self.recordOptOut(
             event.kind == .complained ? .complaint : .unsubscribe, of: copy.address,
-            account: copy.account.name,
-            list: copy.message.list.isEmpty ? nil : copy.message.list,
-            reason: "Message \(copy.id.text)")
+            account: copy.account.name, scope: scope, reason: "Message \(copy.id.text)")
+        self.noteBulkSender(copy.sender, of: copy.account, hasWishes: true)
     }
 
-    /// Records that a reader has complained or unsubscribed. That stops the message's list, or all
-    /// lists if it named none. No limit refuses it, since each needs a message to that reader.
+    private static func scope(of copy: SentCopy) -> SuppressionScope {
+        copy.message.list.isEmpty ? .allLists : .list(copy.message.list)
+    }
+
+    /// Records that a reader has complained or unsubscribed. No limit refuses it, since each needs
+    /// a message to that reader.
     mutating func recordOptOut(
-        _ cause: SuppressionCause, of address: String, account: String, list: String?,
+        _ cause: SuppressionCause, of address: String, account: String, scope: SuppressionScope,
         reason: String = ""
     ) {
         invariant(cause == .complaint || cause == .unsubscribe, "only a reader's wish has no limit")
         let entry = self.entry(for: address, isAutomatic: false, reason: reason)
-        let scope = list.map(SuppressionScope.list) ?? .allLists
         self.tables.put(
             AccountSuppression(entry, account: account, scope: scope, cause: cause),
             ignoringLimit: true)
@@ -35,11 +42,12 @@ extension MailQueue {
 
     /// Whether the reader has already stopped the list of this message.
     package func hasOptedOut(_ copy: SentCopy) -> Bool {
-        let scope: SuppressionScope =
-            copy.message.list.isEmpty ? .allLists : .list(copy.message.list)
-        let key = AccountSuppression.key(copy.account.name, copy.address, scope)
-        let cause = self.tables.info(in: AccountSuppression.table, key, at: self.time)
-            .flatMap { SuppressionCause(rawValue: UInt8(clamping: $0.summary[0])) }
-        return cause == .complaint || cause == .unsubscribe
+        let scopes = [Self.scope(of: copy)]
+        for entry in self.entries(of: copy.address, account: copy.account.name, scopes: scopes)
+        where entry.suppressionCause == .complaint || entry.suppressionCause == .unsubscribe {
+            // An import can be undone, and the reader's own wish must outlast that.
+            if !entry.isOfImport, !self.isLifted(entry.version, by: nil) { return true }
+        }
+        return false
     }
 }

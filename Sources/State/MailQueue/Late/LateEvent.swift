@@ -103,6 +103,7 @@ extension MessageDetails {
         if !self.list.isEmpty { facts[text: .list] = self.list }
         if !self.roles.bytes.isEmpty { facts[bytes: .recipientRoles] = self.roles.bytes }
         facts.streamMark = self.streamMark
+        self.carriedOptions.carry(in: &facts)
         facts[number: .managedAccount] = self.account.createdIndex
         facts[number: .simulation] = self.simulation.map { UInt64($0.rawValue) }
         if let timing {

@@ -40,9 +40,12 @@ extension MailQueue {
 
     /// False for mail of a deleted account, whose name may now be another's, and for test mail.
     package func isOwn(_ copy: SentCopy) -> Bool {
-        !copy.address.isEmpty && copy.message.simulation?.result(for: copy.address) == nil
-            && self.managedAccount(named: copy.account.name)?.createdIndex
-                == copy.account.createdIndex
+        guard !copy.address.isEmpty, copy.message.simulation?.result(for: copy.address) == nil
+        else { return false }
+        // An `[[account]]` that has become a managed one keeps its list.
+        if self.usesWishRules, !copy.account.isManaged { return true }
+        return self.managedAccount(named: copy.account.name)?.createdIndex
+            == copy.account.createdIndex
     }
 
     private mutating func record(_ event: LateEvent) {

@@ -1,27 +1,16 @@
 // BounceSuppression.swift - decides which refusals put an address on the suppression list.
 //
-// Rule      two "no such mailbox" at least `interval` apart, with no delivery between them. None
-//           counts while the site refuses far more than usual: providers have had such outages.
+// Rule      two refusals of a dead address at least `interval` apart, with no delivery between
+//           them. None counts while its provider refuses nearly everybody.
 // Late      a bounce by mail is such a refusal, and its message's delivery then does not count.
 // Whose     mail of a managed account counts for that account's list alone. All mail together
-//           tells whether a site has an outage.
+//           tells whether a provider has an outage.
 // Limits    a refusal that finds its table full is no evidence.
-// See       Tables/FirstBounce, Tables/SiteRefusals; Docs/Guides/Suppression.md.
+// See       AddressRefusal; OutageGuard; Tables/FirstBounce; Docs/Guides/Suppression.md.
 
 import Primitives
 import SMTP
 import Tables
-
-extension Verdict {
-    /// RFC 3463 §3.8.
-    private static let policySubject: UInt16 = 7
-
-    /// The next host has blamed the address itself, and not us or the message.
-    var saysNoSuchMailbox: Bool {
-        self.kind == .failed && self.reply.code / 100 == 5 && self.replyClass == .badMailbox
-            && self.scope == .recipient && self.reply.enhanced?.subject != Self.policySubject
-    }
-}
 
 extension MailQueue {
     /// The name of the delivery's account, if that has a list of its own for bounces.
@@ -39,82 +28,140 @@ extension MailQueue {
     ) {
         let row = self.deliveries[slot]
         let site = outcome.facts[text: .site] ?? self.destinations[row.destination].name
-        var decoded: Envelope?
-        for line in lines {
-            let isDelivered = line.verdict.kind != .failed && line.verdict.kind != .deferred
-            if isDelivered { self.countDelivery(at: site) }
-            guard isDelivered ? self.hasFirstBounces(account) : line.verdict.saysNoSuchMailbox
-            else {
+        let lines = lines.filter { $0.verdict.kind != .deferred }
+        var addresses: [String] = []
+        if Self.isRoute(site) || self.hasFirstBounces(account)
+            || lines.contains(where: { $0.verdict.kind == .failed })
+        {
+            addresses = self.addresses(at: lines.map(\.recipient), of: row.message)
+        }
+        var run = (provider: site, deliveries: 0)
+        for (index, line) in lines.enumerated() {
+            let address = addresses.isEmpty ? nil : addresses[index]
+            if line.verdict.kind == .failed {
+                // Strangers must not be able to put an address on the list.
+                if let address, self.messages[row.message].head.envelope.isTrusted {
+                    self.recordRefusal(line.verdict, of: address, at: site, for: account)
+                }
                 continue
             }
-            let envelope = decoded ?? self.messages[row.message].contents.envelope
-            decoded = envelope
-            let address = envelope.recipients[Int(line.recipient)].address
-            if isDelivered {
-                self.noteClearedBounce(
-                    address, for: account, by: self.messages[row.message].queueID)
-                self.clearBounce(address, for: account)
-            } else if envelope.isTrusted, !self.isStopped(site) {
-                // Strangers must not be able to put an address on the list.
-                let entry = self.entry(
-                    for: address, isAutomatic: true, reason: line.verdict.reply.summary)
-                if let account {
-                    self.recordRefusal(entry, at: site, for: account)
-                } else {
-                    self.recordRefusal(entry, at: site)
-                }
+            if let address {
+                self.clearFirstRefusal(
+                    of: address, for: account, by: self.messages[row.message].queueID)
             }
+            guard self.usesWishRules else {
+                self.averageDelivery(at: site)
+                continue
+            }
+            let provider = address.map { Self.provider(of: $0, at: site) } ?? site
+            if provider != run.provider {
+                if run.deliveries > 0 { self.countDeliveries(run.deliveries, at: run.provider) }
+                run = (provider, 0)
+            }
+            run.deliveries += 1
         }
+        if run.deliveries > 0 { self.countDeliveries(run.deliveries, at: run.provider) }
+    }
+
+    private func addresses(at indexes: [UInt16], of message: UInt32) -> [String] {
+        if zip(indexes, indexes.dropFirst()).allSatisfy({ $0 < $1 }) {
+            return self.messages[message].recipients(at: indexes).map(\.address)
+        }
+        let recipients = self.messages[message].contents.envelope.recipients
+        return indexes.map { recipients[Int($0)].address }
     }
 
     /// A bounce counts like a refusal. Only mail of clients that may relay has a token.
     mutating func recordBounce(_ event: LateEvent) {
         let copy = event.copy
         let account = copy.account.managedName
-        let domain = Suppression.name(String(Recipient(address: copy.address).domain))
-        let site = copy.attempt[text: .site] ?? String(decoding: domain, as: UTF8.self)
         // Whatever its cause, the bounce shows that the delivery proved nothing.
-        self.restoreClearedBounce(copy.address, for: account, by: copy.id)
-        guard let verdict = event.verdict, verdict.saysNoSuchMailbox, !self.isStopped(site) else {
-            return
-        }
-        let entry = self.entry(for: copy.address, isAutomatic: true, reason: verdict.reply.summary)
-        guard let account else { return self.recordRefusal(entry, at: site) }
-        self.recordRefusal(entry, at: site, for: account)
+        self.restoreFirstRefusal(of: copy.address, for: account, by: copy.id)
+        guard let verdict = event.verdict else { return }
+        self.recordRefusal(
+            verdict, of: copy.address,
+            at: copy.attempt[text: .site] ?? Self.lowercaseDomain(of: copy.address), for: account,
+            deliveredAt: copy.deliveredAt)
     }
 
-    private mutating func noteClearedBounce(_ address: String, for account: String?, by id: QueueID)
-    {
-        guard self.entryLevel >= FeatureLevel.lateEvents else { return }
-        let (table, key) =
-            account.map { (AccountFirstBounce.table, AccountFirstBounce.key($0, address)) }
-            ?? (FirstBounce.table, FirstBounce.key(address))
-        guard let first = self.tables.info(in: table, key, at: self.time) else { return }
-        let firstBounce = FirstBounce(
-            hash: FirstBounce.hash(address), refusedAt: QueueTime(milliseconds: first.summary[0]))
-        self.tables.put(
-            ClearedBounce(
-                account: account ?? "", firstBounce: firstBounce, message: ClearedBounce.hash(id),
-                at: self.time
-            ))
+    private static func isRoute(_ site: String) -> Bool { site.utf8.contains(UInt8(ascii: ":")) }
+
+    /// A smart host passes on the answers of many providers, so each domain stands for itself.
+    private static func provider(of address: String, at site: String) -> String {
+        Self.isRoute(site) ? Self.lowercaseDomain(of: address) : site
     }
 
-    private mutating func restoreClearedBounce(
-        _ address: String, for account: String?, by id: QueueID
+    static func lowercaseDomain(of address: String) -> String {
+        let name = Suppression.name(String(Recipient(address: address).domain))
+        return String(decoding: name, as: UTF8.self)
+    }
+
+    /// A site that refuses one of our addresses may tell the others that mailboxes are gone.
+    private func isStopped(_ site: String) -> Bool {
+        self.pace[site: site].contains { $0.stoppedSince != .zero && $0.forgetAt > self.time }
+    }
+
+    private mutating func recordRefusal(
+        _ verdict: Verdict, of address: String, at site: String, for account: String?,
+        deliveredAt: WallTime? = nil
     ) {
-        let key = AccountFirstBounce.key(account ?? "", address)
-        guard let known = self.tables.info(in: ClearedBounce.table, key, at: self.time),
-            known.summary[1] == ClearedBounce.hash(id)
+        guard let cause = verdict.deadAddressCause, cause == .unknownMailbox || self.usesWishRules,
+            !self.isStopped(site), !self.isListed(address, for: account)
         else { return }
-        self.tables.delete(from: ClearedBounce.table, key)
-        let firstBounce = FirstBounce(
-            hash: FirstBounce.hash(address), refusedAt: QueueTime(milliseconds: known.summary[0]))
-        if let account {
-            self.tables.put(AccountFirstBounce(account: account, firstBounce: firstBounce))
-        } else {
-            self.tables.put(firstBounce)
+        var entry = self.entry(for: address, isAutomatic: true, reason: verdict.reply.summary)
+        guard self.usesTables else { return self.legacy.suppressions.refused(entry, at: site) }
+        guard let (interval, since) = self.bounceRules(for: account) else { return }
+        let first = self.firstRefusal(of: address, for: account).flatMap { $0 >= since ? $0 : nil }
+        let now = self.time
+        // Much mail to one dead address says nothing about its provider.
+        let isRepeat = first.map { now - $0 < interval } ?? false
+        guard self.usesWishRules else {
+            guard self.averageRefusal(at: site, isRepeat: isRepeat, since: since), !isRepeat else {
+                return
+            }
+            guard first == nil else { return self.addAutomatic(entry, for: account) }
+            return self.putFirstRefusal(of: address, at: now, for: account)
         }
+        guard !isRepeat else { return }
+        let lifetimes = [cause.lifetime, self.automaticLifetime].compactMap { $0 }
+        entry.expiry = lifetimes.min().map { now + $0 }
+        let refusal = AddressRefusal(
+            cause: cause, entry: entry, account: account,
+            provider: Self.provider(of: address, at: site), deliveredAt: deliveredAt)
+        self.weigh(refusal, after: first)
     }
+
+    /// Nil if refusals add nothing to that list. Refusals before `since` are no evidence.
+    private func bounceRules(for account: String?) -> (interval: Duration, since: QueueTime)? {
+        if let account {
+            let isOn = self.managedAccount(named: account)?.suppressesBadMailboxes == true
+            return isOn ? (self.accountsInterval, .zero) : nil
+        }
+        guard let settings = self.suppressionSettings,
+            settings.policy.isAutomatic || !self.usesWishRules
+        else { return nil }
+        return (settings.policy.interval, settings.automaticSince)
+    }
+
+    private func isListed(_ address: String, for account: String?) -> Bool {
+        guard let account else { return self.suppression(of: address) != nil }
+        return !self.entries(of: address, account: account, scopes: [.allMail]).isEmpty
+    }
+
+    mutating func addAutomatic(_ entry: Suppression, for account: String?) {
+        guard !self.isListed(entry.address, for: account), self.bounceRules(for: account) != nil
+        else { return }
+        if let account {
+            let row = AccountSuppression(entry, account: account, scope: .allMail, cause: .bounce)
+            guard self.tables.put(row) else { return }
+        } else {
+            guard self.tables.put(entry) else { return }
+        }
+        let (table, key) = self.placeOfFirstRefusal(of: entry.address, for: account)
+        self.tables.delete(from: table, key)
+    }
+
+    // MARK: First refusals.
 
     private func hasFirstBounces(_ account: String?) -> Bool {
         if let account {
@@ -125,76 +172,55 @@ extension MailQueue {
             : self.legacy.suppressions.evidence.hasFirstBounces
     }
 
-    private mutating func clearBounce(_ address: String, for account: String?) {
-        if let account {
-            let key = AccountFirstBounce.key(account, address)
-            return self.tables.delete(from: AccountFirstBounce.table, key)
-        }
-        guard self.usesTables else { return self.legacy.suppressions.evidence.clearBounce(address) }
-        self.tables.delete(from: FirstBounce.table, FirstBounce.key(address))
+    private func placeOfFirstRefusal(of address: String, for account: String?) -> (Table, RowKey) {
+        let name = self.storedName(of: address)
+        return account.map { (AccountFirstBounce.table, AccountFirstBounce.key($0, name)) }
+            ?? (FirstBounce.table, FirstBounce.key(name))
     }
 
-    private mutating func countDelivery(at site: String) {
-        guard self.usesTables else { return self.legacy.suppressions.evidence.delivered(at: site) }
-        guard self.tables.count(of: SiteRefusals.table) > 0 else { return }
-        let key = RowKey(number: SiteRefusals.hash(site))
-        guard var row = self.tables.row(SiteRefusals.self, key, at: self.time) else { return }
-        row.add(isRefusal: false)
-        self.tables.put(row)
-    }
-
-    /// A site that refuses one of our addresses may tell the others that mailboxes are gone.
-    private func isStopped(_ site: String) -> Bool {
-        self.pace[site: site].contains { $0.stoppedSince != .zero && $0.forgetAt > self.time }
-    }
-
-    private mutating func recordRefusal(_ entry: Suppression, at site: String) {
-        guard self.suppression(of: entry.address) == nil else { return }
-        guard self.usesTables else { return self.legacy.suppressions.refused(entry, at: site) }
-        guard let settings = self.suppressionSettings else { return }
-        let firstBounce = FirstBounce(hash: FirstBounce.hash(entry.address), refusedAt: self.time)
-        let isSecond = self.isSecondRefusal(
-            firstBounce, at: site, interval: settings.policy.interval,
-            since: settings.automaticSince)
-        if isSecond, self.tables.put(entry) { self.clearBounce(entry.address, for: nil) }
-    }
-
-    private mutating func recordRefusal(_ entry: Suppression, at site: String, for account: String)
-    {
-        guard self.managedAccount(named: account)?.suppressesBadMailboxes == true,
-            self.ownSuppression(of: entry.address, account: account, list: nil) == nil
-        else { return }
-        let firstBounce = FirstBounce(hash: FirstBounce.hash(entry.address), refusedAt: self.time)
-        let isSecond = self.isSecondRefusal(
-            AccountFirstBounce(account: account, firstBounce: firstBounce), at: site,
-            interval: self.accountsInterval, since: .zero)
-        let row = AccountSuppression(entry, account: account, scope: .allMail, cause: .bounce)
-        if isSecond, self.tables.put(row) { self.clearBounce(entry.address, for: account) }
-    }
-
-    /// Records the refusal.
-    ///
-    /// - Parameters:
-    ///   - firstBounce: the row to keep if it is the first. Its summary is the time.
-    ///   - since: earlier refusals are no evidence.
-    private mutating func isSecondRefusal<Row: TableRow>(
-        _ firstBounce: Row, at name: String, interval: Duration, since: QueueTime
-    ) -> Bool {
-        let (now, hash) = (self.time, SiteRefusals.hash(name))
-        var site = SiteRefusals(hash: hash, refusedAt: now)
-        if let known = self.tables.row(SiteRefusals.self, site.key, at: now),
-            known.refusedAt >= since
-        {
-            (site.recent, site.usual) = (known.recent, known.usual)
-        }
-        let first = self.tables.info(in: Row.table, firstBounce.key, at: now)
+    func firstRefusal(of address: String, for account: String?) -> QueueTime? {
+        let (table, key) = self.placeOfFirstRefusal(of: address, for: account)
+        return self.tables.info(in: table, key, at: self.time)
             .map { QueueTime(milliseconds: $0.summary[0]) }
-            .flatMap { $0 >= since ? $0 : nil }
-        let isSecond = first.map { now - $0 >= interval } ?? false
-        // Much mail to one dead address says nothing about its site.
-        if first == nil || isSecond { site.add(isRefusal: true) }
-        guard self.tables.put(site), !site.isSurging else { return false }
-        if first == nil { self.tables.put(firstBounce) }
-        return isSecond
+    }
+
+    mutating func putFirstRefusal(of address: String, at time: QueueTime, for account: String?) {
+        let row = FirstBounce(hash: FirstBounce.hash(self.storedName(of: address)), refusedAt: time)
+        if let account {
+            self.tables.put(AccountFirstBounce(account: account, firstBounce: row))
+        } else {
+            self.tables.put(row)
+        }
+    }
+
+    /// - Parameter id: the message that was delivered.
+    private mutating func clearFirstRefusal(
+        of address: String, for account: String?, by id: QueueID
+    ) {
+        guard self.hasFirstBounces(account) else { return }
+        guard self.usesTables else { return self.legacy.suppressions.evidence.clearBounce(address) }
+        if self.entryLevel >= FeatureLevel.lateEvents,
+            let time = self.firstRefusal(of: address, for: account)
+        {
+            let hash = FirstBounce.hash(self.storedName(of: address))
+            let row = ClearedBounce(
+                account: account ?? "", firstBounce: FirstBounce(hash: hash, refusedAt: time),
+                message: ClearedBounce.hash(id), at: self.time)
+            self.tables.put(row)
+        }
+        let (table, key) = self.placeOfFirstRefusal(of: address, for: account)
+        self.tables.delete(from: table, key)
+    }
+
+    private mutating func restoreFirstRefusal(
+        of address: String, for account: String?, by id: QueueID
+    ) {
+        let key = AccountFirstBounce.key(account ?? "", self.storedName(of: address))
+        guard let known = self.tables.info(in: ClearedBounce.table, key, at: self.time),
+            known.summary[1] == ClearedBounce.hash(id)
+        else { return }
+        self.tables.delete(from: ClearedBounce.table, key)
+        self.putFirstRefusal(
+            of: address, at: QueueTime(milliseconds: known.summary[0]), for: account)
     }
 }

@@ -52,5 +52,10 @@ extension MailQueue {
         MemberMemory.self,  // 70
         Platform.self,  // 76
         KeyUse.self,  // 77
+        ProviderPeriod.self,  // 120
+        ProviderOutages.self,  // 121
+        PendingSuppression.self,  // 122
+        BulkSenders.self,  // 123
+        LiftedEntry.self,  // 124
     ]
 }

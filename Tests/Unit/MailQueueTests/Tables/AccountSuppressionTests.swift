@@ -136,8 +136,10 @@ import Testing
 
     @Test func `a reader's wish stops list mail only, and is never evicted`() throws {
         let mail = ScreenedMail()
-        mail.rig.queue.recordOptOut(.complaint, of: "a@x.example", account: "shop", list: nil)
-        mail.rig.queue.recordOptOut(.unsubscribe, of: "b@x.example", account: "", list: "news")
+        mail.rig.queue.recordOptOut(
+            .complaint, of: "a@x.example", account: "shop", scope: .allLists)
+        mail.rig.queue.recordOptOut(
+            .unsubscribe, of: "b@x.example", account: "", scope: .list("news"))
         #expect(try mail.rig.saved(AccountSuppression.self).map(\.evictionOrder) == [nil, nil])
         mail.send(["a@x.example", "b@x.example"])
         mail.send(["a@x.example", "b@x.example"], as: nil, list: "offers")

@@ -1,6 +1,6 @@
 // The addresses that get no mail: an account's list, or the operator's.
 
-import { post } from "../core/api.js";
+import { may, post } from "../core/api.js";
 import { dialog } from "../core/dialog.js";
 import { fill, h, update } from "../core/dom.js";
 import { counted, operand, shellWord, time } from "../core/format.js";
@@ -51,10 +51,11 @@ const entriesTable = (owner, entries, empty) => table([
   { title: "Cause", cell: ({ cause }) =>
     badge(cause, cause === "complaint" ? "bad" : cause === "bounce" ? "warn" : "plain") },
   { title: "Stops", kind: "tight", cell: ({ list }) =>
-    list === null ? "all mail" : list === "*" ? "all lists" : `list ${list}` },
+    list === null ? "all mail" : list === "**" ? "bulk and unmarked" : list === "*" ? "bulk mail" : `list ${list}` },
   { title: "Since", kind: "tight", cell: ({ since }) => time(since) },
   { title: "Reason", kind: "text", cell: ({ reason }) => reason },
-  { title: "", kind: "actions", cell: entry => owner.mayChange &&
+  { title: "", kind: "actions", cell: entry =>
+    (owner.mayChange || entry.cause === "bounce" && may("lift_bounces") && !may("operate_account")) &&
     about(button("Remove", () => remove(owner, entry), "small"), entry.address) },
 ], entries, { empty });
 
@@ -63,7 +64,7 @@ async function add({ view, account }) {
   const added = await dialog({ title: "Stop mail to addresses", verb: "Add",
     body: [h("label.field", h("span", "Addresses, one on each line"),
       h("textarea", { name: "addresses", rows: 4, required: true, spellcheck: "false" })),
-    field("Reason", "reason"), field("Only for this list", "list", { hint: "Empty: all mail. *: all lists." })],
+    field("Reason", "reason"), field("Only for this list", "list", { hint: "Empty: all mail. *: all bulk mail." })],
     act: ({ addresses, reason, list }) =>
       post("/v1/suppressions/add", { account, addresses: words(addresses), reason, list }) });
   if (!added) return;

@@ -13,7 +13,7 @@ package struct ManagedAccount: Equatable, Sendable {
     /// The tables whose keys begin with the name of an account. A deletion empties them of it.
     package static let ownedTables: [Table] = [
         SigningDomain.table,
-        AccountSuppression.table, AccountFirstBounce.table, ClearedBounce.table,
+        AccountSuppression.table, AccountFirstBounce.table, ClearedBounce.table, LiftedEntry.table,
         ReportForReview.table, ReportForReviewContent.table,
         // The leader removes their progress.
         AccountWebhook.table,

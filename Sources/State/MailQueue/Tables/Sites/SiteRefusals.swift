@@ -1,5 +1,6 @@
 // SiteRefusals.swift - the table of each site's share of "no such mailbox" among its results.
 //
+// Level     only below `FeatureLevel.wishes`. Then Messages/OutageGuard takes its place.
 // See       Messages/BounceSuppression.
 
 package import Primitives
@@ -59,5 +60,28 @@ extension SiteRefusals: TableRow {
         Self(
             hash: UInt64(number), refusedAt: .zero + .seconds(generator.below(1000)),
             recent: Int64(generator.below(1000)), usual: Int64(generator.below(1000)))
+    }
+}
+
+extension MailQueue {
+    mutating func averageDelivery(at site: String) {
+        guard self.usesTables else { return self.legacy.suppressions.evidence.delivered(at: site) }
+        guard self.tables.count(of: SiteRefusals.table) > 0 else { return }
+        let key = RowKey(number: SiteRefusals.hash(site))
+        guard var row = self.tables.row(SiteRefusals.self, key, at: self.time) else { return }
+        row.add(isRefusal: false)
+        self.tables.put(row)
+    }
+
+    /// - Returns: whether the refusal is evidence.
+    mutating func averageRefusal(at name: String, isRepeat: Bool, since: QueueTime) -> Bool {
+        var site = SiteRefusals(hash: SiteRefusals.hash(name), refusedAt: self.time)
+        if let known = self.tables.row(SiteRefusals.self, site.key, at: self.time),
+            known.refusedAt >= since
+        {
+            (site.recent, site.usual) = (known.recent, known.usual)
+        }
+        if !isRepeat { site.add(isRefusal: true) }
+        return self.tables.put(site) && !site.isSurging
     }
 }

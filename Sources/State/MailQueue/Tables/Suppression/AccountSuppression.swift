@@ -2,7 +2,7 @@
 //
 // Key       account, address, scope: one prefix finds an account's rows, another an address's.
 // Limits    each account has a share. Only entries that refusals have added are ever evicted.
-// See       Deliveries/Screening (who obeys them); Docs/Guides/Suppression.md.
+// See       SuppressionLookup (who obeys them); Docs/Guides/Suppression.md.
 
 package import Primitives
 package import SMTP
@@ -66,6 +66,8 @@ package struct AccountSuppression: Hashable, Sendable {
 }
 
 extension AccountSuppression: TableRow {
+    /// Set in the summary, above the cause, if the entry has a batch.
+    static let importBit: UInt64 = 1 << 8
     package static let share = Table.Share(rowsMax: 2_000_000, assuredRows: 500)
     package static let table = Table(
         id: 44, name: "accounts' suppressed addresses", level: FeatureLevel.accountSuppression,
@@ -75,7 +77,9 @@ extension AccountSuppression: TableRow {
     package var key: RowKey { RowKey(self.account) + self.entry.key + RowKey(self.scope.text) }
     package var expiry: QueueTime? { self.entry.expiry }
     package var evictionOrder: QueueTime? { self.entry.evictionOrder }
-    package var summary: [UInt64] { [UInt64(self.cause.rawValue)] }
+    package var summary: [UInt64] {
+        [UInt64(self.cause.rawValue) | (self.entry.batch == 0 ? 0 : Self.importBit)]
+    }
 
     package func stored(over old: Self?, in entry: EntryStamp) -> Self? {
         self.entry.stored(over: nil, in: entry).map {
@@ -104,36 +108,5 @@ extension AccountSuppression: TableRow {
             entry, account: "sample \(number % 3)",
             scope: number % 2 == 0 ? .allMail : .list("news"),
             cause: entry.isAutomatic ? .bounce : .unsubscribe)
-    }
-}
-
-extension MailQueue {
-    /// Why mail of this account to `address` is stopped now; nil if it is not. Reads only memory.
-    ///
-    /// - Parameters:
-    ///   - account: a managed one ignores the automatic entries of the operator's list.
-    ///   - list: the one that the message names.
-    package func suppression(
-        of address: String, account: AccountID, list: String?
-    ) -> SuppressionCause? {
-        if let cause = self.ownSuppression(of: address, account: account.name, list: list) {
-            return cause
-        }
-        guard let entry = self.refusal(of: address) else { return nil }
-        return entry.isAutomatic ? (account.isManaged ? nil : .bounce) : .operatorEntry
-    }
-
-    func ownSuppression(of address: String, account: String, list: String?) -> SuppressionCause? {
-        guard self.tables.count(of: AccountSuppression.table, owner: account) > 0 else {
-            return nil
-        }
-        let prefix = AccountSuppression.key(account, address)
-        for scope in list.map({ [SuppressionScope.allMail, .allLists, .list($0)] }) ?? [.allMail] {
-            let key = prefix + RowKey(scope.text)
-            if let info = self.tables.info(in: AccountSuppression.table, key, at: self.time) {
-                return SuppressionCause(rawValue: UInt8(clamping: info.summary[0]))
-            }
-        }
-        return nil
     }
 }

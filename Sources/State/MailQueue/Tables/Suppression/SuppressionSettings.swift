@@ -69,6 +69,7 @@ package struct SuppressionSettings: TableRow {
 extension MailQueue {
     private static let settingsKey = RowKey("")
     private static let accountsScope = "accounts"
+    private static let lifetimeScope = "lifetime"
 
     var suppressionSettings: SuppressionSettings? {
         self.tables.row(SuppressionSettings.self, Self.settingsKey, at: self.time)
@@ -84,6 +85,20 @@ extension MailQueue {
     package func action(settingAccountsInterval interval: Duration) -> Command.Action {
         var row = SuppressionSettings(SuppressionPolicy())
         (row.scope, row.policy.interval) = (Self.accountsScope, interval)
+        return .change(TableBatch(put: row))
+    }
+
+    /// `suppression.expire_after`; nil: never.
+    package var automaticLifetime: Duration? {
+        let row = self.tables.row(
+            SuppressionSettings.self, RowKey(Self.lifetimeScope), at: self.time)
+        return row.flatMap { $0.policy.interval > .zero ? $0.policy.interval : nil }
+    }
+
+    package func action(settingAutomaticLifetime lifetime: Duration) -> Command.Action {
+        var row = SuppressionSettings(SuppressionPolicy())
+        row.scope = Self.lifetimeScope
+        row.policy.interval = lifetime
         return .change(TableBatch(put: row))
     }
 

@@ -1,0 +1,23 @@
+// SuppressionNotes.swift - what the status says about refusals that suppress no address.
+
+import MailQueue
+import Primitives
+import Tables
+
+extension StatusReason {
+    /// Providers that the status names.
+    private static let outagesMax = 3
+
+    static func onIgnoredRefusals(_ queue: borrowing MailQueue, at now: QueueTime) -> [Self] {
+        let outages = queue.tables.rows(ProviderOutages.self, at: now).all().compactMap { row in
+            row.recentRefusals(at: now).map { (provider: row.provider, count: $0) }
+        }
+        return outages.sorted { $0.count > $1.count }.prefix(Self.outagesMax).map {
+            Self(
+                .refusalsIgnored,
+                "\($0.provider) has refused nearly all recipients, as in an outage; "
+                    + "suppression has ignored \($0.count) refusals",
+                remedy: "if these mailboxes are really gone: posthouse suppress add")
+        }
+    }
+}

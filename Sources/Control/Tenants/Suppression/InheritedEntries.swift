@@ -1,0 +1,73 @@
+// InheritedEntries.swift - shows and removes the entries from before a sender changed its account.
+//
+// Never     changes the former account's list, or shows its texts.
+// See       MailQueue/Tables/Suppression/BulkSenders and LiftedEntry.
+
+import Cluster
+import MailQueue
+import Primitives
+import SMTP
+import Tables
+
+extension SuppressionService {
+    /// Entries of one address in one former list that are shown.
+    private static let inheritedEntriesMax = 100
+
+    func inheritedEntries(of address: String, account: String) async throws(NodeError)
+        -> [SuppressionEntry]
+    {
+        let formers = await self.node.peek { queue, _ in
+            queue.formerAccounts(of: account, sender: nil)
+        }
+        var entries: [SuppressionEntry] = []
+        for former in formers {
+            for name in await self.storedNames(of: [address], in: .account(former, keyID: "")) {
+                let page = try await self.node.tables.page(
+                    AccountSuppression.self, prefix: AccountSuppression.key(former, name),
+                    after: nil, limit: Self.inheritedEntriesMax)
+                for found in page.rows where found.row.cause != .bounce {
+                    let isLifted = await self.node.peek { queue, _ in
+                        queue.isLifted(found.version, by: account)
+                    }
+                    guard !isLifted else { continue }
+                    entries.append(
+                        SuppressionEntry(
+                            address: address, scope: found.row.scope, cause: found.row.cause,
+                            reason: "From the sender's former account; stops only bulk mail",
+                            since: found.row.entry.listedAt ?? WallTime(milliseconds: 0)))
+                }
+            }
+        }
+        return entries
+    }
+
+    /// - Returns: how many entries no longer hold for the account.
+    func liftInherited(
+        _ addresses: [String], _ scope: SuppressionScope, account: String, by keyID: String
+    ) async throws(NodeError) -> Int {
+        let versions = await self.node.peek { queue, _ in
+            var versions: [RowVersion] = []
+            for former in queue.formerAccounts(of: account, sender: nil) {
+                for address in addresses {
+                    for entry in queue.entries(of: address, account: former, scopes: [scope])
+                    where entry.suppressionCause != .bounce
+                        && !queue.isLifted(entry.version, by: account)
+                    {
+                        versions.append(entry.version)
+                    }
+                }
+            }
+            return versions
+        }
+        let step = TableBatch.changesMax / 2
+        for start in stride(from: 0, to: versions.count, by: step) {
+            var batch = TableBatch()
+            for version in versions[start...].prefix(step) {
+                batch.put(LiftedEntry(version, by: account))
+                batch.put(LiftedEntry(version, by: nil))
+            }
+            _ = try await self.node.tables.commit(batch, by: keyID)
+        }
+        return versions.count
+    }
+}

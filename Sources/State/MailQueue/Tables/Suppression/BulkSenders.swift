@@ -1,0 +1,95 @@
+// BulkSenders.swift - the table of the accounts under which a domain has sent bulk mail.
+//
+// Why       entries belong to an account, but a reader has left a sender. If a domain's bulk mail
+//           comes from another kind of account, its sender has moved, and inherits the entries.
+// Never     joins two accounts of one kind: those are different senders.
+// See       SuppressionLookup; LiftedEntry; Docs/Internals/Delivery.md#suppression.
+
+package import Primitives
+package import Tables
+
+package struct BulkSenders: TableRow {
+    package static let table = Table(
+        id: 123, name: "senders of bulk mail", level: FeatureLevel.wishes, rowsMax: 20_000,
+        kind: .resident(bytesMax: 8 << 20), backup: .included)
+    static let accountsMax = 32
+
+    /// That of the envelope's sender.
+    let domain: String
+    var accounts: [AccountID] = []
+
+    init(domain: String) { self.domain = domain }
+
+    package var key: RowKey { RowKey(self.domain) }
+
+    package func encode(into writer: inout ByteWriter) {
+        writer.varint(self.accounts.count)
+        for account in self.accounts {
+            writer.string(account.name)
+            writer.varint(account.storedIndex)
+        }
+    }
+
+    package init(key: inout KeyReader, from reader: inout ByteReader) throws(CodecError) {
+        self.init(domain: try key.text())
+        for _ in 0..<(try reader.count(atMost: Self.accountsMax)) {
+            self.accounts.append(
+                AccountID(name: try reader.string(), storedIndex: try reader.varint()))
+        }
+    }
+
+    package static func sample(_ number: Int, _ generator: inout Generator) -> Self {
+        var row = Self(domain: "\(number).sample.invalid")
+        row.accounts = [.configured("sample \(generator.below(1000))")]
+        return row
+    }
+}
+
+extension MailQueue {
+    /// Notes that the account sends bulk mail from this address.
+    ///
+    /// - Parameter hasWishes: it has entries to pass on. Otherwise it only joins a known domain.
+    mutating func noteBulkSender(_ sender: String, of account: AccountID, hasWishes: Bool) {
+        let domain = Self.lowercaseDomain(of: sender)
+        guard self.usesWishRules, !domain.isEmpty else { return }
+        let known = self.tables.row(BulkSenders.self, RowKey(domain), at: self.time)
+        // Managed accounts leave half of the table to the operator's own senders.
+        let isCrowded = self.tables.count(of: BulkSenders.table) >= BulkSenders.table.rowsMax / 2
+        guard known != nil || hasWishes && !(account.isManaged && isCrowded) else { return }
+        var row = known ?? BulkSenders(domain: domain)
+        guard !row.accounts.contains(account), row.accounts.count < BulkSenders.accountsMax else {
+            return
+        }
+        row.accounts.append(account)
+        self.tables.put(row)
+    }
+
+    /// The names of the accounts whose entries for bulk mail also hold for this one.
+    ///
+    /// - Parameter sender: that of a message; nil for all that the account has used.
+    package func formerAccounts(of name: String, sender: String?) -> [String] {
+        guard self.usesWishRules else { return [] }
+        let account = self.currentAccount(named: name)
+        var others: [AccountID] = account.isManaged ? [] : [.noAccount]
+        if let sender {
+            let key = RowKey(Self.lowercaseDomain(of: sender))
+            others += self.tables.row(BulkSenders.self, key, at: self.time)?.accounts ?? []
+        } else {
+            for row in self.tables.rows(BulkSenders.self, at: self.time).all()
+            where row.accounts.contains(account) {
+                others += row.accounts
+            }
+        }
+        var names: [String] = []
+        for other in others where other.name != name && !names.contains(other.name) {
+            let now = self.currentAccount(named: other.name)
+            let isOtherKind = now.isManaged != account.isManaged || now.name.isEmpty != name.isEmpty
+            if isOtherKind, now == other || !other.isManaged { names.append(other.name) }
+        }
+        return names
+    }
+
+    private func currentAccount(named name: String) -> AccountID {
+        AccountID(name: name, createdIndex: self.managedAccount(named: name)?.createdIndex)
+    }
+}

@@ -1,0 +1,84 @@
+// SuppressionLookup.swift - the one rule that says whether an entry stops a message.
+//
+// Cost      it reads only memory: one key for each scope, in each list that has entries.
+// See       Deliveries/Screening (when it is asked); Docs/Guides/Suppression.md.
+
+import Primitives
+package import SMTP
+package import Tables
+
+extension SuppressibleMail {
+    var isListMail: Bool { self.list != nil || self.mark == .bulk }
+
+    /// The scopes that stop it, the widest first.
+    var scopes: [SuppressionScope] {
+        if let list {
+            let contactList = self.hasTopic ? [String(list.prefix { $0 != "." })] : []
+            let lists = (contactList + [list]).map(SuppressionScope.list)
+            return [.allMail, .unmarked, .allLists] + lists
+        }
+        switch self.mark {
+        case .bulk: return [.allMail, .unmarked, .allLists]
+        case nil: return [.allMail, .unmarked]
+        case .transactional: return [.allMail]
+        }
+    }
+}
+
+extension RowInfo {
+    /// For a row of `AccountSuppression`.
+    package var suppressionCause: SuppressionCause? {
+        SuppressionCause(rawValue: UInt8(truncatingIfNeeded: self.summary[0]))
+    }
+
+    var isOfImport: Bool { self.summary[0] & AccountSuppression.importBit != 0 }
+}
+
+extension MailQueue {
+    /// Why such mail to `address` is stopped now; nil if it is not.
+    package func suppression(of address: String, for mail: SuppressibleMail) -> SuppressionCause? {
+        if let cause = self.accountSuppression(of: address, for: mail) { return cause }
+        guard let entry = self.refusal(of: address) else { return nil }
+        return entry.isAutomatic ? (mail.account.isManaged ? nil : .bounce) : .operatorEntry
+    }
+
+    /// Without the operator's list.
+    func accountSuppression(of address: String, for mail: SuppressibleMail) -> SuppressionCause? {
+        let account = mail.account.name
+        // Below that level, the queue does not learn a message's mark.
+        let scopes = self.usesWishRules || mail.list != nil ? mail.scopes : [.allMail]
+        if let own = self.entries(of: address, account: account, scopes: scopes).first {
+            return own.suppressionCause
+        }
+        guard mail.isListMail else { return nil }
+        for former in self.formerAccounts(of: account, sender: mail.sender) {
+            for entry in self.entries(of: address, account: former, scopes: scopes)
+            where entry.suppressionCause != .bounce && !self.isLifted(entry.version, by: account) {
+                return entry.suppressionCause
+            }
+        }
+        return nil
+    }
+
+    /// The address's entries in one account's list, under all its names.
+    package func entries(of address: String, account: String, scopes: [SuppressionScope])
+        -> [RowInfo]
+    {
+        guard self.hasEntries(account) else { return [] }
+        var found: [RowInfo] = []
+        for name in self.storedNames(of: address, account: account) {
+            let prefix = AccountSuppression.key(account, name)
+            for scope in scopes {
+                let key = prefix + RowKey(scope.text)
+                if let info = self.tables.info(in: AccountSuppression.table, key, at: self.time) {
+                    found.append(info)
+                }
+            }
+        }
+        return found
+    }
+
+    func hasEntries(_ account: String) -> Bool {
+        self.tables.count(of: AccountSuppression.table, owner: account) > 0
+    }
+}
