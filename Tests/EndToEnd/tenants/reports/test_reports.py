@@ -88,11 +88,11 @@ def test_complaints(rig: ReportRig) -> None:
     rig.equal("the event", [(one["event"], one["reason"], one["meta"]) for one in rig.late(news)],
               [("complained", "abuse", {"issue": 3})])
     rig.equal("entries", (entries(shop), entries(club)), (
-        [(news.recipients[0], "news", "complaint"), (plain.recipients[0], "*", "complaint")], []))
+        [(news.recipients[0], "news", "complaint"), (plain.recipients[0], "**", "complaint")], []))
     rig.equal("mail passed on", rig.passed_on(shop), [])
     rig.post(shop, news.recipients[0], list="news")
     rig.equal("the next issue", rig.relay.wait_for_event(event="suppressed")["reason"], "complaint")
-    rig.sent(shop, plain.recipients[0])
+    rig.sent(shop, plain.recipients[0], stream="transactional")
     rig.sent(club, news.recipients[0], list="news")
     with rig.case("an old complaint does not return"):
         shop.request("/v1/suppressions/remove", {"addresses": news.recipients, "list": "news"})
@@ -113,7 +113,7 @@ def test_complaints(rig: ReportRig) -> None:
         rig.equal("events without its field", rig.late(mail), [])
         field = f"X-HmXmrOriginalRecipient: {mail.recipients[0]}\r\n".encode()
         rig.accepted(rig.bring(field + mail.content, COMPLAINTS))
-        rig.equal("entries", entries(club), [(mail.recipients[0], "*", "complaint")])
+        rig.equal("entries", entries(club), [(mail.recipients[0], "**", "complaint")])
 
 
 def test_forgotten(rig: ReportRig) -> None:

@@ -51,6 +51,15 @@ def suppression(rig: SESRig, own: Any, other: Any) -> None:
     own.delete_suppressed_destination(EmailAddress=odd)
     rig.fails(ABSENT, "", own.get_suppressed_destination, EmailAddress=odd)
     rig.equal("the audit log", len(rig.relay.ask("audit --action SuppressedDest")["entries"]), 7)
+    with rig.case("the entry of a complaint, and one for a contact list"):
+        for scope in ("**", "news"):
+            rig.relay.command("suppress", "add", odd, "--account", "shop", "--list", scope)
+        rig.equal("the list", listed(), [odd, *plain])
+        own.delete_suppressed_destination(EmailAddress=odd)
+        rig.equal("the list", listed(), plain)
+        own.send_email(**simple(odd),
+                       ListManagementOptions={"ContactListName": "news", "TopicName": "sport"})
+        wait_for("the topic's event", lambda: rig.relay.events(event="suppressed")[1:])
 
 
 def identities(rig: SESRig, own: Any, other: Any) -> None:
