@@ -26,6 +26,8 @@ final class ConnectionQuotaBoard: Sendable {
 
     func giveBack(_ destination: String) { self.counter.withLock { $0.giveBack(destination) } }
 
+    var total: Int { self.counter.withLock { $0.total } }
+
     func report(isFull: Bool, nodeLimit: Int) -> (base: UInt32, baseOpen: UInt32, rows: [HeldShare])
     {
         self.counter.withLock { $0.report(isFull: isFull, nodeLimit: nodeLimit) }

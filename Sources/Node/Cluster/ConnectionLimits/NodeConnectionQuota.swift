@@ -69,6 +69,8 @@ final class NodeConnectionQuota: @unchecked Sendable {
 
     // MARK: Every node.
 
+    var isUnderused: Bool { 2 * self.board.total < self.context.clusterSettings.nodeConnections }
+
     /// Builds this node's renewal request.
     func renewal(of session: SessionID, sentAt: Instant) -> Renewal {
         let term = self.context.machine.term

@@ -131,6 +131,7 @@ extension Node {
         vitals.figures["deferred_per_minute"] = UInt64(self.rates.deferred.perSecond * 60)
         vitals.figures["failed_per_minute"] = UInt64(self.rates.bounced.perSecond * 60)
         vitals.figures[LeasePlacement.figure] = UInt64(self.context.clusterSettings.nodeConnections)
+        vitals.figures[LeasePlacement.underusedFigure] = self.connectionQuota.isUnderused ? 1 : nil
         vitals.eachSecond(now)
     }
 }

@@ -16,6 +16,8 @@ import Storage
 struct LeasePlacement {
     /// The name of `delivery.connections` in `NodeVitals.figures`.
     static let figure = "max_connections"
+    /// Present while less than half of those are open.
+    static let underusedFigure = "underused"
     /// How long the view of the peers is used, unless one is lost or slow.
     fileprivate static let viewAge = Duration.milliseconds(100)
 
@@ -51,6 +53,9 @@ extension NodeContext {
         }
         for name in spreading.routes.keys {
             spreading.nodeConnections[name] = self.vitals.figure(LeasePlacement.figure, of: name)
+            if self.vitals.figure(LeasePlacement.underusedFigure, of: name) != nil {
+                spreading.underused.insert(name)
+            }
         }
         self.placement.view = (spreading, now + LeasePlacement.viewAge)
         return spreading

@@ -57,6 +57,7 @@ extension MailQueue {
         let present = offers[index]
         guard let best = choice.best(of: offers), best.session != own else { return nil }
         if present.isSaturated, !best.isSaturated { return best.session }
+        if best.isUnderused, !present.isUnderused { return best.session }
         let isIdle =
             best.siteLeases < Self.stockedLeases * best.addresses
             && 2 * best.siteLeases * present.addresses < present.siteLeases * best.addresses

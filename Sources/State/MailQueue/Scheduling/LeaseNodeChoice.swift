@@ -18,6 +18,8 @@ package struct Spreading: Sendable {
     package var connections: [String: Int] = [:]
     /// What each node may open in all. Its credit tells only what it might at its start.
     package var nodeConnections: [NodeName: UInt64] = [:]
+    /// The nodes that lately had less than half of that open.
+    package var underused: Set<NodeName> = []
 
     package init() {}
 
@@ -130,6 +132,8 @@ extension MailQueue {
         let connections = spreading.nodeConnections[name] ?? UInt64.max
         offer.isSaturated =
             2 * leases >= self.sessions[offer.session].credit || leases >= connections
+        offer.isUnderused =
+            offer.isSaturated && mail.hasWaited && spreading.underused.contains(name)
         offer.isSpared = name == spreading.sparedNode
     }
 

@@ -32,6 +32,9 @@ struct NodeOffer: Equatable {
     var load = 0
     /// It has at least as many leases as it may have connections.
     var isSaturated = false
+    /// Yet most of its connections are unused, since those leases wait for their providers. That is
+    /// known late, so it counts only for mail that has waited.
+    var isUnderused = false
     /// It leads a large cluster.
     var isSpared = false
 
@@ -71,6 +74,7 @@ struct NodeChoice {
         var offers = all
         offers.prefer { $0.configuration == nearest.configuration }
         offers.prefer { !$0.isSaturated }
+        offers.prefer { $0.isUnderused }
         if let shared, shared.connections < offers.count {
             if !self.isBusy, offers.contains(nearest) { return nearest }
             offers.sort { $0.rank(for: shared.key) > $1.rank(for: shared.key) }

@@ -23,6 +23,11 @@ package struct ConnectionQuotaCounter: Sendable {
 
     package func share(of destination: String) -> UInt32 { self.table.share(of: destination) }
 
+    /// All open connections. A `PaceShare` counts some of them again.
+    package var total: Int {
+        self.open.reduce(0) { $0 + (PaceShare.isOwn($1.key) ? 0 : Int($1.value)) }
+    }
+
     /// Acquires a connection slot, if the share has one left.
     package mutating func acquire(_ destination: String) -> Bool {
         let open = self.open[destination] ?? 0
@@ -58,7 +63,7 @@ package struct ConnectionQuotaCounter: Sendable {
     ) -> (base: UInt32, baseOpen: UInt32, rows: [HeldShare]) {
         var rest = self.open
         var rows: [HeldShare] = []
-        let total = self.open.reduce(0) { $0 + (PaceShare.isOwn($1.key) ? 0 : Int($1.value)) }
+        let total = self.total
         for row in self.table.rows {
             let open = rest.removeValue(forKey: row.destination) ?? 0
             let isSaid = isFull || open > row.share || self.requests.contains(row.destination)

@@ -234,6 +234,17 @@ struct SpreadingTests {
         #expect(fleet.leases == [4, 6])
     }
 
+    @Test func `among nodes with many leases, one with unused connections takes more`() {
+        let fleet = Fleet(2)
+        fleet.rules.spreading?.nodeConnections = ["n0": 3, "n1": 3]
+        fleet.accept(10)
+        #expect(fleet.move() == 0)
+        fleet.rules.spreading?.underused = ["n0"]
+        #expect(fleet.move() == 4)
+        #expect(fleet.leases == [7, 3])
+        #expect(fleet.move() == 0)
+    }
+
     @Test func `a site with one connection does not wait for a node that has none free`() {
         let fleet = Fleet(3, credit: 12)
         fleet.rules.spreading?.connections["big.example"] = 1
