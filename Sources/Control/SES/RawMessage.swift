@@ -1,6 +1,6 @@
 // RawMessage.swift - what the header of a whole message tells SES, and the message without that.
 //
-// Gives     content without Bcc, Return-Path and the X-SES- fields. All else stays as it is.
+// Gives     content without Bcc and Return-Path. Admission reads the X-SES- fields.
 
 import Primitives
 import SMTP
@@ -46,21 +46,6 @@ struct RawMessage {
         return addresses
     }
 
-    /// The parts of `a=1, b=2` or `a; b=2`. A part without `=` has no name.
-    func options(in name: String) -> [(name: String, value: String)] {
-        self.values(name).flatMap { $0.split { ",;".utf8.contains($0) } }
-            .filter { !$0.trimmed.isEmpty }
-            .map { part in
-                let sign = part.firstIndex(of: UInt8(ascii: "="))
-                let name = sign.map { part[..<$0].trimmed } ?? []
-                let value = sign.map { part[($0 + 1)...] } ?? part
-                return (
-                    String(decoding: name, as: UTF8.self),
-                    String(decoding: value.trimmed, as: UTF8.self)
-                )
-            }
-    }
-
     /// `from` and `replyTo` are whole fields, or empty. `replyTo` replaces the message's own.
     func content(from: [UInt8], replyTo: [UInt8]) -> ByteBuffer {
         var content = ByteBuffer()
@@ -80,6 +65,6 @@ struct RawMessage {
     }
 
     private static func isRemoved(_ name: String) -> Bool {
-        name == "bcc" || name == "return-path" || name.hasPrefix("x-ses-")
+        name == "bcc" || name == "return-path"
     }
 }

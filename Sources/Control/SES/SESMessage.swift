@@ -16,14 +16,15 @@ package struct SESMessage: Sendable {
         "FeedbackForwardingEmailAddressIdentityArn",
     ]
 
+    /// Gets the bounces. As at Amazon, they come to us first, and are passed on.
     package private(set) var sender = ""
     package private(set) var recipients: [String] = []
-    package private(set) var hasStatedReturnPath = false
     /// Then `content` has the client's line ends.
     package private(set) var isRaw = false
     package private(set) var content = ByteBuffer()
     package private(set) var tags = MessageTags()
     package private(set) var list: String?
+    package private(set) var hasTopic = false
 
     /// - Parameter limit: bytes of the message.
     package init(sendEmail members: inout Members, limit: Int) throws(SESError) {
@@ -54,8 +55,12 @@ package struct SESMessage: Sendable {
         var draft = try self.readCommon(
             &members, from: "FromEmailAddress", returnPath: "FeedbackForwardingEmailAddress",
             tags: "EmailTags")
-        self.list = try members.object("ListManagementOptions") { options throws(SESError) in
-            try Self.list(options.requiredText("ContactListName"), options.text("TopicName"))
+        let names = try members.object("ListManagementOptions") { options throws(SESError) in
+            (try options.requiredText("ContactListName"), try options.text("TopicName"))
+        }
+        if let (contactList, topic) = names {
+            self.list = try Self.list(contactList, topic)
+            self.hasTopic = topic?.isEmpty == false
         }
         let raw: RawMessage?? = try members.object("Content") { content throws(SESError) in
             guard !content.has("Template") else {
@@ -107,29 +112,20 @@ package struct SESMessage: Sendable {
         do { try self.tags.add(name: name, value: value) } catch { throw SESError(error) }
     }
 
-    /// A reader leaves one topic and keeps the others, so each topic is a list.
     private static func list(_ contactList: String, _ topic: String?) throws(SESError) -> String {
-        let topic = topic.flatMap { $0.isEmpty ? nil : ".\($0)" } ?? ""
-        guard !contactList.isEmpty, let name = MailList.name(contactList + topic) else {
+        guard let name = MailList.name(contactList: contactList, topic: topic) else {
             throw .invalid("ContactListName, a dot and TopicName together take \(MailList.rule)")
         }
         return name
     }
 
     private mutating func compose(_ draft: MessageDraft, limit: Int) throws(SESError) {
-        self.hasStatedReturnPath = draft.returnPath != nil
         do {
             (self.sender, self.recipients, self.content) = try draft.compose(limit: limit)
         } catch {
             throw SESError(error)
         }
         guard !self.recipients.isEmpty else { throw .invalid("Destination has no address") }
-        // Amazon would put a link there. Readers would get one that leads nowhere.
-        let mark = "{{amazonSESUnsubscribeUrl}}".utf8
-        let texts = self.list == nil ? [] : [draft.text, draft.html].compactMap(\.self)
-        if texts.contains(where: { $0.utf8.contains(mark) }) {
-            throw .invalid("Body has {{amazonSESUnsubscribeUrl}}, which Posthouse does not fill in")
-        }
     }
 
     /// - Parameter envelope: the addresses that the request states.
@@ -142,7 +138,7 @@ package struct SESMessage: Sendable {
             guard let sender = stated ?? authors.first else {
                 throw .invalid("the raw message has no From, and the request names no sender")
             }
-            (envelope.from, self.hasStatedReturnPath) = (sender, stated != nil)
+            envelope.from = sender
         }
         if envelope.to.isEmpty, envelope.cc.isEmpty, envelope.bcc.isEmpty {
             for name in ["To", "Cc", "Bcc"] { envelope.to += try raw.addresses(in: name) }
@@ -158,24 +154,7 @@ package struct SESMessage: Sendable {
         guard !self.recipients.isEmpty else {
             throw .invalid("the request names no destination, and the raw message has no To")
         }
-        try self.readOptions(of: raw)
         self.isRaw = true
-        if envelope.returnPath != nil { self.hasStatedReturnPath = true }
-    }
-
-    private mutating func readOptions(of raw: RawMessage) throws(SESError) {
-        if self.tags.isEmpty {
-            for (name, value) in raw.options(in: "x-ses-message-tags") {
-                try self.addTag(name, value)
-            }
-        }
-        let options = raw.options(in: "x-ses-list-management-options")
-        guard self.list == nil, !options.isEmpty else { return }
-        // Amazon's form is `NAME; topic=T`. Laravel and Symfony write the members' names.
-        func value(_ names: String...) -> String? {
-            options.first { names.contains($0.name.lowercased()) }?.value
-        }
-        self.list = try Self.list(value("", "contactlistname") ?? "", value("topic", "topicname"))
     }
 }
 

@@ -1,7 +1,8 @@
 // SignatureV4.swift - reads and checks the signature with which AWS SDKs prove a key's secret.
 //
 // Order     `init` checks all that needs neither the secret nor the body.
-// Standard  AWS Signature Version 4, in the field Authorization. The service is `ses`.
+// Standard  AWS Signature Version 4, in the field Authorization.
+// Rule      any region and service will do: small clients take both from the host's name.
 // See       Docs/Internals/Reception.md#ses.
 
 package import API
@@ -52,7 +53,8 @@ package struct SignatureV4: Sendable {
     package enum Limit {
         /// Between the client's clock and ours.
         package static let skew = Duration.seconds(15 * 60)
-        package static let regionBytes = 64
+        /// The size limit of the region, and of the service.
+        package static let scopeNameBytes = 64
         package static let signedFields = 64
     }
 
@@ -81,7 +83,7 @@ package struct SignatureV4: Sendable {
                 "Authorization takes \(Self.algorithm) with Credential, SignedHeaders and Signature"
             )
         }
-        guard credential[2].utf8.count <= Limit.regionBytes, credential[3] == "ses",
+        guard credential[2...3].allSatisfy({ $0.utf8.count <= Limit.scopeNameBytes }),
             credential[4] == "aws4_request"
         else { throw Self.malformed("Credential takes KEY/DAY/REGION/ses/aws4_request") }
         guard names.contains("host"), names.contains("x-amz-date"),

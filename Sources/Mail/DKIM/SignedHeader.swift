@@ -2,7 +2,8 @@
 //
 // Takes     a message from its first byte, in pieces of any size; line ends are CRLF.
 // Limits    `Limit`, for the fields that are kept. Other fields cost no memory.
-// Standard  RFC 6376 §3.4.1, §3.4.2, §5.4; RFC 8058 §4 (both List-Unsubscribe fields).
+// Standard  RFC 6376 §3.4.1, §3.4.2, §5.4; RFC 8058 §4 (both List-Unsubscribe fields);
+//           RFC 9477 §3.1 (both CFBL fields).
 
 import Primitives
 import SMTP
@@ -23,7 +24,7 @@ package struct SignedHeader: Sendable {
         ["from", "reply-to", "subject", "to", "cc", "date", "message-id"].map { ($0, .always) }
         + [
             "mime-version", "content-type", "content-transfer-encoding", "in-reply-to",
-            "references",
+            "references", "cfbl-address", "cfbl-feedback-id",
         ]
         .map { ($0, .ifPresent) }
         + [

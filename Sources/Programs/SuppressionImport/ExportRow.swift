@@ -6,6 +6,8 @@
 // Never     suppresses a row whose state it does not understand.
 // See       Docs/Guides/Suppression.md, which lists the exports.
 
+import SMTP
+
 /// What a column of a table, or a member of a JSON object, means.
 enum ExportField: Equatable {
     /// If a row has several addresses, the one with the lowest rank is taken.
@@ -21,12 +23,21 @@ enum ExportField: Equatable {
     case subscription
     /// Only Mailchimp's CSV has it. There, any status or flag is a field of the sender's own.
     case mailchimpID
+    /// The kind of row: a reason, which may also say that the address still gets mail.
+    case type
+    /// As `suppress export` writes them.
+    case list, cause, expires, automatic
+    /// Describes the person or the refusal, and decides nothing.
+    case other
 
     /// Case, spaces and punctuation do not matter.
     init?(title: some StringProtocol) {
         guard let field = Self.byTitle[Self.normalized(title)] else { return nil }
         self = field
     }
+
+    /// Between the reasons proper and the details.
+    static let typeRank = 11
 
     var addressRank: Int? { if case .address(let rank) = self { rank } else { nil } }
 
@@ -51,16 +62,24 @@ enum ExportField: Equatable {
             "active": .active, "isactive": .active, "subscribed": .active,
             "subscribedtoemails": .active,
             "memberrating": .subscription, "optintime": .subscription, "leid": .mailchimpID,
+            "type": .type, "bouncetype": .type, "list": .list, "cause": .cause,
+            "expires": .expires, "automatic": .automatic,
         ]
+        let others = [
+            "name", "firstname", "lastname", "fullname", "id", "ip", "code", "count", "groupid",
+            "company", "phone", "city", "country", "language", "subject", "note", "notes", "why",
+            "comment",
+        ]
+        for title in others { fields[title] = .other }
         let reasons = [
             "suppressionreason", "reason", "error", "unsubreasonother", "unsubreason",
-            "unsubscribereason", "type", "details", "detail", "description", "groupname",
+            "unsubscribereason", "details", "detail", "description", "groupname",
         ]
         let times = [
             "suppressedat", "bouncedat", "lastupdatetime", "changedat", "lastchanged", "createdat",
             "created", "since", "timestamp", "date", "time",
         ]
-        for (rank, title) in reasons.enumerated() { fields[title] = .reason(rank: rank) }
+        for (rank, title) in reasons.enumerated() { fields[title] = .reason(rank: 2 * rank) }
         for (rank, title) in times.enumerated() { fields[title] = .time(rank: rank) }
         return fields
     }()
@@ -80,7 +99,19 @@ struct ExportRow {
     var address = ""
     /// Why the row cannot be read at all.
     var fault: String?
+    /// The cells whose meaning is not known.
+    private(set) var unknownCells: [(title: String, value: String)] = []
+    /// The titles of `ColumnRules` that the row has.
+    private(set) var ruledTitles: [String] = []
+    /// Nil without such a column.
+    private(set) var list: String?
+    private(set) var expires = ""
+    private(set) var isAutomatic = false
 
+    private var statedCause: SuppressionCause?
+    private var impliedCause: SuppressionCause?
+    /// A status says that mail has bounced; another column may say that this will pass.
+    private var hasBounced = false, isPassing = false
     private var detail = (rank: Int.max, text: "")
     private var date = (rank: Int.max, text: "")
     private var label = ""
@@ -101,8 +132,17 @@ struct ExportRow {
         [self.label, self.detail.text].filter { !$0.isEmpty }.joined(separator: ": ")
     }
 
+    var cause: SuppressionCause? { self.statedCause ?? self.impliedCause }
+
+    /// It is an entry of one of our lists.
+    var isOwn: Bool { self.statedCause != nil && self.list != nil }
+
+    /// A known column says outright that the address gets no more mail.
+    var isDecided: Bool { self.isOwn || self.isStopped || self.seemsStopped }
+
     var verdict: Verdict {
-        if self.isStopped {
+        if self.isOwn, !self.isActive, !self.seemsActive { return .suppress }
+        if self.isStopped || self.hasBounced && !self.isPassing {
             guard self.isOfMailchimp, !self.seemsStopped else { return .suppress }
             return .unclear("the row is inactive, yet has neither unsubscribed nor bounced")
         }
@@ -113,7 +153,7 @@ struct ExportRow {
         }
         if self.seemsStopped { return .suppress }
         if let unknown { return .unclear("the state \"\(unknown)\" is not known") }
-        return self.seemsActive ? .active : .suppress
+        return self.seemsActive || self.isPassing ? .active : .suppress
     }
 
     static func isStatus(_ text: String) -> Bool {
@@ -121,14 +161,56 @@ struct ExportRow {
         return Self.stoppedWords.contains(word) || Self.activeWords.contains(word)
     }
 
+    static func isFlag(_ text: String) -> Bool { Self.flags[text] != nil }
+
     /// - Parameter value: trimmed.
-    mutating func set(_ field: ExportField, to value: String) {
+    mutating func take(
+        _ value: String, titled title: String, as field: ExportField?, by rules: ColumnRules
+    ) {
+        if let (name, stopping) = rules.rule(for: title) {
+            self.ruledTitles.append(name)
+            guard !stopping.isEmpty else { return }
+            if stopping.contains(ColumnRules.kind(of: value)) {
+                (self.isStopped, self.seemsStopped) = (true, true)
+            } else {
+                (self.seemsActive, self.isPassing) = (true, true)
+            }
+            switch field {
+            case .status?: self.imply(value)
+            case .stopped?, .active?, nil: break
+            case let field?: self.set(field, to: value)
+            }
+            return
+        }
+        if field == nil || field == .type { self.unknownCells.append((title, value)) }
+        if let field { self.set(field, to: value) }
+    }
+
+    private mutating func imply(_ value: String) {
+        guard value.utf8.count <= ColumnRules.wordBytesMax else { return }
+        let word = ExportField.normalized(value)
+        if Self.passingWords.contains(word) { self.isPassing = true }
+        // A reader's wish weighs more than a bounce, which support staff may lift.
+        if self.impliedCause == nil || self.impliedCause == .bounce, let cause = Self.causes[word] {
+            self.impliedCause = cause
+        }
+    }
+
+    private mutating func set(_ field: ExportField, to value: String) {
         switch field {
-        case .address: break
+        case .address, .other: break
+        case .list: self.list = value
+        case .expires: self.expires = value
+        case .automatic: self.isAutomatic = Self.flags[value.lowercased()] == true
+        case .cause:
+            let label = value.lowercased()
+            self.statedCause = SuppressionCause.allCases.first { $0.label == label }
+            if self.statedCause == nil { self.set(.type, to: value) }
+        case .type: self.set(.reason(rank: ExportField.typeRank), to: value)
         case .reason(let rank):
             guard !value.isEmpty else { break }
             if rank < self.detail.rank { self.detail = (rank, value) }
-            if Self.passingWords.contains(ExportField.normalized(value)) { self.seemsActive = true }
+            self.imply(value)
         case .time(let rank):
             if !value.isEmpty, rank < self.date.rank { self.date = (rank, value) }
         case .status: self.setStatus(value)
@@ -143,7 +225,10 @@ struct ExportRow {
 
     private mutating func setStatus(_ value: String) {
         let word = ExportField.normalized(value)
-        if Self.stoppedWords.contains(word) {
+        self.imply(Self.isReplyCode(word) ? "bounce" : value)
+        if word == "bounce" || word == "bounced" {
+            (self.hasBounced, self.label) = (true, value)
+        } else if Self.stoppedWords.contains(word) {
             (self.isStopped, self.label) = (true, value)
         } else if Self.activeWords.contains(word) {
             self.isActive = true
@@ -158,7 +243,7 @@ struct ExportRow {
         case false?:
             self.seemsActive = true
             return
-        case nil where value.isEmpty:
+        case nil where value.isEmpty || ExportTime.isZero(value):
             self.seemsActive = true
             return
         case nil where value.contains(where: \.isNumber):
@@ -166,6 +251,7 @@ struct ExportRow {
         case nil: return self.doubt(value)
         }
         if self.label.isEmpty { self.label = label }
+        self.imply(label)
     }
 
     private mutating func doubt(_ value: String) { self.unknown = value }
@@ -178,17 +264,21 @@ struct ExportRow {
 
     private static let flags = [
         "true": true, "yes": true, "y": true, "1": true, "false": false, "no": false, "n": false,
-        "0": false, "null": false,
+        "0": false, "null": false, "t": true, "f": false, "\\n": false,
     ]
-    private static let stoppedWords: Set = [
-        "unsubscribed", "unsubscribe", "unsub", "optedout", "cleaned", "inactive", "suppressed",
-        "bounce", "bounced", "hardbounce", "hardbounced", "invalid", "blocked", "complaint",
-        "complained", "spam", "spamcomplaint", "spamreport", "manualsuppression", "blocklisted",
-        "blacklisted",
+    private static let causes: [String: SuppressionCause] = [
+        "unsubscribed": .unsubscribe, "unsubscribe": .unsubscribe, "unsub": .unsubscribe,
+        "optedout": .unsubscribe, "cleaned": .bounce, "bounce": .bounce, "bounced": .bounce,
+        "hard": .bounce, "permanent": .bounce, "hardbounce": .bounce, "hardbounced": .bounce,
+        "invalid": .bounce, "complaint": .complaint, "complained": .complaint, "spam": .complaint,
+        "spamcomplaint": .complaint, "spamreport": .complaint, "manualsuppression": .manual,
     ]
+    private static let stoppedWords = Set(Self.causes.keys).union([
+        "inactive", "suppressed", "blocked", "blocklisted", "blacklisted",
+    ])
     /// Failures that do not stop a provider from sending again.
     private static let passingWords: Set = [
-        "softbounce", "softbounced", "transient", "autoresponder", "deferred",
+        "soft", "softbounce", "softbounced", "temporary", "transient", "autoresponder", "deferred",
     ]
     private static let activeWords = Self.passingWords.union([
         "subscribed", "active", "reactivated", "pending", "transactional", "nonsubscribed",

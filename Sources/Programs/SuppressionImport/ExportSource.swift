@@ -1,4 +1,6 @@
 // ExportSource.swift - the bytes of a file or of standard input, piece by piece.
+//
+// Gives     them twice. What comes through a pipe is kept for that in a file without a name.
 
 package import CommandIO
 import Glibc
@@ -12,6 +14,9 @@ package final class ExportSource {
     private let file: Int32?
     /// Nil for a pipe.
     private let sizeBytes: Int?
+    /// What has been read, unless `file` can be read again.
+    private var copy: Int32?
+    private var hasEnded = false
 
     /// - Parameter path: `-` is standard input.
     package init(_ path: String, _ terminal: Terminal) throws(CommandFailure) {
@@ -24,9 +29,34 @@ package final class ExportSource {
         self.name = path
         self.terminal = terminal
         self.file = file
+        if file == nil || !isRegular { self.copy = try Self.unnamedFile(terminal) }
     }
 
-    deinit { if let file { close(file) } }
+    deinit {
+        if let file { close(file) }
+        if let copy = self.copy { close(copy) }
+    }
+
+    private static func unnamedFile(_ terminal: Terminal) throws(CommandFailure) -> Int32 {
+        // A container may have no other folder to write to than the last.
+        for folder in [terminal.environment("TMPDIR") ?? "/tmp", "/dev/shm"] {
+            var path = Array("\(folder)/posthouse-XXXXXX".utf8CString)
+            let file = mkstemp(&path)
+            guard file >= 0 else { continue }
+            unlink(path)
+            return file
+        }
+        throw Self.noRoom
+    }
+
+    private static var noRoom: CommandFailure {
+        CommandFailure(.inputOutput, "there is no room for a copy of the input; set TMPDIR")
+    }
+
+    /// The next `read` gives the first piece again.
+    func rewind() {
+        if let kept = self.copy ?? self.file { lseek(kept, 0, SEEK_SET) }
+    }
 
     /// How much of the whole these bytes are; nil if the size is not known.
     func share(ofBytes count: Int) -> Double? {
@@ -35,6 +65,16 @@ package final class ExportSource {
 
     /// Empty at the end.
     func read() throws(CommandFailure) -> [UInt8] {
+        guard let kept = self.copy else { return try self.read(self.file) }
+        let known = try self.read(kept)
+        guard known.isEmpty, !self.hasEnded else { return known }
+        let piece = try self.read(self.file)
+        self.hasEnded = piece.isEmpty
+        guard Glibc.write(kept, piece, piece.count) == piece.count else { throw Self.noRoom }
+        return piece
+    }
+
+    private func read(_ file: Int32?) throws(CommandFailure) -> [UInt8] {
         guard let file else {
             guard let piece = self.terminal.readAvailable() else {
                 throw CommandFailure(.inputOutput, "standard input cannot be read")

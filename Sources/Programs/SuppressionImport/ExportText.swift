@@ -5,10 +5,10 @@
 //           since they are mostly in names, which nobody reads here.
 // Limits    `rowBytesMax`. The window holds about twice that.
 
-package import CommandIO
+import CommandIO
 import Primitives
 
-package struct ExportText {
+struct ExportText {
     static let rowBytesMax = 1 << 20
     static let tooLong = "the row is longer than \(rowBytesMax >> 20) MiB"
 
@@ -26,7 +26,7 @@ package struct ExportText {
     private var undecoded: [UInt8] = []
     private var followsReturn = false
 
-    package init(_ source: ExportSource) throws(CommandFailure) {
+    init(_ source: ExportSource) throws(CommandFailure) {
         self.source = source
         var head: [UInt8] = []
         while head.count < OtherFormat.headBytes, !self.hasEnded { head += try self.read() }

@@ -1,8 +1,10 @@
 // ImportRun.swift - takes the rows of one export to the node, and counts what becomes of them.
 
+import API
 package import CommandIO
 import MailQueue
 import Primitives
+import SMTP
 
 package struct ImportRun {
     private static let rowsBetweenProgress = 1000
@@ -14,6 +16,8 @@ package struct ImportRun {
     private let file: String
     /// Replaces the reasons of the rows.
     private let reason: String?
+    /// Replaces their lists.
+    private let list: String?
     private let takesAllRows: Bool
     private let terminal: Terminal
     private let now: WallTime
@@ -21,13 +25,18 @@ package struct ImportRun {
     private var upload: ImportUpload?
     private var progress: ProgressBar
     private var firstUndated = ""
+    /// Rows of another program that are kept to the list which they name.
+    private var listed = 0
+    /// Stands for the rows and the options, so that a repeated command continues the same import.
+    private var digest: UInt64 = 0xCBF2_9CE4_8422_2325
 
     package init(
-        file: String, reason: String?, takesAllRows: Bool, upload: ImportUpload?,
+        file: String, reason: String?, list: String?, takesAllRows: Bool, upload: ImportUpload?,
         _ terminal: Terminal
     ) {
         self.file = file
         self.reason = reason
+        self.list = list
         self.takesAllRows = takesAllRows
         self.upload = upload
         self.terminal = terminal
@@ -35,15 +44,67 @@ package struct ImportRun {
         self.progress = ProgressBar(terminal)
     }
 
-    package mutating func read(_ text: ExportText, column: String?) throws(CommandFailure) {
-        if JSONExport.recognizes(text) {
-            try self.read(JSONExport(text, column: column))
-        } else {
-            try self.read(try TableExport(text, column: column))
+    /// Reads the file twice: first to see whether it is understood, and then to send it.
+    package mutating func read(_ source: ExportSource, rules: ColumnRules) throws(CommandFailure) {
+        var rules = rules
+        let survey = try self.survey(Self.reader(of: source, rules))
+        if !self.takesAllRows {
+            let mayAsk = self.terminal.isInteractive && self.file != "-"
+            try survey.settle(&rules, self.terminal, mayAsk: mayAsk)
         }
+        let answers = rules.stopping.map { "\($0.key)\($0.value.sorted())" }.sorted()
+        self.mix("\(answers) \(self.list ?? "") \(self.takesAllRows)")
+        let importID = String(self.digest >> 16 | 1 << 47, radix: 16)
+        self.upload?.mark(as: importID)
+        source.rewind()
+        try self.send(Self.reader(of: source, rules))
     }
 
-    private mutating func read(_ export: consuming some ExportReader) throws(CommandFailure) {
+    /// `any`: the file decides, and one call for each row costs little.
+    private static func reader(of source: ExportSource, _ rules: ColumnRules) throws(CommandFailure)
+        -> any ExportReader
+    {
+        let text = try ExportText(source)
+        if JSONExport.recognizes(text) { return JSONExport(text, rules: rules) }
+        return try TableExport(text, rules: rules)
+    }
+
+    /// FNV-1a.
+    private mutating func mix(_ text: String) {
+        for byte in text.utf8 { self.digest = (self.digest ^ UInt64(byte)) &* 0x100_0000_01B3 }
+    }
+
+    private mutating func survey(_ reader: any ExportReader) throws(CommandFailure) -> ColumnSurvey
+    {
+        defer { self.progress.clear() }
+        var export = reader
+        var survey = ColumnSurvey()
+        var rows = 0
+        do {
+            while let row = try export.next() {
+                rows += 1
+                if rows % Self.rowsBetweenProgress == 0 {
+                    self.progress.show(export.text.share, "checking the columns")
+                }
+                survey.add(row)
+                if self.takesAllRows || row.verdict == .suppress { self.mix(row.address) }
+            }
+        } catch {
+            // The second reading names a fault of the text, after it has sent the rows before it.
+            guard error.status == .badData else { throw error }
+        }
+        return survey
+    }
+
+    /// Nil if there is nothing that could be undone.
+    private var undoAdvice: String? {
+        guard let upload, upload.changed > 0, let id = upload.blank.importID else { return nil }
+        let account = upload.blank.account.map { " --account \(Human.safe($0))" } ?? ""
+        return "to undo this: posthouse suppress remove --import \(id)\(account)"
+    }
+
+    private mutating func send(_ reader: any ExportReader) throws(CommandFailure) {
+        var export = reader
         defer { self.progress.clear() }
         var rows = 0
         do throws(CommandFailure) {
@@ -60,15 +121,18 @@ package struct ImportRun {
             throw CommandFailure(
                 error.status,
                 "\(error.message); the first \(Human.count(done)) addresses are done, and it is "
-                    + "safe to repeat the command")
+                    + "safe to repeat the command" + (self.undoAdvice.map { "; \($0)" } ?? ""))
         }
         self.counts.changed = self.upload?.changed ?? 0
         self.writeNotes(signOfMore: export.signOfMore)
+        guard let advice = self.undoAdvice else { return }
+        self.counts.importID = self.upload?.blank.importID
+        self.notes.append(advice)
     }
 
     /// The rows before a fault in the file are good, so they are sent.
     private mutating func nextRow(
-        of export: inout some ExportReader
+        of export: inout any ExportReader
     ) throws(CommandFailure) -> ExportRow? {
         do {
             return try export.next()
@@ -85,23 +149,51 @@ package struct ImportRun {
         case .active:
             self.counts.active += 1
             return
-        case .unclear(let why): return self.skip(row, "\(why); --all-rows adds every row")
+        case .unclear(let why): return self.skip(row, "\(why); see --stop-if and --all-rows")
         }
         guard !row.address.isEmpty else { return self.skip(row, "the row has no address") }
-        let since = ExportTime.read(row.time, now: self.now)
-        let reason = self.reason ?? Self.shortened(row.reason)
+        var entry = self.entry(of: row)
+        if let list = entry.list {
+            guard SuppressionScope(text: list) != nil else {
+                return self.skip(
+                    row, "\(list.prefix(80)) is no name of a list; give --list or --ignore list")
+            }
+            if !row.isOwn { self.listed += 1 }
+        }
+        if row.isOwn, !row.expires.isEmpty {
+            guard let expiry = ExportTime.read(row.expires, now: ExportTime.latest) else {
+                return self.skip(row, "write the expiry like 2026-03-02 22:00")
+            }
+            entry.expires = expiry.rfc3339
+        }
         for text in AddressCell.parts(of: row.address) {
             guard let address = AddressCell.address(in: text) else {
                 self.skip(row, "\(text.prefix(300)) is not an address")
                 continue
             }
             self.counts.addresses += 1
-            if since == nil, !row.time.isEmpty {
+            if entry.since == nil, !row.time.isEmpty {
                 if self.counts.undated == 0 { self.firstUndated = "\(row.line): \(row.time)" }
                 self.counts.undated += 1
             }
-            try self.upload?.add(address, reason: reason, since: since)
+            entry.address = address
+            try self.upload?.add(entry)
         }
+    }
+
+    private func entry(of row: ExportRow) -> SuppressionRequest.Entry {
+        var entry = SuppressionRequest.Entry()
+        let exact = row.isOwn ? WallTime(rfc3339: row.time) : nil
+        entry.since = (exact ?? ExportTime.read(row.time, now: self.now))?.rfc3339
+        let isWhole = row.isOwn && row.reason.utf8.count <= Suppression.reasonBytesMax
+        entry.reason = self.reason ?? (isWhole ? row.reason : Self.shortened(row.reason))
+        entry.cause = (row.cause == .operatorEntry ? SuppressionCause.manual : row.cause)?.label
+        if row.isOwn, row.isAutomatic { entry.isAutomatic = true }
+        // Another program names the list whose mail has bounced, but the mailbox is gone for all.
+        if self.list == nil, row.list?.isEmpty == false, row.isOwn || row.cause != .bounce {
+            entry.list = row.list
+        }
+        return entry
     }
 
     private mutating func skip(_ row: ExportRow, _ why: String) {
@@ -131,6 +223,11 @@ package struct ImportRun {
             self.notes.append(
                 "left out as subscribed or active: \(Human.count(counts.active)) "
                     + "(--all-rows adds every row)")
+        }
+        if self.listed > 0 {
+            self.notes.append(
+                "stopped only for the list in their row: \(Human.count(self.listed)) "
+                    + "(your mail must name that list; --list '*' stops all bulk mail)")
         }
         if counts.undated > 0 {
             self.notes.append(

@@ -3,11 +3,17 @@
 package import API
 package import CommandIO
 import MailQueue
-import Primitives
 
 package struct ImportUpload {
     /// Sends one request, and returns how many of its addresses were new.
     package typealias Post = (SuppressionRequest) throws(CommandFailure) -> Int
+
+    /// What the node keeps of an entry. Each case includes those before it.
+    package enum Detail: Comparable {
+        case reasons, times, causes
+        /// Also the expiry, and which import has added it.
+        case imports
+    }
 
     /// Below the 1 MiB that a node takes in a request.
     private static let batchBytesMax = 900 << 10
@@ -19,25 +25,35 @@ package struct ImportUpload {
     /// The cluster's feature level has no place for the times of rows, and some rows had one.
     private(set) var hasDroppedTimes = false
     private let post: Post
-    private let blank: SuppressionRequest
-    private let takesEntries: Bool
+    private(set) var blank: SuppressionRequest
+    private let detail: Detail
     private var batch: [SuppressionRequest.Entry] = []
     private var batchBytes = 0
 
     /// - Parameter blank: a request that names the list, and has no addresses.
-    /// - Parameter takesEntries: whether the cluster keeps a reason and a time for each address.
-    package init(_ blank: SuppressionRequest, takesEntries: Bool, post: @escaping Post) {
+    package init(_ blank: SuppressionRequest, detail: Detail, post: @escaping Post) {
         self.blank = blank
-        self.takesEntries = takesEntries
+        self.detail = detail
         self.post = post
     }
 
-    mutating func add(_ address: String, reason: String, since: WallTime?) throws(CommandFailure) {
-        var entry = SuppressionRequest.Entry()
-        (entry.address, entry.reason, entry.since) = (address, reason, since?.rfc3339)
+    mutating func mark(as importID: String) {
+        if self.detail == .imports { self.blank.importID = importID }
+    }
+
+    mutating func add(_ given: SuppressionRequest.Entry) throws(CommandFailure) {
+        var entry = given
+        if self.detail < .imports { (entry.expires, entry.isAutomatic) = (nil, nil) }
+        if self.detail < .causes {
+            entry.cause = nil
+            guard entry.list == nil else {
+                throw CommandFailure(
+                    .badData, "rows with a list need --account, or `posthouse cluster finalize`")
+            }
+        }
         self.batch.append(entry)
-        // JSON may escape every byte. The rest is for the time and the members' names.
-        self.batchBytes += 2 * (address.utf8.count + reason.utf8.count) + 80
+        // JSON may escape every byte. The rest is for the other members, and their names.
+        self.batchBytes += 2 * (entry.address.utf8.count + (entry.reason?.utf8.count ?? 0)) + 240
         if self.batch.count == SuppressionRequest.entriesMax || self.batchBytes > Self.batchBytesMax
         {
             try self.flush()
@@ -46,7 +62,7 @@ package struct ImportUpload {
 
     package mutating func flush() throws(CommandFailure) {
         guard !self.batch.isEmpty else { return }
-        if self.takesEntries {
+        if self.detail >= .times {
             var request = self.blank
             request.entries = self.batch
             try self.send(request)

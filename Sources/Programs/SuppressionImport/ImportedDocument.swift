@@ -12,6 +12,8 @@ package struct ImportedDocument: Document {
     package var bad = 0
     /// Addresses whose row has a time that cannot be read.
     var undated = 0
+    /// Nil if there is nothing that could be undone.
+    var importID: String?
 
     package init() {}
 
@@ -22,5 +24,6 @@ package struct ImportedDocument: Document {
         visitor.visit("active", &self.active)
         visitor.visit("bad", &self.bad)
         visitor.visit("undated", &self.undated)
+        visitor.visitIfPresent("import", &self.importID)
     }
 }

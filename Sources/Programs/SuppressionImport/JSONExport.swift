@@ -15,13 +15,15 @@ struct JSONExport: ExportReader {
 
     private(set) var text: ExportText
     private let column: String?
+    private let rules: ColumnRules
     /// The bytes that close the open lists and objects.
     private var closers: [UInt8] = []
     private var hasSeenList = false, hasNextPage = false
     private var rowCount = 0, announcedCount = 0
 
-    init(_ text: ExportText, column: String?) {
-        (self.text, self.column) = (text, column.map { ExportField.normalized($0) })
+    init(_ text: ExportText, rules: ColumnRules) {
+        self.rules = rules
+        (self.text, self.column) = (text, rules.addresses.map { ExportField.normalized($0) })
     }
 
     /// A title such as `[Bounces]` is no list.
@@ -118,13 +120,14 @@ struct JSONExport: ExportReader {
         var (row, best) = (ExportRow(line: self.text.line), Int.max)
         for (title, bytes) in members {
             let (rank, field) = (self.addressRank(of: title), ExportField(title: title))
-            guard rank != nil || field != nil, !JSONScanner(bytes).isAtContainer else { continue }
+            guard !JSONScanner(bytes).isAtContainer else { continue }
             guard let value = JSONScanner.text(of: bytes) else {
+                guard rank != nil || field != nil else { continue }
                 row.fault = "the value of \(title) is not valid JSON"
                 continue
             }
             if let rank, rank < best { (row.address, best) = (value, rank) }
-            if let field { row.set(field, to: value) }
+            if rank == nil { row.take(value, titled: title, as: field, by: self.rules) }
         }
         let isPage = isMember || members.contains { JSONScanner($0.value).isAtContainer }
         return best == .max && row.fault == nil && isPage ? nil : (row, end)

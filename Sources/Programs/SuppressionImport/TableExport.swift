@@ -19,13 +19,14 @@ struct TableExport: ExportReader {
 
     private(set) var text: ExportText
     private(set) var signOfMore: String?
-    private let column: String?
+    private let rules: ColumnRules
     private var layout: TableLayout
     private var rowCount = 0
 
-    init(_ text: ExportText, column: String?) throws(CommandFailure) {
-        self.layout = try TableLayout(of: text.bytes[text.start..<text.limit], column: column)
-        (self.text, self.column) = (text, column)
+    init(_ text: ExportText, rules: ColumnRules) throws(CommandFailure) {
+        self.layout = try TableLayout(
+            of: text.bytes[text.start..<text.limit], column: rules.addresses)
+        (self.text, self.rules) = (text, rules)
     }
 
     mutating func next() throws(CommandFailure) -> ExportRow? {
@@ -47,7 +48,7 @@ struct TableExport: ExportReader {
             guard let sample = self.sample(below: cells) else {
                 return self.row(of: cells, at: line)
             }
-            try self.layout.assign(cells, sample, column: self.column)
+            try self.layout.assign(cells, sample, column: self.rules.addresses)
         }
         return nil
     }
@@ -78,12 +79,19 @@ struct TableExport: ExportReader {
 
     private func row(of cells: [String], at line: Int) -> ExportRow {
         let place = self.layout.addressColumn
-        var row = ExportRow(line: line, address: place < cells.count ? cells[place] : "")
-        for (place, field) in self.layout.fields.enumerated() {
-            guard let field else { continue }
+        var address = place < cells.count ? cells[place][...] : ""
+        // An apostrophe tells a spreadsheet that the cell is text. SQL has one at each end.
+        if address.first == "'" {
+            address = address.dropFirst().dropLast(address.last == "'" ? 1 : 0)
+        }
+        var row = ExportRow(line: line, address: String(address))
+        for (place, field) in self.layout.fields.enumerated()
+        where place != self.layout.addressColumn {
             // A row that was cut short may have lost the word that it is active.
             if place >= cells.count, field == .status { row.fault = "the row has too few columns" }
-            row.set(field, to: place < cells.count ? cells[place] : "")
+            var value = place < cells.count ? cells[place] : ""
+            if value.first == "'" { value.removeFirst() }
+            row.take(value, titled: self.layout.titles[place], as: field, by: self.rules)
         }
         return row
     }

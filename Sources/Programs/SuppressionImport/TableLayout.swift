@@ -20,6 +20,8 @@ struct TableLayout {
     /// What `aws sesv2` prints as text: no titles, and a line with a token if more pages follow.
     private(set) var isOfSES = false
     private(set) var fields: [ExportField?] = []
+    /// One for each of `fields`. A column without a title has its number.
+    private(set) var titles: [String] = []
 
     /// - Parameter column: the title of the addresses, or a number that counts from 1.
     init(of text: ArraySlice<UInt8>, column: String?) throws(CommandFailure) {
@@ -50,13 +52,17 @@ struct TableLayout {
     ) throws(CommandFailure) {
         let names = titles.map { ExportField.normalized($0) }
         let isPostal = names.contains(where: Self.postalTitles.contains)
-        self.fields = names.map { isPostal && $0 == "state" ? nil : ExportField(title: $0) }
+        self.fields = names.map { isPostal && $0 == "state" ? .other : ExportField(title: $0) }
         self.isOfSES = sample.first.map(Self.isRowOfSES) ?? false
         self.addressColumn = try self.findAddresses(titles, sample, column: column)
         let width = sample.map(\.count).max() ?? 0
         self.fields += Array(repeating: nil, count: max(0, width - titles.count))
+        self.titles = self.fields.indices.map {
+            $0 < titles.count && !titles[$0].isEmpty ? titles[$0] : "\($0 + 1)"
+        }
         // Without a known title, the values may still tell a status or a time.
-        for place in 0..<width where self.fields[place] == nil && place != self.addressColumn {
+        for place in 0..<width where place != self.addressColumn {
+            guard self.fields[place] == nil || self.fields[place] == .other else { continue }
             let values = sample.compactMap { $0.dropFirst(place).first }.filter { !$0.isEmpty }
             if 2 * values.count(where: ExportRow.isStatus) > values.count {
                 self.fields[place] = .status

@@ -30,7 +30,7 @@ package final class AdmissionSession {
     private(set) var givenSender = ""
     private(set) var acceptedSender = ""
     var tally = TargetTally()
-    /// See `WholeMessage.skipsSuppressed`.
+    /// See `WholeMessage.skipsSuppressed`, and the account's option of that name.
     var skipping: Skipping?
 
     var report = ReportStep.open
@@ -38,6 +38,8 @@ package final class AdmissionSession {
     /// The message being received.
     var sink: (any MessageSink)?  // existential: one witness call for each piece
     var authors: AuthorCheck?
+    /// Only for accounts' keys: other clients may have Amazon as the smart host.
+    var placeholder: PlaceholderSearch?
     var repair: StoredRepair?
     /// Nil if no filter is asked about this client.
     var filters: FilterChain?
@@ -47,7 +49,7 @@ package final class AdmissionSession {
     /// The message's memory, as last reported to `ContentMemory`.
     var heldBytes = 0
     /// The recipients that the message has, and their groups that `ContentMemory` counts.
-    private var counted = (recipients: 0, groups: 0)
+    private(set) var counted = (recipients: 0, groups: 0)
     /// The message is refused for lack of memory; its remainder is discarded.
     var isOverMemory = false
     /// The disk has enough in flight: append nothing until `AdmissionClient.resumeContent`.
@@ -109,6 +111,7 @@ package final class AdmissionSession {
         }
         self.policy.identify(&self.principal, managed: managed)
         self.userLimit = self.policy.userLimit(of: self.principal)
+        self.resetSkipping()
         if self.hasNewRules { self.changeFilters() }
         switch self.decideSender(address) {
         case .failure(let refusal): self.client?.answerSender(.failure(refusal))

@@ -28,6 +28,7 @@ extension AdmissionSession {
         case .success(let sink):
             self.sink = sink
             self.authors = self.principal.sendingAccount.flatMap { AuthorCheck($0) }
+            self.placeholder = self.principal.keyAccount == nil ? nil : PlaceholderSearch()
             return nil
         }
     }
@@ -45,6 +46,9 @@ extension AdmissionSession {
         guard let sink = self.sink else { return }
         if self.noteReport(piece) {
             if let piece { self.authors?.scan(piece) }
+            if self.placeholder != nil {
+                piece?.withUnsafeReadableBytes { _ = self.placeholder?.scan($0) }
+            }
             let body = if let filtered = self.filtered { filtered.body(in: piece) } else { piece }
             if let body, !sink.append(body) { self.isFull = true }
         }
@@ -123,6 +127,11 @@ extension AdmissionSession {
             }
         }
         self.policy.annotate(&message.envelope, of: self.principal, limit: self.userLimit)
+        if self.placeholder.take()?.isFound == true,
+            message.envelope.facts.isBulk || message.envelope.facts.has(.list)
+        {
+            return self.refuse(.placeholder)
+        }
         let holdReason = self.holdReason(of: message.envelope)
         self.policy.mergePostmasters(in: &message.envelope)
         if let chain = self.filters, let filtered = self.filtered {

@@ -15,6 +15,8 @@ struct Skipping {
     var mail: SuppressibleMail?
     /// By address. Only looked up.
     var causes: [String: SuppressionCause] = [:]
+    /// The account has asked for it, and not the way in.
+    var isByAccount = false
 }
 
 extension Skipping {
@@ -46,6 +48,13 @@ extension AdmissionSession {
         self.principal.account.flatMap { $0.isManaged ? $0.id : nil }
     }
 
+    /// Call for each message, once its account is known.
+    func resetSkipping() {
+        guard self.skipping?.isByAccount != false else { return }
+        let skips = self.principal.account?.options.skipsSuppressed == true
+        self.skipping = skips ? Skipping(isByAccount: true) : nil
+    }
+
     var looksUpSuppression: Bool {
         self.policy.appliesSuppression(to: self.principal)
             && (self.managedAccount != nil || self.service.intake.suppresses)
@@ -55,7 +64,15 @@ extension AdmissionSession {
     func findSuppression(of address: String, answer: @escaping (Reply?) -> Void) {
         let intake = self.service.intake
         guard let account = self.managedAccount else {
-            return intake.findSuppression(of: address, on: self.loop, answer: answer)
+            return intake.findSuppression(of: address, on: self.loop) { reply in
+                // Below feature level 5, only the note makes the queue stop this recipient.
+                guard let reply, self.skipping?.isByAccount == true,
+                    max(self.counted.recipients, self.tally.counted.count) < Envelope.skippedMax
+                else { return answer(reply) }
+                let isBounce = reply.enhanced == SuppressionCause.bounce.reply.enhanced
+                self.skipping?.causes[address] = isBounce ? .bounce : .operatorEntry
+                answer(nil)
+            }
         }
         var mail = self.skipping?.mail ?? SuppressibleMail(account: account)
         mail.account = account

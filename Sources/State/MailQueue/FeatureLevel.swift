@@ -106,6 +106,8 @@ package enum FeatureLevel {
     package static let signInNotes: UInt8 = 4
     /// Messages have tags and a stated return path; accounts have idempotency keys of their own.
     package static let messageOptions: UInt8 = 4
+    /// An idempotency key stands for a request whatever the order of its tags and `meta`.
+    package static let sortedMeta: UInt8 = 5
     /// Envelopes, verdicts and outcomes carry `Facts`; the meta blob has sections.
     package static let facts: UInt8 = 3
     /// Recipients count their events; the state has the webhooks' positions; nodes fetch events.

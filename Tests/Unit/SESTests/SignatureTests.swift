@@ -61,13 +61,14 @@ import Testing
         #expect(causes == [.wrongSignature, nil, nil, .wrongSignature])
     }
 
-    @Test func `a scope of another day or service, or an unsigned host, is refused at once`() {
+    @Test func `a scope of another day, or an unsigned host, is refused at once`() {
         func cause(_ old: String, _ new: String) -> SESError.Cause? {
             self.cause(self.head(authorization: Self.authorization.replacing(old, with: new)))
         }
         func names(_ count: Int) -> String { (2..<count).map { "n\($0);" }.joined() + "host;" }
         #expect(cause("20260101", "20251231") == .wrongSignature)
-        #expect(cause("/ses/", "/s3/") == .malformedSignature)
+        #expect(cause("/ses/", "/email/") == nil)
+        #expect(cause("/ses/", "/\(String(repeating: "s", count: 65))/") == .malformedSignature)
         #expect(cause("host;", "") == .malformedSignature)
         #expect(cause("host;", names(64)) == nil)
         #expect(cause("host;", names(65)) == .malformedSignature)

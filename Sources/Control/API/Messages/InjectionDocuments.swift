@@ -102,13 +102,32 @@ package struct InjectionRequest: Document {
         package var json: JSON { self.all.json }
         package static var schema: Schema {
             let item = Schema(.either([Tag.schema, String.schema]))
-            return Schema(.either([Schema(.list(item)), Schema(.texts)]))
+            return Schema(.either([Schema(.list(item)), Schema(.map)]))
+        }
+    }
+
+    /// A number or a flag counts as its text.
+    package struct TagText: JSONValue, Equatable, Sendable {
+        package let text: String
+
+        package init(json: JSON, from source: DocumentSource) throws(DocumentFault) {
+            switch json {
+            case .text(let text): self.text = text
+            case .flag, .integer, .real, .number:
+                self.text = String(decoding: json.bytes, as: UTF8.self)
+            case .null, .list, .object: throw .wrongKind(nil)
+            }
+        }
+
+        package var json: JSON { .text(self.text) }
+        package static var schema: Schema {
+            Schema(.either([String.schema, Schema(.number), Schema(.flag)]))
         }
     }
 
     package struct Tag: Document {
         package var name = ""
-        package var value: String?
+        package var value: TagText?
 
         package init() {}
 

@@ -11,6 +11,7 @@ package struct SuppressionQuery: Document {
     package var after: String?
     package var sinceMilliseconds: Int64?
     package var limit: Int?
+    package var isExport: Bool?
 
     package init() {}
 
@@ -20,6 +21,9 @@ package struct SuppressionQuery: Document {
             "list", &self.list, "Only entries for this list; `*`: for all lists.")
         visitor.visitIfPresent("cause", &self.cause, "Only an account's entries with this cause.")
         visitor.visitIfPresent("address", &self.address, "Only this address.")
+        visitor.visitIfPresent(
+            "export", &self.isExport,
+            "True: the operator's entries are followed by those for lists without an account.")
         visitor.visitIfPresent("after", &self.after, "The `next` of the page before.")
         visitor.visitAge("since_ms", &self.sinceMilliseconds, "Only entries of at most this age.")
         visitor.visitIfPresent(
@@ -31,6 +35,7 @@ package struct SuppressionQuery: Document {
 /// `posthouse.suppressions/1`.
 package struct SuppressionsDocument: Document {
     package var isEnabled = false
+    package var keepsImports = false
     package var total = 0
     package var entries: [Entry] = []
     package var next: String?
@@ -40,6 +45,9 @@ package struct SuppressionsDocument: Document {
     package mutating func visitMembers(_ visitor: inout MemberVisitor) {
         visitor.visitSchema("posthouse.suppressions/1")
         visitor.visit("enabled", &self.isEnabled)
+        visitor.visit(
+            "keeps_imports", &self.keepsImports,
+            "Whether entries keep `import` and `expires`, which needs feature level 5.")
         visitor.visit("total", &self.total, "The size of the whole list.")
         visitor.visit("suppressions", &self.entries)
         visitor.visit(
@@ -54,6 +62,9 @@ package struct SuppressionsDocument: Document {
         package var cause = ""
         package var reason = ""
         package var list: String?
+        package var expires: String?
+        package var isAutomatic = false
+        package var importID: String?
 
         package init() {}
 
@@ -64,7 +75,12 @@ package struct SuppressionsDocument: Document {
                 "cause", &self.cause,
                 "`bounce` or `operator`. In an account's list: \(SuppressionRequest.causesText).")
             visitor.visit("reason", &self.reason)
-            visitor.visit("list", &self.list, "Null: all mail is stopped. `*`: that of all lists.")
+            visitor.visit(
+                "list", &self.list,
+                "Null: all mail is stopped. `*`: bulk mail. `**`: also unmarked mail.")
+            visitor.visit("expires", &self.expires, "Null: never.")
+            visitor.visit("automatic", &self.isAutomatic, "Refusals have added it.")
+            visitor.visit("import", &self.importID, "Undoing this import removes it.")
         }
     }
 }
@@ -82,6 +98,8 @@ package struct SuppressionRequest: Document {
         package var since: String?
         package var list: String?
         package var cause: String?
+        package var expires: String?
+        package var isAutomatic: Bool?
 
         package init() {}
 
@@ -93,6 +111,9 @@ package struct SuppressionRequest: Document {
             )
             visitor.visitIfPresent("list", &self.list, "The request's `list` if left out.")
             visitor.visitIfPresent("cause", &self.cause, "The request's `cause` if left out.")
+            visitor.visitIfPresent("expires", &self.expires, "RFC 3339; never if left out.")
+            visitor.visitIfPresent(
+                "automatic", &self.isAutomatic, "With the cause `bounce`: refusals have added it.")
         }
     }
 
@@ -103,6 +124,8 @@ package struct SuppressionRequest: Document {
     package var entries: [Entry]?
     package var reason: String?
     package var sinceMilliseconds: Int64?
+    package var importID: String?
+    package var after: String?
 
     package init() {}
 
@@ -125,17 +148,25 @@ package struct SuppressionRequest: Document {
         visitor.visitAge(
             "since_ms", &self.sinceMilliseconds,
             "For `remove`: the entries that refusals have added in this time.")
+        visitor.visitIfPresent(
+            "import", &self.importID,
+            "Up to 16 hexadecimal digits of your choice. `add` marks new entries with them; "
+                + "`remove` takes those away, unless something else has added them too.")
+        visitor.visitIfPresent("after", &self.after, "For `remove` with `import`: the last `next`.")
     }
 }
 
 /// `posthouse.suppressed/1`.
 package struct SuppressedDocument: Document {
     package var changed = 0
+    package var next: String?
 
     package init() {}
 
     package mutating func visitMembers(_ visitor: inout MemberVisitor) {
         visitor.visitSchema("posthouse.suppressed/1")
         visitor.visit("changed", &self.changed, "Entries that were added or removed.")
+        visitor.visitIfPresent(
+            "next", &self.next, "An import is not wholly undone; repeat with this as `after`.")
     }
 }

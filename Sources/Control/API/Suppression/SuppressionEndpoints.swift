@@ -22,7 +22,7 @@ extension API {
         summary: "Allows mail to addresses again.",
         query: IgnoredQuery.self, request: SuppressionRequest.self,
         answer: SuppressedDocument.self, errors: [.noSuchAccount] + .ofChanging,
-        details: "It takes either `addresses` or `since_ms`.")
+        details: "It takes one of `addresses`, `since_ms` and `import`.")
 }
 
 extension TestKeyAccess {

@@ -26,8 +26,18 @@ struct Dispatcher: RouterMiddleware {
             guard let method = HTTPRequest.Method(declaration.method.rawValue) else {
                 unreachable("the declared methods are tokens")
             }
+            // SES shares the path "/" with the console, and takes its operations by GET too.
+            let form =
+                declaration.path == "/" && route.dialect == nil
+                ? self.routes.first { $0.dialect != nil && $0.declaration.path == "/" } : nil
             router.on(RouterPath(declaration.path), method: method) { request, context in
-                await self.respond(to: request, context, by: route)
+                if let form,
+                    request.uri.queryParameters.has("Action")
+                        || form.dialect?.isSpoken(by: request) == true
+                {
+                    return await self.respond(to: request, context, by: form)
+                }
+                return await self.respond(to: request, context, by: route)
             }
         }
         return router.buildResponder()

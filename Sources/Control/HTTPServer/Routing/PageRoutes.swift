@@ -34,21 +34,11 @@ extension RouteList<Void> {
             routes.add(
                 API.pageFile(at: file.path),
                 responding: { _, call, _ in
-                    // SES has the path "/" too. Its clients would take 200 for a sent message.
-                    let dialect = call.port.dialect
-                    let isSigned = dialect?.isSpoken(by: call.request) == true
-                    guard isSigned || call.request.uri.queryParameters.has("Action") else {
-                        guard call.port.rules.withLock({ $0.portPolicy.api.console }) else {
-                            let error = APIError(.noSuchPath, "this port serves no console")
-                            return Response(error, leader: nil)
-                        }
-                        return file.response
+                    guard call.port.rules.withLock({ $0.portPolicy.api.console }) else {
+                        let error = APIError(.noSuchPath, "this port serves no console")
+                        return Response(error, leader: nil)
                     }
-                    let error = APIError(.wrongMethod, "the operations of SES at / take POST")
-                    var response =
-                        dialect?.refusal(error, call.request) ?? Response(error, leader: nil)
-                    response.headers[.allow] = "GET, POST"
-                    return response
+                    return file.response
                 })
         }
         return routes

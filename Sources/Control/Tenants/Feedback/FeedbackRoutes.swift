@@ -32,9 +32,10 @@ extension RouteList<FeedbackService> {
                 endpoint,
                 responding: { service, call, input in
                     do {
-                        return try await service.page(call, of: input.parameters.link).response
+                        return try await service.page(call, of: input.parameters.link).response(
+                            to: call)
                     } catch is NodeError {
-                        return UnsubscribePage.unavailable.response
+                        return UnsubscribePage.unavailable.response(to: call)
                     }
                 })
         }

@@ -24,30 +24,31 @@ enum UnsubscribePage {
         h1{font-size:1.6rem;line-height:1.25}\
         button{font:inherit;padding:.6rem 1.5rem;cursor:pointer}
         """
+
     /// Without an action, it posts to the link as the reader's browser knows it.
-    private static let form = """
-        <form method="post"><input type="hidden" name="List-Unsubscribe" value="One-Click">\
-        <button>Unsubscribe</button></form>
+    private static func form(_ texts: UnsubscribeTexts) -> String {
         """
+        <form method="post"><input type="hidden" name="List-Unsubscribe" value="One-Click">\
+        <button>\(texts.button)</button></form>
+        """
+    }
 
     /// `text` is HTML.
-    private var parts: (status: HTTPResponse.Status, title: String, text: String) {
+    private func parts(
+        _ texts: UnsubscribeTexts
+    ) -> (status: HTTPResponse.Status, title: String, text: String) {
         switch self {
-        case .question(let reader):
-            (.ok, "Unsubscribe?", "<p>You will get no more mail of \(Self.list(reader)).</p>")
-        case .done(let reader):
-            (.ok, "You are unsubscribed", "<p>You get no more mail of \(Self.list(reader)).</p>")
-        case .unknown:
-            (.notFound, "This link is not valid", "<p>Please check that it is complete.</p>")
-        case .gone:
-            (.gone, "This link is no longer valid", "<p>Please use that of a newer message.</p>")
-        case .unavailable:
-            (.serviceUnavailable, "Please try again", "<p>The service is not available now.</p>")
+        case .question(let reader): (.ok, texts.question, Self.list(reader) + texts.effect)
+        case .done(let reader): (.ok, texts.done, Self.list(reader) + texts.effect)
+        case .unknown: (.notFound, texts.unknown.title, texts.unknown.advice)
+        case .gone: (.gone, texts.gone.title, texts.gone.advice)
+        case .unavailable: (.serviceUnavailable, texts.unavailable.title, texts.unavailable.advice)
         }
     }
 
-    var response: Response {
-        let (status, title, text) = self.parts
+    func response(to call: Call) -> Response {
+        let texts = UnsubscribeTexts.best(for: call.headers[.acceptLanguage] ?? "")
+        let (status, title, text) = self.parts(texts)
         let hasForm =
             switch self {
             case .question, .unavailable: true
@@ -55,16 +56,19 @@ enum UnsubscribePage {
             }
         let html = """
             <!doctype html>
-            <html lang="en"><head><meta charset="utf-8">
+            <html lang="\(texts.language)" dir="\(texts.direction)"><head><meta charset="utf-8">
             <meta name="viewport" content="width=device-width,initial-scale=1">
             <title>\(title)</title><style>\(Self.style)</style></head>
-            <body><main><h1>\(title)</h1>\(text)\(hasForm ? Self.form : "")</main></body></html>
+            <body><main><h1>\(title)</h1><p>\(text)</p>
+            \(hasForm ? Self.form(texts) : "")</main></body></html>
 
             """
         var response = Response(status, type: "text/html; charset=utf-8", ResponseBody(text: html))
         response.headers[.contentSecurityPolicy] =
             "default-src 'none'; style-src 'unsafe-inline'; base-uri 'none'; form-action 'self'; "
             + "frame-ancestors 'none'"
+        response.headers[.contentLanguage] = texts.language
+        response.headers[.vary] = "Accept-Language"
         response.headers[.xContentTypeOptions] = "nosniff"
         response.headers[named: "Referrer-Policy"] = "no-referrer"
         response.headers[named: "X-Robots-Tag"] = "noindex"
@@ -74,8 +78,8 @@ enum UnsubscribePage {
 
     private static func list(_ reader: Addressee) -> String {
         let domain = String(Recipient(address: reader.sender).domain)
-        return "the list <strong>\(Self.escaped(reader.list))</strong>"
-            + (domain.isEmpty ? "" : " from \(Self.escaped(domain))")
+        return "<bdi><strong>\(Self.escaped(reader.list))</strong>"
+            + (domain.isEmpty ? "" : " · \(Self.escaped(domain))") + "</bdi><br>"
     }
 
     private static func escaped(_ text: String) -> String {

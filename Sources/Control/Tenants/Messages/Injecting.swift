@@ -13,6 +13,7 @@ import Directories
 package import MailPolicy
 import MailQueue
 import Primitives
+import SMTP
 import Tables
 
 extension MessageService {
@@ -32,6 +33,17 @@ extension MessageService {
         let keys = batch.map(hashedKey)
         let (state, level, answers) = await self.node.inspect { queue, state in
             (state, queue.level, keys.map { $0.map { queue.answer(to: $0, at: state.now) } })
+        }
+        // An earlier release may have stored the key, or may get the repeated request.
+        let ordered = batch.indices.filter {
+            keys[$0] != nil && !batch[$0].hashesOrder
+                && (batch[$0].meta != nil || !batch[$0].tags.isEmpty)
+                && (level < FeatureLevel.sortedMeta || answers[$0] == .reused)
+        }
+        if !ordered.isEmpty {
+            var batch = batch
+            for index in ordered { batch[index].hashesOrder = true }
+            return try await self.inject(batch, of: principal)
         }
         var results = [InjectionResult?](repeating: nil, count: batch.count)
         if batch.contains(where: { $0.level > FeatureLevel.released }) {

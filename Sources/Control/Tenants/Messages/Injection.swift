@@ -20,6 +20,8 @@ package struct Injection: Equatable, Sendable {
     package var meta: String?
     package var tags = MessageTags()
     package var list: String?
+    /// `list` ends with one of SES's topics.
+    package var hasTopic = false
     /// A time in the past means now.
     package var sendAt: WallTime?
     package var expiresIn: Duration?
@@ -35,6 +37,8 @@ package struct Injection: Equatable, Sendable {
     package var keyIndex: Int?
     /// Stands for the request, if its way in has hashed it already.
     package var requestHash: UInt64?
+    /// The order within `meta` and `tags` counts for the key, as it does below feature level 5.
+    var hashesOrder = false
 
     package init(sender: String, recipients: [String], content: ByteBuffer) {
         self.sender = sender
@@ -69,6 +73,7 @@ package struct Injection: Equatable, Sendable {
         envelope.facts[text: .meta] = self.meta
         if !self.tags.isEmpty { envelope.facts[text: .tags] = self.tags.text }
         envelope.facts[text: .list] = self.list
+        if self.hasTopic { envelope.facts[number: .hasTopic] = 1 }
         envelope.setTiming(sendAt: self.sendAt, expiresIn: self.expiresIn)
         if self.hasStatedReturnPath { envelope.facts[number: .statedReturnPath] = 1 }
         var message = WholeMessage(envelope, content: self.content)
@@ -103,12 +108,14 @@ package struct Injection: Equatable, Sendable {
         if self.hasOptions {
             envelope.varint(0)  // no message has 0 recipients
             envelope.bool(self.hasStatedReturnPath)
-            for text in [self.tags.text, self.list ?? ""] { envelope.string(text) }
+            let tags = self.hashesOrder ? self.tags.text : self.tags.sortedText
+            for text in [tags, self.list ?? ""] { envelope.string(text) }
             envelope.u64(UInt64(bitPattern: self.sendAt?.milliseconds ?? 0))
             envelope.milliseconds(self.expiresIn ?? .zero)
         }
         envelope.varint(self.recipients.count)
-        for text in [self.sender, self.meta ?? ""] + self.recipients { envelope.string(text) }
+        let meta = self.hashesOrder ? self.meta : self.meta.map { MessageMeta.sorted($0) }
+        for text in [self.sender, meta ?? ""] + self.recipients { envelope.string(text) }
         var request = SHA256()
         request.update(envelope.bytes)
         self.content.withUnsafeReadableBytes { request.update($0) }

@@ -10,7 +10,6 @@ import SMTP
 
 extension Injection {
     enum Limit {
-        static let metaBytes = 2048
         static let keyBytes = 255
         /// The size limit of the line in front of the message of `POST /v1/send`.
         static let envelopeBytes = 1 << 20
@@ -74,7 +73,8 @@ extension Injection {
         guard request.to != nil || !self.recipients.isEmpty else { throw .invalid("to is missing") }
         if let meta = request.meta { try self.set(meta: meta.json) }
         try self.set(
-            tags: (request.tags?.all ?? []).map { ($0.name, $0.value ?? "") }, list: request.list,
+            tags: (request.tags?.all ?? []).map { ($0.name, $0.value?.text ?? "") },
+            list: request.list,
             sendAt: request.sendAt, expiresIn: request.expiresIn)
     }
 
@@ -128,16 +128,7 @@ extension Injection {
     }
 
     mutating func set(meta: JSON) throws(APIError) {
-        let bytes = meta.bytes
-        guard case .object = meta, bytes.count <= Limit.metaBytes else {
-            throw .invalid("meta takes a JSON object of \(Limit.metaBytes) bytes at most")
-        }
-        do {
-            _ = try JSON.parse(bytes, depthLimit: JSON.embeddedDepthLimit)
-        } catch {
-            throw .invalid("meta has more than \(JSON.embeddedDepthLimit) levels")
-        }
-        self.meta = String(decoding: bytes, as: UTF8.self)
+        do { self.meta = try MessageMeta.text(of: meta) } catch { throw error.apiError }
     }
 
     /// Takes the key with or without the quotes of a structured field (RFC 8941 §3.3.3).

@@ -54,7 +54,7 @@ package final class SESService: Sendable {
         var mail = Injection(
             sender: message.sender, recipients: message.recipients, content: message.content)
         (mail.tags, mail.list) = (message.tags, message.list)
-        mail.hasStatedReturnPath = message.hasStatedReturnPath
+        mail.hasTopic = message.hasTopic
         if message.isRaw { try mail.normalizeLineEnds() }
         // PHP's SDK uses the second name.
         let id =
@@ -65,6 +65,12 @@ package final class SESService: Sendable {
                 "\(id) \(call.caller.keyID) \(call.signedBodyHash) \(call.request.uri.string)"
             (mail.keyLifetime, mail.requestHash) = (.seconds(15 * 60), 0)
         }
-        return ["MessageId": .text(try await self.messages.submit(call, mail).id.text)]
+        do {
+            return ["MessageId": .text(try await self.messages.submit(call, mail).id.text)]
+        } catch let error as APIError where error.code == .senderNotAllowed {
+            // Nodemailer tests a key with `invalid@invalid`, and takes only this answer as success.
+            guard !Recipient(address: mail.sender).domain.contains(".") else { throw error }
+            throw SESError.invalid("the sender \(mail.sender.shown) has no complete domain")
+        }
     }
 }

@@ -6,11 +6,15 @@ import Primitives
 
 extension SESService {
     /// The queue takes mail at any rate; an account's own rate only slows its delivery. Clients
-    /// divide by `MaxSendRate`, or open so many connections.
+    /// divide by `MaxSendRate`, or open so many connections. Amazon's -1 for "no limit" is
+    /// avoided, since clients subtract what they have sent.
     func quota(_ call: Call) async throws -> JSON {
         let total = try await self.ownStatistics(call, since: "24h", step: nil).total
-        let sent = JSON(total.accepted - total.test)
-        return ["Max24HourSend": -1, "MaxSendRate": 1000, "SentLast24Hours": sent]
+        let sent = total.accepted - total.test
+        return [
+            "Max24HourSend": JSON(max(86_400_000, 2 * sent)), "MaxSendRate": 1000,
+            "SentLast24Hours": JSON(sent),
+        ]
     }
 
     /// Amazon has a point for each quarter of an hour with mail, for two weeks. Ours are hours,

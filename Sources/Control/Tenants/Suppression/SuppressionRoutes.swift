@@ -1,6 +1,7 @@
 // SuppressionRoutes.swift - reads and changes suppression lists.
 
 import API
+import Cluster
 import Directories
 package import HTTPServer
 import Logging
@@ -20,7 +21,8 @@ extension RouteList<SuppressionService> {
             try await service.edit(call, input.body.addition(), named: "add", input.body)
         }
         routes.add(API.removeSuppressions) { service, call, input in
-            try await service.edit(call, input.body.removal(), named: "remove", input.body)
+            if input.body.importID != nil { return try await service.undo(call, input.body) }
+            return try await service.edit(call, input.body.removal(), named: "remove", input.body)
         }
         return routes
     }
@@ -50,9 +52,13 @@ extension SuppressionService {
         filter.scope = try query.list.map(parseScope)
         filter.causes = try query.cause.map { [try parseCause($0)] } ?? []
         filter.since = query.sinceMilliseconds.map(WallTime.init(millisecondsAgo:))
-        let page = try await self.page(
-            of: list, filter, limit: query.limit ?? SuppressionQuery.usualLimit)
+        let limit = query.limit ?? SuppressionQuery.usualLimit
+        let page =
+            query.isExport == true && list == .global
+            ? try await self.pageWithoutAccount(filter, limit: limit)
+            : try await self.page(of: list, filter, limit: limit)
         var answer = SuppressionsDocument()
+        answer.keepsImports = await self.node.peek { queue, _ in queue.usesWishRules }
         answer.isEnabled = page.isEnabled
         answer.total = page.total
         answer.next = page.next
@@ -63,8 +69,38 @@ extension SuppressionService {
             entry.since = found.since?.rfc3339 ?? ""
             entry.cause = found.cause.label
             entry.list = found.scope == .allMail ? nil : found.scope.text
+            // In whole seconds, since each conversion from queue time differs a little.
+            entry.expires = found.expires.map {
+                WallTime(milliseconds: ($0.milliseconds + 500) / 1000 * 1000).rfc3339
+            }
+            entry.isAutomatic = found.isAutomatic
+            entry.importID = found.batch == 0 ? nil : String(found.batch, radix: 16)
             return entry
         }
+        return answer
+    }
+
+    fileprivate func undo(_ call: Call, _ request: SuppressionRequest) async throws
+        -> SuppressedDocument
+    {
+        guard await call.has(.operateAccount) else {
+            throw APIError(.forbidden, "this key's role cannot undo an import")
+        }
+        var plain = SuppressionRequest()
+        (plain.account, plain.importID) = (request.account, request.importID)
+        plain.after = request.after
+        guard request == plain else {
+            throw APIError.invalid("import takes only account and after")
+        }
+        let list = try await self.list(call, account: request.account, mailList: nil, cause: nil)
+        var answer = SuppressedDocument()
+        (answer.changed, answer.next) = try await self.undoImport(
+            request.batch(), in: list, after: request.after ?? "")
+        var details: Logger.Metadata = [
+            "import": "\(request.importID ?? "")", "changed": "\(answer.changed)",
+        ]
+        if list != .global { details["account"] = "\(list.accountName)" }
+        await call.audit("import of suppressions undone", details)
         return answer
     }
 
@@ -81,11 +117,8 @@ extension SuppressionService {
         var details: Logger.Metadata = ["action": "\(verb)", "request": "\(line)"]
         let list = try await self.list(
             call, account: request.account, mailList: request.list, cause: request.cause)
-        if case .account(let name, _) = list {
-            details["account"] = "\(name)"
-        } else if request.entries?.contains(where: { $0.list != nil || $0.cause != nil }) == true {
-            throw APIError.invalid("an entry's list and cause need an account")
-        }
+        if case .account(let name, _) = list { details["account"] = "\(name)" }
+        if let id = request.importID { details["import"] = "\(id)" }
         if await call.has(.operateAccount) {
             answer.changed = try await self.edit(list, request.withScopesAndCauses(edit))
         } else {
@@ -104,20 +137,34 @@ extension SuppressionService {
 extension SuppressionRequest {
     fileprivate func addition() throws(APIError) -> SuppressionEdit {
         let reason = try Self.checked(self.reason ?? "")
+        let batch = try self.batch()
         switch (self.addresses, self.entries, self.sinceMilliseconds) {
         case (let addresses?, nil, nil):
             return .add(
-                addresses.map { SuppressionEntry(address: $0, cause: .manual, reason: reason) })
+                addresses.map {
+                    SuppressionEntry(address: $0, cause: .manual, reason: reason, batch: batch)
+                })
         case (nil, let entries?, nil):
             return .addImported(
                 try entries.map { entry throws(APIError) in
                     SuppressionEntry(
                         address: entry.address, cause: .imported,
                         reason: try Self.checked(entry.reason ?? reason),
-                        since: try entry.since.map(Self.time))
+                        since: try Self.time(entry.since, named: "since"),
+                        isAutomatic: entry.isAutomatic == true,
+                        expires: try Self.time(entry.expires, named: "expires"), batch: batch)
                 })
         case _: throw .invalid("add takes addresses or entries, and no since_ms")
         }
+    }
+
+    /// 0 without an import.
+    fileprivate func batch() throws(APIError) -> UInt64 {
+        guard let importID else { return 0 }
+        guard let batch = UInt64(importID, radix: 16), batch != 0 else {
+            throw .invalid("import takes up to 16 hexadecimal digits, not all of them 0")
+        }
+        return batch
     }
 
     private static func checked(_ reason: String) throws(APIError) -> String {
@@ -127,11 +174,12 @@ extension SuppressionRequest {
         return reason
     }
 
-    private static func time(_ text: String) throws(APIError) -> WallTime {
-        guard let time = try StatedTime.read(text, named: "since", at: SystemClock.wallTime()),
+    private static func time(_ text: String?, named name: String) throws(APIError) -> WallTime? {
+        guard let text else { return nil }
+        guard let time = try StatedTime.read(text, named: name, at: SystemClock.wallTime()),
             (0..<253_402_300_800_000).contains(time.milliseconds)
         else {
-            throw .invalid("since takes a time from 1970 to 9999, such as 2026-03-02T22:00:00Z")
+            throw .invalid("\(name) takes a time from 1970 to 9999, such as 2026-03-02T22:00:00Z")
         }
         return time
     }
@@ -142,7 +190,7 @@ extension SuppressionRequest {
         case (nil, nil, _?) where self.list != nil: throw .invalid("since_ms takes no list")
         case (let addresses?, nil, nil): .remove(addresses)
         case (nil, nil, let age?): .removeSince(WallTime(millisecondsAgo: age))
-        case _: throw .invalid("remove takes either addresses or since_ms")
+        case _: throw .invalid("remove takes either addresses, since_ms or import")
         }
     }
 

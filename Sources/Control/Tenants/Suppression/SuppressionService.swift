@@ -145,6 +145,11 @@ package final class SuppressionService: Sendable {
     /// - Returns: how many entries were added or removed.
     @discardableResult
     func edit(_ list: SuppressionList, _ edit: SuppressionEdit) async throws(NodeError) -> Int {
+        if list == .global, case .addImported(let entries) = edit,
+            entries.contains(where: { $0.scope != .allMail })
+        {
+            return try await self.addWithoutAccount(entries)
+        }
         let changed = try await self.apply(edit, to: list)
         // Other nodes may have leased mail that the new entries stop.
         switch edit {
@@ -189,6 +194,7 @@ package final class SuppressionService: Sendable {
     private func add(
         _ entries: [SuppressionEntry], to list: SuppressionList, replaces: Bool
     ) async throws(NodeError) -> Int {
+        let entries = try await self.protectingFromUndo(entries, in: list)
         var batch = TableBatch()
         let now = SystemClock.wallTime()
         let start = await self.node.wallTime(of: .zero)

@@ -132,9 +132,15 @@ package struct AuthorCheck: Sendable {
         do {
             let domains = try AuthorField.domains(in: value)
             for domain in domains {
-                if let refusal = self.account.refusal(ofDomain: domain[...], in: fieldName) {
-                    return refusal
-                }
+                guard let refusal = self.account.refusal(ofDomain: domain[...], in: fieldName)
+                else { continue }
+                // The advice to verify the domain would be wrong for one that a name mentions.
+                guard self.account.isManaged,
+                    try !AuthorField.domains(in: value, withMentions: false).contains(domain)
+                else { return refusal }
+                return self.account.refusal(
+                    "\(fieldName) has @\(domain) in a name, which some programs would take for "
+                        + "the address; leave out the @")
             }
             guard needsOneDomain, domains.count > 1,
                 Set(try AuthorField.domains(in: value, withMentions: false)).count > 1

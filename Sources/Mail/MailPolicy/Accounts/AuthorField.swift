@@ -49,12 +49,29 @@ struct AuthorField {
         let (text, folds) = try Self.unfolded(value)
         var field = AuthorField(
             rest: text[...], folds: folds,
-            isSimple: !text.contains("=?".utf8) && !text.contains { "\\[".utf8.contains($0) })
+            isSimple: Self.encodesOnlyLetters(text) && !text.contains { "\\[".utf8.contains($0) })
         while !field.rest.isEmpty { try field.readNext() }
         try field.endEntry()
         guard !field.domains.isEmpty else { throw .noAddress }
         guard withMentions, !field.isSimple else { return field.domains }
         return field.domains + (try MentionedDomains.all(in: text))
+    }
+
+    /// Whether the field has the same structure before and after its encoded words are decoded.
+    private static func encodesOnlyLetters(_ text: [UInt8]) -> Bool {
+        guard text.contains("=?".utf8) else { return true }
+        let opening = "=?utf-8?q?".utf8
+        return text.map(Syntax.lower).split(separator: 0x20).allSatisfy { word in
+            guard word.contains("=?".utf8) else { return true }
+            let rest = word.dropFirst(opening.count)
+            guard word.starts(with: opening), rest.suffix(2).elementsEqual("?=".utf8),
+                let letters = MentionedDomains.unescaped(rest.dropLast(2)),
+                let name = String(validating: letters, as: UTF8.self)
+            else { return false }
+            return name.unicodeScalars.allSatisfy {
+                $0.properties.isAlphabetic || " -0123456789".unicodeScalars.contains($0)
+            }
+        }
     }
 
     private static func unfolded(_ value: [UInt8]) throws(Fault) -> ([UInt8], folds: Set<Int>) {

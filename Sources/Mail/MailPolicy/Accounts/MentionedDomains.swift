@@ -99,7 +99,7 @@ enum MentionedDomains {
         return name.starts(with: Self.japanese.utf8) ? Self.unshifted(bytes) : bytes
     }
 
-    private static func unescaped(_ text: ArraySlice<UInt8>) -> [UInt8]? {
+    static func unescaped(_ text: ArraySlice<UInt8>) -> [UInt8]? {
         var (bytes, rest) = ([UInt8](), text)
         while let byte = rest.popFirst() {
             guard byte == UInt8(ascii: "=") else {

@@ -76,8 +76,9 @@ package enum AdmissionRefusal: Error, Equatable, Sendable {
         // It may send the other recipients in another transaction (RFC 5321 §4.5.3.1.10).
         case .recipientCount: .fixed(.tooManyRecipients)
         case .ownField(let reply), .report(let reply): .reply(reply)
+        case .suppressed: .blameless(self.reply)
         case .queue, .memory, .tooLarge, .tooManyHops, .headerTooLarge, .badAddress, .account,
-            .alias, .suppressed, .unknownRecipient, .route, .access, .filter:
+            .alias, .unknownRecipient, .route, .access, .filter:
             .reply(self.reply)
         }
     }

@@ -18,7 +18,7 @@ struct ClientRewriting: Sendable {
             let usual = AddressRewriting(
                 local: local, rules: RewriteRules(tables).lookup, removing: settings.relay.remove)
             self.usual = usual
-            self.managed = settings.feedback.isOn ? usual.removing("Feedback-ID") : usual
+            self.managed = usual.forKeys(removing: settings.feedback.isOn ? ["Feedback-ID"] : [])
         }
     }
 

@@ -1,4 +1,4 @@
-// OwnFieldReading.swift - turns a message's `Posthouse-…` header fields into its facts.
+// OwnFieldReading.swift - turns a message's `Posthouse-…` and `X-SES-…` header fields into facts.
 //
 // Never     drops a field that it does not understand: the message is refused instead.
 
@@ -17,6 +17,13 @@ extension Timing {
 }
 
 extension AdmissionRefusal {
+    /// See `PlaceholderSearch`. A mailing cannot be called back, so it must not begin.
+    package static let placeholder = Self.ownField(
+        Reply(
+            554, EnhancedCode(5, 6, 0),
+            "The message has {{amazonSESUnsubscribeUrl}}, which Posthouse does not fill in; "
+                + "put your own unsubscribe link there"))
+
     /// - Parameter why: continues a sentence that begins with the field's name.
     package static func field(_ name: OwnFields.Name, _ why: String) -> Self {
         .ownField(Reply(554, EnhancedCode(5, 6, 0), "The header field \(name.rawValue) \(why)"))
@@ -45,5 +52,65 @@ extension AdmissionPolicy {
             }
             envelope.facts[text: .list] = name
         }
+        try fields.readSES(into: &envelope)
+        try fields.readTags(.tags, into: &envelope)
+        try fields.readMeta(into: &envelope)
+    }
+}
+
+extension OwnFields {
+    /// As at Amazon, a member of the request wins over the field of the same meaning.
+    fileprivate func readSES(into envelope: inout Envelope) throws(AdmissionRefusal) {
+        if !envelope.facts.has(.tags) { try self.readTags(.sesTags, into: &envelope) }
+        let options = self.parts(of: .sesList)
+        guard !options.isEmpty, !envelope.facts.has(.list) else { return }
+        // Amazon's form is `NAME; topic=T`. Laravel and Symfony write the members' names.
+        func value(_ names: String...) -> String? {
+            options.first { names.contains($0.name.lowercased()) }?.value
+        }
+        let list = value("contactlistname") ?? options.first { $0.value == nil }?.name ?? ""
+        guard let name = MailList.name(contactList: list, topic: value("topic", "topicname")) else {
+            throw .field(.sesList, "takes a list, and perhaps a topic, of \(MailList.rule)")
+        }
+        envelope.facts[text: .list] = name
+        if name.utf8.count > list.utf8.count { envelope.facts[number: .hasTopic] = 1 }
+    }
+
+    fileprivate func readTags(_ field: Name, into envelope: inout Envelope) throws(AdmissionRefusal)
+    {
+        let parts = self.parts(of: field)
+        guard !parts.isEmpty else { return }
+        var tags = MessageTags(text: envelope.facts[text: .tags] ?? "")
+        do {
+            for (name, value) in parts where !tags.matches("\(name)=\(value ?? "")") {
+                try tags.add(name: name, value: value ?? "")
+            }
+        } catch {
+            throw .field(
+                field,
+                "takes name=value with commas between, each name once: at most "
+                    + "\(MessageTags.Limit.count) tags, \(MessageTags.Limit.textBytes) bytes in a "
+                    + "name or value, and \(MessageTags.Limit.bytes) in all")
+        }
+        envelope.facts[text: .tags] = tags.text
+    }
+
+    fileprivate func readMeta(into envelope: inout Envelope) throws(AdmissionRefusal) {
+        guard let given = self[.meta], !given.isEmpty else { return }
+        let text: String
+        do {
+            text = try MessageMeta.text(of: JSON.parse(Array(given.utf8)))
+        } catch {
+            throw .field(
+                .meta,
+                "takes a JSON object of at most \(MessageMeta.bytesMax) bytes and "
+                    + "\(JSON.embeddedDepthLimit) levels")
+        }
+        if let stated = envelope.facts[text: .meta],
+            MessageMeta.sorted(stated) != MessageMeta.sorted(text)
+        {
+            throw .field(.meta, "differs from the request's meta")
+        }
+        envelope.facts[text: .meta] = text
     }
 }

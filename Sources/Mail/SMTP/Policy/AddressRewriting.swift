@@ -59,8 +59,14 @@ package final class AddressRewriting: Sendable {
     let removedFields: [[UInt8]]
     /// What every From becomes, unless an earlier rule names its address.
     let fixedAuthor: String?
+    /// The `X-SES-` fields are meant for this relay. Otherwise they may be for a smart host.
+    let speaksSES: Bool
 
-    package init(local: LocalAddresses, rules: Rules? = nil, removing fields: [String] = []) {
+    package init(
+        local: LocalAddresses, rules: Rules? = nil, removing fields: [String] = [],
+        speaksSES: Bool = false
+    ) {
+        self.speaksSES = speaksSES
         // A client's Return-Path would still name the old sender, and some smart hosts check it.
         let stale = rules?.fixedAddress(in: .envelope) == nil ? [] : ["Return-Path"]
         self.removedFields = (fields + stale).map { Array($0.lowercased().utf8) }
@@ -69,10 +75,11 @@ package final class AddressRewriting: Sendable {
         self.rules = rules
     }
 
-    /// The same, for clients that lose one more field.
-    package func removing(_ field: String) -> AddressRewriting {
+    /// The same, for accounts' keys, which may lose further fields.
+    package func forKeys(removing further: [String]) -> AddressRewriting {
         let fields = self.removedFields.map { String(decoding: $0, as: UTF8.self) }
-        return AddressRewriting(local: self.local, rules: self.rules, removing: fields + [field])
+        return AddressRewriting(
+            local: self.local, rules: self.rules, removing: fields + further, speaksSES: true)
     }
 
     /// Returns the rewritten envelope sender.

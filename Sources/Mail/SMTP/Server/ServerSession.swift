@@ -348,6 +348,9 @@ extension ServerSession {
         case .go, .goAs: return true
         case .fixed(let reply): self.refuse(reply, into: &out)
         case .reply(let reply): self.refuse(reply, into: &out)
+        case .blameless(let reply):
+            self.note(reply.summary)
+            self.say(reply, into: &out)
         }
         return false
     }

@@ -64,6 +64,8 @@ package enum ServerDecision: Equatable, Sendable {
     case goAs(String)
     case fixed(ServerReply)
     case reply(Reply)
+    /// A refusal that is not the client's fault, and so does not count as one of its errors.
+    case blameless(Reply)
 }
 
 /// The SASL mechanisms that a session offers under TLS.

@@ -18,6 +18,12 @@ package enum MailList {
         else { return nil }
         return text.lowercased()
     }
+
+    /// For SES. A reader leaves one topic and keeps the others, so each topic is a list.
+    package static func name(contactList: String, topic: String?) -> String? {
+        let topic = topic.flatMap { $0.isEmpty ? nil : ".\($0)" } ?? ""
+        return contactList.isEmpty ? nil : Self.name(contactList + topic)
+    }
 }
 
 extension Envelope {

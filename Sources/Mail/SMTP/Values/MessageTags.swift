@@ -26,6 +26,12 @@ package struct MessageTags: Hashable, Sendable {
         }
     }
 
+    /// The same for all orders of these tags.
+    package var sortedText: String {
+        let lines = self.text.utf8.split(separator: 10).sorted { $0.lexicographicallyPrecedes($1) }
+        return lines.map { String(decoding: $0, as: UTF8.self) + "\n" }.joined()
+    }
+
     package mutating func add(name: String, value: String) throws(DraftFault) {
         let isText = { (text: String) in
             text.utf8.count <= Limit.textBytes && !text.utf8.contains { $0 < 0x20 || $0 == 0x7F }

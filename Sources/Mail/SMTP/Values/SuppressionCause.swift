@@ -42,7 +42,7 @@ package enum SuppressionCause: UInt8, Hashable, Sendable, CaseIterable {
 
 extension Envelope {
     /// Keeps the fact small. For later recipients, only the queue's own check counts.
-    private static let skippedMax = 2000
+    package static let skippedMax = 2000
 
     /// Notes the recipients whom the client's answer will call suppressed. The queue then ends them
     /// even if their entries are removed meanwhile. Format: four bits for each recipient.

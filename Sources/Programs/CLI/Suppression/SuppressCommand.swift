@@ -12,7 +12,8 @@ package struct SuppressCommand: ParsableCommand {
     package static let configuration = CommandConfiguration(
         commandName: "suppress", abstract: "Show and change the addresses that get no mail.",
         subcommands: [
-            SuppressList.self, SuppressAdd.self, SuppressImport.self, SuppressRemove.self,
+            SuppressList.self, SuppressAdd.self, SuppressImport.self, SuppressExport.self,
+            SuppressRemove.self,
         ])
     package init() {}
 }
@@ -30,42 +31,67 @@ struct SuppressionOptions: ParsableArguments {
     }
 }
 
-struct SuppressList: APICommand {
+struct SuppressList: CLICommand {
     static let configuration = CommandConfiguration(
         commandName: "list", abstract: "List suppressed addresses.")
-    @OptionGroup var server: AdminOptions
+    @OptionGroup var server: AdminAddress
+    @Option(name: [.short, .customLong("output")], help: "table, json or csv.")
+    var output = StatsCommand.Output.table
     @OptionGroup var owner: SuppressionOptions
     @Option(help: "Only those added since then: 12h, or 2026-03-02T22:00:00Z.") var since: String?
     @Option(help: "Only an account's entries with this cause, such as bounce or unsubscribe.")
     var cause: String?
     @Argument(help: "Only this address.") var address: String?
 
-    func perform(_ api: APISession) throws(CommandFailure) {
-        let client = try api.client
+    func perform(_ terminal: Terminal) throws(CommandFailure) {
+        let client = try self.server.client(terminal)
         var query = SuppressionQuery()
         (query.address, query.cause) = (self.address, self.cause)
         (query.account, query.list) = (self.owner.account, self.owner.list)
-        if let since { query.sinceMilliseconds = try api.terminal.age(since) }
+        if let since { query.sinceMilliseconds = try terminal.age(since) }
+        let count =
+            self.output == .csv
+            ? try query.writeCSV(from: client, to: terminal)
+            : try self.show(query, client, terminal)
+        if let address, count == 0 {
+            throw CommandFailure(.noSuchThing, "\(Human.safe(address)) is not on the list")
+        }
+    }
+
+    /// Returns how many entries there are.
+    private func show(_ query: SuppressionQuery, _ client: AdminClient, _ terminal: Terminal)
+        throws(CommandFailure) -> Int
+    {
         var all = SuppressionsDocument()
         try client.forEachPage(API.listSuppressions, query: query) { page in
             (all.isEnabled, all.total) = (page.isEnabled, page.total)
+            all.keepsImports = page.keepsImports
             all.entries += page.entries
         }
-        api.show(document: all) { list in
-            let hasLists = list.entries.contains { $0.list != nil }
-            let titles = ["ADDRESS", "SINCE", "CAUSE"] + (hasLists ? ["LIST"] : []) + ["REASON"]
-            var table = TextTable(titles.map { ($0, .left) })
-            table.rows = list.entries.map { entry in
-                let list = hasLists ? [entry.list ?? "(all mail)"] : []
-                let cells = [entry.address, entry.since, entry.cause] + list + [entry.reason]
-                return cells.map { Human.safe($0) }
+        terminal.show(all.json, as: self.output == .json ? .json : .table) {
+            Self.table(of: all.entries)
+        }
+        if !all.isEnabled { terminal.tell("suppression is off; see suppression.enabled") }
+        return all.entries.count
+    }
+
+    private static func table(of entries: [SuppressionsDocument.Entry]) -> String {
+        let optional: [(title: String, value: Swift.KeyPath<SuppressionsDocument.Entry, String?>)] =
+            [
+                ("LIST", \.list), ("EXPIRES", \.expires), ("IMPORT", \.importID),
+            ]
+        let used = optional.filter { column in entries.contains { $0[keyPath: column.value] != nil }
+        }
+        let titles = ["ADDRESS", "SINCE", "CAUSE"] + used.map(\.title) + ["REASON"]
+        var table = TextTable(titles.map { ($0, .left) })
+        table.rows = entries.map { entry in
+            let more: [String] = used.map {
+                entry[keyPath: $0.value] ?? ($0.title == "LIST" ? "(all mail)" : "-")
             }
-            return table.text
+            let cells = [entry.address, entry.since, entry.cause] + more + [entry.reason]
+            return cells.map { Human.safe($0) }
         }
-        if !all.isEnabled { api.terminal.tell("suppression is off; see suppression.enabled") }
-        if let address, all.entries.isEmpty {
-            throw CommandFailure(.noSuchThing, "\(Human.safe(address)) is not on the list")
-        }
+        return table.text
     }
 }
 
@@ -93,15 +119,34 @@ struct SuppressRemove: APICommand {
     @OptionGroup var owner: SuppressionOptions
     @Option(help: "Undo what refusals have added since then: 12h, or 2026-03-02T22:00:00Z.")
     var since: String?
+    @Option(name: .customLong("import"), help: "Undo the import that has printed this id.")
+    var importID: String?
     @Argument(help: "The addresses.") var addresses: [String] = []
 
     func validate() throws {
-        if self.addresses.isEmpty == (self.since == nil) {
-            throw ValidationError("give either addresses or --since")
+        let given = [!self.addresses.isEmpty, self.since != nil, self.importID != nil]
+        if given.count(where: { $0 }) != 1 {
+            throw ValidationError("give either addresses, --since or --import")
+        }
+    }
+
+    private func undo(_ importID: String, _ api: APISession) throws(CommandFailure) {
+        var request = self.owner.request
+        request.importID = importID
+        var changed = 0
+        repeat {
+            let answer = try api.client.call(API.removeSuppressions, body: request).value
+            changed += answer.changed
+            request.after = answer.next
+        } while request.after != nil
+        SuppressionRequest.show(changed, .remove, api)
+        if changed == 0 {
+            throw CommandFailure(.noSuchThing, "this list has no entry of only that import")
         }
     }
 
     func perform(_ api: APISession) throws(CommandFailure) {
+        if let importID { return try self.undo(importID, api) }
         var request = self.owner.request
         if let since {
             request.sinceMilliseconds = try api.terminal.age(since)
@@ -192,6 +237,9 @@ extension SuppressCommand: CommandWithExamples {
             "Stop only one account's newsletter.",
             "suppress add ann@example.org --account shop --list news"),
         CommandExample("Bring the list of your earlier provider.", "suppress import bounces.csv"),
+        CommandExample(
+            "Take only some rows of a table.", "suppress import people.csv --stop-if Left=yes"),
+        CommandExample("Save an account's list.", "suppress export --account shop"),
         CommandExample("Allow mail to an address again.", "suppress remove ann@example.org"),
     ]
 }

@@ -14,9 +14,10 @@ struct SuppressImport: APICommand {
     static let configuration = CommandConfiguration(
         commandName: "import", abstract: "Refuse new mail for the addresses in a file.",
         discussion: """
-            Reads the exports of SendGrid, Mailgun, Amazon SES, Postmark and Mailchimp, and plain \
-            lists. Rows that the file marks as subscribed or active are left out. A bad row is \
-            named and left out. The rest is added, and the exit code is 65.
+            Reads `suppress export`, the exports of SendGrid, Mailgun, Amazon SES, Postmark and \
+            Mailchimp, and any table or plain list. Rows that the file marks as subscribed or \
+            active are left out. If an unknown column divides the rows, the command asks about it \
+            first. A bad row is named and left out. The rest is added, and the exit code is 65.
             """)
     @OptionGroup var server: AdminOptions
     @OptionGroup var owner: SuppressionOptions
@@ -24,16 +25,27 @@ struct SuppressImport: APICommand {
     var reason: String?
     @Option(help: "The title or number of the column to take, if several hold addresses.")
     var column: String?
+    @Option(help: "COLUMN=VALUE: such rows get no more mail, and the others do. May be repeated.")
+    var stopIf: [String] = []
+    @Option(help: "A column that decides nothing. May be repeated.") var ignore: [String] = []
     @Flag(help: "Add every row, whatever the file says of its state.") var allRows = false
     @Flag(help: "Read the file and count its rows, but add nothing.") var dryRun = false
     @Argument(help: "CSV, JSON, or one address a line; - is standard input.") var file: String
 
+    func validate() throws {
+        if self.allRows, !self.stopIf.isEmpty {
+            throw ValidationError("give either --all-rows or --stop-if")
+        }
+    }
+
     func perform(_ api: APISession) throws(CommandFailure) {
-        let text = try ExportText(ExportSource(self.file, api.terminal))
+        let rules = try ColumnRules(
+            addresses: self.column, stopIf: self.stopIf, ignoring: self.ignore)
+        let source = try ExportSource(self.file, api.terminal)
         var run = ImportRun(
-            file: self.file, reason: self.reason, takesAllRows: self.allRows,
+            file: self.file, reason: self.reason, list: self.owner.list, takesAllRows: self.allRows,
             upload: self.dryRun ? nil : try self.upload(to: api.client), api.terminal)
-        try run.read(text, column: self.column)
+        try run.read(source, rules: rules)
         let counts = run.counts
         api.show(document: counts) {
             self.dryRun
@@ -48,17 +60,24 @@ struct SuppressImport: APICommand {
     }
 
     private func upload(to client: AdminClient) throws(CommandFailure) -> ImportUpload {
-        let takesEntries: Bool
-        do {
-            let level = try client.call(API.clusterStatus).value.featureLevel
-            takesEntries = level ?? .max >= FeatureLevel.tables
-        } catch {
-            // An account's key may not ask. It exists only at a level that takes entries.
-            guard error.status == .notPermitted || error.status == .noSuchThing else { throw error }
-            takesEntries = true
-        }
-        return ImportUpload(self.owner.request, takesEntries: takesEntries) {
+        ImportUpload(self.owner.request, detail: try self.detail(client)) {
             request throws(CommandFailure) in try request.post(.add, client)
         }
+    }
+
+    private func detail(_ client: AdminClient) throws(CommandFailure) -> ImportUpload.Detail {
+        do {
+            let level = try client.call(API.clusterStatus).value.featureLevel ?? .max
+            if level >= FeatureLevel.wishes { return .imports }
+            if level < FeatureLevel.tables { return .reasons }
+            return self.owner.account == nil && self.owner.list == nil ? .times : .causes
+        } catch {
+            // An account's key may not ask. It exists only at a level that takes causes.
+            guard error.status == .notPermitted || error.status == .noSuchThing else { throw error }
+        }
+        var query = SuppressionQuery()
+        (query.account, query.limit) = (self.owner.account, 1)
+        let list = try client.call(API.listSuppressions, query: query).value
+        return list.keepsImports ? .imports : .causes
     }
 }

@@ -171,7 +171,7 @@ def test_operators(rig: APIRig) -> None:
             may = operation["x-permission"] in ("send", "identify")
             rig.equal(f"403 for a send key at {name}",
                       sender.request(target, method=method).status == 403, not may)
-    for path, status in (("/", 200), ("/operator/cluster.js", 404), ("/?Action=SendEmail", 400)):
+    for path, status in (("/", 200), ("/operator/cluster.js", 404), ("/?Action=SendEmail", 403)):
         rig.equal(f"GET {path}", request(node.api, path).status, status)
     rig.equal("the leader in an error", shop.get("/v1/queue/1-1")["leader"], None)
 

@@ -35,11 +35,12 @@ def simple(to: str, subject: str = "Hello", **more: Any) -> Table:
             "Content": {"Simple": content}} | more
 
 
-def signed(key: Table, address: str, method: str, path: str, body: bytes = b"") -> dict[str, str]:
+def signed(key: Table, address: str, method: str, path: str, body: bytes = b"",
+           service: str = "ses") -> dict[str, str]:
     """The header fields of a request, as botocore signs it."""
     kind = "application/x-www-form-urlencoded" if path == "/" else "application/json"
     request = AWSRequest(method, f"http://{address}{path}", {"Content-Type": kind}, body)
-    SigV4Auth(Credentials(key["id"], key["secret"]), "ses", "eu-west-1").add_auth(request)
+    SigV4Auth(Credentials(key["id"], key["secret"]), service, "eu-west-1").add_auth(request)
     return dict(request.headers)
 
 

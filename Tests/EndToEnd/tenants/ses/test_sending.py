@@ -97,6 +97,20 @@ def bad_input(rig: SESRig, v1: Any, v2: Any) -> None:
                     400, words)
 
 
+def small_clients(rig: SESRig, v1: Any, v2: Any) -> None:
+    for quota in (v1.get_send_quota(), v2.get_account()["SendQuota"]):
+        rig.check("room in the quota", quota["Max24HourSend"] - quota["SentLast24Hours"] > 1e6)
+    address, path = rig.relay.api, "/?Action=GetSendQuota"
+    for service in ("email", "mail"):
+        fields = signed(rig.sender, address, "GET", path, service=service)
+        answer = request(address, path, None, fields)
+        rig.check("the quota by GET", "<MaxSendRate>" in answer.text, answer.text)
+    rig.refused(request(address, "/?Action=GetSendStatistics", None, fields), 403, "Signature")
+    rig.fails("400 InvalidParameterValue", "invalid@invalid", v1.send_raw_email,
+              Source="invalid@invalid", Destinations=["invalid@invalid"],
+              RawMessage={"Data": b"From: invalid@invalid\r\n\r\nNodemailer tests its key so."})
+
+
 def sizes(rig: SESRig, v1: Any, v2: Any) -> None:
     def message(to: str, size: int) -> bytes:
         """Its base64 is nearly all + and /, for each of which a form has three bytes."""
@@ -128,6 +142,6 @@ def test_sending(rig: SESRig) -> None:
     rig.relay.settings["relay"]["max_message"] = f"{MESSAGE_BYTES}B"
     rig.open_shop()
     v1, v2 = rig.client("ses"), rig.client("sesv2")
-    for case in (simple_forms, raw_forms, bad_input, sizes, pause):
+    for case in (simple_forms, raw_forms, bad_input, small_clients, sizes, pause):
         with rig.case(case.__name__):
             case(rig, v1, v2)

@@ -7,6 +7,7 @@ struct ImportedList {
     let outcome: Outcome
     /// By address.
     private(set) var reasons: [String: String] = [:], times: [String: String] = [:]
+    private(set) var causes: [String: String] = [:], lists: [String: String] = [:]
     private(set) var addresses: [String] = []
     /// The bodies of its requests.
     let requests: [String]
@@ -15,7 +16,7 @@ struct ImportedList {
 
     /// - Parameter refused: the node fails the first `failures` requests that have this address.
     init(
-        bytes: [UInt8], _ options: [String] = [], file: String = "-", isTerminal: Bool = false,
+        bytes: [UInt8], _ options: [String] = [], file: String = "-", typed: [String]? = nil,
         level: Int = 4, failingAt refused: String = "none", failures: Int = .max
     ) {
         let failed = Atomic(0)
@@ -29,12 +30,14 @@ struct ImportedList {
         defer { node.stop() }
         self.outcome = runAll(
             ["suppress", "import", file, "--server", node.url] + options, bytes: bytes,
-            typed: isTerminal ? [] : nil)
+            typed: typed)
         self.requests = node.requests.map(\.body).filter { !$0.isEmpty }
         for entry in self.requests.flatMap(Self.entries) {
             let address = entry["address"]?.asText ?? ""
             self.addresses.append(address)
             self.reasons[address] = entry["reason"]?.asText
+            self.causes[address] = entry["cause"]?.asText
+            self.lists[address] = entry["list"]?.asText
             self.times[address] = entry["since"]?.asText
         }
         self.addresses.sort()

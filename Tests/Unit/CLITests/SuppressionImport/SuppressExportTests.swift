@@ -193,7 +193,7 @@ struct SuppressExportTests {
 
     @Test(arguments: [
         "2026-03-02T23:30:00+0130", "2026-03-02 17:00:00-05", "2026/03/02 22:00",
-        "2\u{A0}Mar\u{A0}2026\u{A0}22:00:00",
+        "2\u{A0}Mar\u{A0}2026\u{A0}22:00:00", "2.03.2026 22:00", "2026-03-02 23:00:00 +0100 CET",
     ])
     func `a time is read as other programs write it`(time: String) {
         let list = ImportedList("email,created\nann@a.example,\(time)\n")

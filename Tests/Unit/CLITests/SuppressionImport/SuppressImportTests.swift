@@ -118,7 +118,7 @@ struct SuppressImportTests {
         let (path, rows) = (folder.path + "/list", (10_000..<14_000).map { "u\($0)@a.example\n" })
         try rows.joined().write(toFile: path, atomically: false, encoding: .utf8)
         let list = ImportedList(
-            bytes: [], file: path, isTerminal: true, failingAt: "u13999@a.example")
+            bytes: [], file: path, typed: [], failingAt: "u13999@a.example")
         #expect(list.outcome.drawn.contains("###############               ] 50 %  2,000 rows"))
         #expect(list.outcome.drawn.hasSuffix(" \r") && list.outcome.status == 75)
         #expect(list.outcome.messages[0].contains("the first 2,000 addresses are done"))

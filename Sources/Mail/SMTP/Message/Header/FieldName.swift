@@ -56,6 +56,7 @@ package struct FieldName {
     /// Bytes of a line (RFC 5322 §2.1.1), and so of a name.
     private static let lengthMax = 998
     private static let colon = UInt8(ascii: ":")
+    private static let sesPrefix = Array("x-ses-".utf8)
 
     let kind: Kind
     /// The offset after the colon.
@@ -63,15 +64,21 @@ package struct FieldName {
 
     /// Nil: the line is not a field.
     ///
-    /// - Parameter hiding: further names of the kind `hidden`, in lower case.
-    init?(_ bytes: UnsafeRawBufferPointer, at start: Int, hiding: [[UInt8]] = []) {
+    /// - Parameter rules: name further fields that are `hidden` or `own`.
+    init?(_ bytes: UnsafeRawBufferPointer, at start: Int, rules: AddressRewriting? = nil) {
         guard case .field = Line(bytes, at: start) else { return nil }
         var at = start
         while bytes[at] != Self.colon && bytes[at] > 0x20 { at += 1 }
-        let isHidden = hiding.contains {
+        let isHidden = (rules?.removedFields ?? []).contains {
             $0.count == at - start && Syntax.equals(bytes, from: start, $0)
         }
-        let kind = Self.kind(bytes, start..<at)
+        var kind = Self.kind(bytes, start..<at)
+        if rules?.speaksSES == true, at - start > Self.sesPrefix.count,
+            Syntax.equals(bytes, from: start, Self.sesPrefix)
+        {
+            let own = OwnFields.Name(UnsafeRawBufferPointer(rebasing: bytes[start..<at]))
+            kind = own.map(Kind.own) ?? .hidden
+        }
         if case .own = kind { self.kind = kind } else { self.kind = isHidden ? .hidden : kind }
         while bytes[at] != Self.colon { at += 1 }
         self.valueStart = at + 1

@@ -23,7 +23,8 @@ package enum FieldWriter {
         /// - Parameter name: in lower case.
         init(of name: String) {
             switch name {
-            case "subject", "comments", "keywords", "content-description", "thread-topic":
+            case "subject", "comments", "keywords", "content-description", "thread-topic",
+                "posthouse-tags", "posthouse-meta", "x-ses-message-tags":
                 self = .text
             case "content-type", "content-disposition": self = .parameters
             case "return-path", "mail-followup-to", "mail-reply-to": self = .addresses

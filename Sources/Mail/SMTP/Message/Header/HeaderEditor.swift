@@ -106,7 +106,7 @@ package struct HeaderEditor: Sendable {
                 return at
             } else {
                 if !self.isInLongField {
-                    let name = FieldName(bytes, at: at, hiding: self.rewriting?.removedFields ?? [])
+                    let name = FieldName(bytes, at: at, rules: self.rewriting)
                     self.dropsLongField = name?.kind == .hidden
                     if name?.kind == .replyTo { self.hasReplyTo = true }
                     if case .own(let own) = name?.kind { self.ownFields.note(.tooLong(own)) }
@@ -191,7 +191,7 @@ extension HeaderEditor {
     private mutating func editField(
         _ bytes: UnsafeRawBufferPointer, _ at: Int, _ edits: inout ByteEdits
     ) {
-        guard let rewriting, let name = FieldName(bytes, at: at, hiding: rewriting.removedFields)
+        guard let rewriting, let name = FieldName(bytes, at: at, rules: rewriting)
         else { return }
         let value = UnsafeRawBufferPointer(rebasing: bytes[name.valueStart...])
         switch name.kind {

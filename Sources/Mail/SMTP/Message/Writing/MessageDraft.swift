@@ -57,7 +57,9 @@ package struct MessageDraft: Sendable {
             copies += try Self.blindCopies(value)
         }
         guard !copies.isEmpty else { return (sender, recipients) }
-        let normal = { (address: String) in Path.address(address)?.address ?? address }
+        let normal = { (address: String) in
+            (Path.address(address)?.address ?? address).utf8.map(Syntax.lower)
+        }
         var known = Set(recipients.map(normal))
         return (sender, recipients + copies.filter { known.insert(normal($0)).inserted })
     }
@@ -117,7 +119,11 @@ package struct MessageDraft: Sendable {
             fields.append((name, list(try Self.addresses(texts, member))))
             reserved.append(name.lowercased())
         }
-        if let subject { fields.append(("Subject", Array(subject.utf8))) }
+        if var line = self.subject.map({ Array($0.utf8) }) {
+            // A subject that is made from a template file ends as the file does.
+            while line.last == 0x0A || line.last == 0x0D { line.removeLast() }
+            fields.append(("Subject", line))
+        }
         for (name, value) in self.headers {
             guard (1...76).contains(name.utf8.count),
                 name.utf8.allSatisfy({ $0 > 0x20 && $0 < 0x7F && $0 != UInt8(ascii: ":") })

@@ -13,7 +13,8 @@ struct NamedAddress {
         guard text.utf8.count <= MessageDraft.Limit.fieldBytes else {
             throw .invalid("\(member) has more than \(MessageDraft.Limit.fieldBytes) bytes")
         }
-        let bytes = Array(text.utf8)
+        var bytes = Array(text.utf8)
+        while let last = bytes.last, Syntax.isBlank(last) { bytes.removeLast() }
         guard bytes.last == UInt8(ascii: ">"), let angle = bytes.lastIndex(of: UInt8(ascii: "<"))
         else {
             (self.name, self.address, self.isBracketed) = ([], text, false)
@@ -44,6 +45,27 @@ struct NamedAddress {
         let isSame = normal == self.address || normal.lowercased() == self.address.lowercased()
         let address = self.address.isEmpty ? "MAILER-DAEMON" : isSame ? self.address : normal
         guard self.isBracketed else { return Array(address.utf8) }
-        return AddressField.mailbox(name: self.name, address: address)
+        guard self.name.contains(UInt8(ascii: "@")), self.name.contains(where: { $0 >= 0x80 })
+        else { return AddressField.mailbox(name: self.name, address: address) }
+        return self.dividedName + " <\(address)>".utf8
+    }
+
+    /// The words in ASCII get quotes of their own, so that an `@` among them is not encoded.
+    /// Programs that decode before they parse would take that one for the address.
+    private var dividedName: [UInt8] {
+        let isQuoted =
+            self.name.first == UInt8(ascii: "\"")
+            && AddressField.quotedEnd(self.name) == self.name.endIndex
+        let shown = isQuoted ? AddressField.unquoted(self.name) : Array(self.name)
+        var runs: [(isASCII: Bool, text: [UInt8])] = []
+        for word in shown.split(separator: 0x20) {
+            let isASCII = word.allSatisfy { $0 < 0x80 }
+            if runs.last?.isASCII == isASCII {
+                runs[runs.count - 1].text += [0x20] + word
+            } else {
+                runs.append((isASCII, Array(word)))
+            }
+        }
+        return Array(runs.map { AddressField.quoted($0.text) }.joined(separator: [0x20]))
     }
 }

@@ -1,0 +1,132 @@
+// SuppressionImports.swift - exports a list, and undoes an import.
+//
+// Rule      an entry has an import's mark only while that import is its one reason to exist. So
+//           undoing an import never lets mail go that something else has asked to stop.
+// Parts     without an account there are two: the operator's list, then the entries for lists.
+
+import API
+import Cluster
+import HTTPServer
+import MailQueue
+import Primitives
+import Tables
+
+private protocol ImportedRow: TableRow {
+    var batch: UInt64 { get set }
+}
+
+extension Suppression: ImportedRow {}
+
+extension AccountSuppression: ImportedRow {
+    fileprivate var batch: UInt64 {
+        get { self.entry.batch }
+        set { self.entry.batch = newValue }
+    }
+}
+
+extension SuppressionService {
+    private static let withoutAccount = SuppressionList.account("", keyID: "")
+    /// Begins a position in the second part. Neither an address nor base64 begins so.
+    private static let secondPart = ","
+    /// One request undoes no more pages, so that it ends within seconds.
+    private static let undonePagesMax = 25
+
+    func pageWithoutAccount(
+        _ filter: SuppressionFilter, limit: Int
+    ) async throws(NodeError) -> SuppressionPage {
+        guard let after = filter.after, after.hasPrefix(Self.secondPart) else {
+            var page = try await self.page(of: .global, filter, limit: limit)
+            page.next = page.next ?? Self.secondPart
+            return page
+        }
+        var filter = filter
+        filter.after = after == Self.secondPart ? nil : String(after.dropFirst())
+        var page = try await self.page(of: Self.withoutAccount, filter, limit: limit)
+        page.next = page.next.map { Self.secondPart + $0 }
+        return page
+    }
+
+    func addWithoutAccount(_ entries: [SuppressionEntry]) async throws(NodeError) -> Int {
+        _ = try Self.canonical(entries.map(\.address))
+        let forAllMail = entries.filter { $0.scope == .allMail }
+        let forLists = entries.filter { $0.scope != .allMail }
+        let count = forAllMail.isEmpty ? 0 : try await self.edit(.global, .addImported(forAllMail))
+        return try await count + self.edit(Self.withoutAccount, .addImported(forLists))
+    }
+
+    /// Call before adding. Where an entry exists for another reason, both lose their marks.
+    func protectingFromUndo(
+        _ entries: [SuppressionEntry], in list: SuppressionList
+    ) async throws(NodeError) -> [SuppressionEntry] {
+        let names = try Self.canonical(entries.map(\.address)).map(Suppression.folded)
+        guard case .account(let account, _) = list else {
+            let keys = names.map { Suppression.key($0) }
+            return try await self.unmark(Suppression.self, keys, of: entries, in: list)
+        }
+        let keys = zip(names, entries).map { AccountSuppression.key(account, $0, $1.scope) }
+        return try await self.unmark(AccountSuppression.self, keys, of: entries, in: list)
+    }
+
+    private func unmark<Row: ImportedRow>(
+        _ type: Row.Type, _ keys: [RowKey], of entries: [SuppressionEntry], in list: SuppressionList
+    ) async throws(NodeError) -> [SuppressionEntry] {
+        let table = Row.table
+        try await self.node.readBarrier()
+        let existing: [Int] = await self.node.peek { queue, now in
+            guard queue.usesWishRules else { return [] }
+            return keys.indices.filter { queue.tables.info(in: table, keys[$0], at: now) != nil }
+        }
+        var entries = entries
+        var changes = TableBatch()
+        for index in existing {
+            guard let found = try await self.node.tables.row(type, keys[index]),
+                found.row.batch != entries[index].batch
+            else { continue }
+            entries[index].batch = 0
+            guard found.row.batch != 0 else { continue }
+            var row = found.row
+            row.batch = 0
+            changes.put(row, if: .version(found.version), else: .skip)
+        }
+        if !changes.isEmpty { _ = try await self.commit(changes, to: list) }
+        return entries
+    }
+
+    /// - Parameter after: empty, or the `next` of the call before.
+    func undoImport(
+        _ batch: UInt64, in list: SuppressionList, after: String
+    ) async throws -> (Int, next: String?) {
+        try await self.node.readBarrier()
+        if list == .global, !after.hasPrefix(Self.secondPart) {
+            let (count, next) = try await self.delete(Suppression.self, batch, list, after[...])
+            return (count, next ?? Self.secondPart)
+        }
+        let (count, next) = try await self.delete(
+            AccountSuppression.self, batch, list == .global ? Self.withoutAccount : list,
+            after.dropFirst())
+        return (count, next.map { Self.secondPart + $0 })
+    }
+
+    private func delete<Row: ImportedRow>(
+        _ type: Row.Type, _ batch: UInt64, _ list: SuppressionList, _ position: Substring
+    ) async throws -> (Int, next: String?) {
+        let prefix = list == .global ? RowKey(bytes: []) : RowKey(list.accountName)
+        guard let start = Base64.decode(position.utf8).map(RowKey.init(bytes:)),
+            position.isEmpty || start.hasPrefix(prefix)
+        else { throw APIError.invalid("after takes the next of the answer before") }
+        var after = position.isEmpty ? nil : start
+        var count = 0
+        for _ in 0..<Self.undonePagesMax {
+            let found = try await self.node.tables.page(
+                type, prefix: prefix, after: after, limit: TableBatch.changesMax / 2)
+            var changes = TableBatch()
+            for one in found.rows where one.row.batch == batch {
+                changes.delete(type, one.row.key, if: .version(one.version), else: .skip)
+            }
+            if !changes.isEmpty { count += try await self.commit(changes, to: list) }
+            after = found.next
+            if after == nil { break }
+        }
+        return (count, after.map { String(decoding: Base64.encode($0.bytes), as: UTF8.self) })
+    }
+}

@@ -1,0 +1,48 @@
+// ColumnRules.swift - what the operator has said about the columns of an export.
+
+package import CommandIO
+import Primitives
+
+package struct ColumnRules {
+    /// A longer value is free text, and no state.
+    static let wordBytesMax = 60
+    /// Stands for every date.
+    static let date = "date"
+
+    /// The title or number of the column with the addresses.
+    let addresses: String?
+    /// By normalized title: the values that stop mail. Without any, the column decides nothing.
+    private(set) var stopping: [String: Set<String>] = [:]
+
+    /// - Parameter conditions: each is `TITLE=VALUE`.
+    package init(addresses: String?, stopIf conditions: [String], ignoring ignored: [String])
+        throws(CommandFailure)
+    {
+        self.addresses = addresses
+        for title in ignored { self.add(title, stopping: []) }
+        for condition in conditions {
+            guard let sign = condition.lastIndex(of: "=") else {
+                throw CommandFailure(.usage, "--stop-if takes TITLE=VALUE")
+            }
+            let value = SavedText.trimmed(condition[sign...].dropFirst())
+            self.add(String(condition[..<sign]), stopping: [Self.kind(of: value)])
+        }
+    }
+
+    mutating func add(_ title: String, stopping kinds: [String]) {
+        self.stopping[ExportField.normalized(title), default: []].formUnion(kinds)
+    }
+
+    func rule(for title: String) -> (name: String, stopping: Set<String>)? {
+        guard !self.stopping.isEmpty else { return nil }
+        let name = ExportField.normalized(title)
+        return self.stopping[name].map { (name, $0) }
+    }
+
+    /// The same for values that mean the same.
+    static func kind(of value: String) -> String {
+        let lower = value.lowercased()
+        if lower == "null" || lower == "\\n" || ExportTime.isZero(value) { return "" }
+        return ExportTime.looksLikeDate(value) ? Self.date : lower
+    }
+}

@@ -1,0 +1,114 @@
+// ColumnSurvey.swift - finds the columns that are not understood and divide the rows, and asks.
+//
+// Takes     all rows before any is sent, since a file may be sorted by just such a column.
+// Rule      a column divides the rows if it has a few different values. Nothing is asked if known
+//           columns give each row a reason to be stopped.
+// Limits    `Limit`.
+
+import CommandIO
+
+struct ColumnSurvey {
+    enum Limit {
+        /// With more different values, a column holds names or texts.
+        static let values = 12
+        static let columns = 1000
+    }
+
+    private struct Column {
+        let title: String
+        /// Rows, by `ColumnRules.kind`; nil once there are too many kinds.
+        var counts: [String: Int]? = [:]
+
+        /// Nil unless they divide the rows.
+        ///
+        /// - Parameter rows: those that lack the column count as empty.
+        func groups(of rows: Int) -> [(key: String, value: Int)]? {
+            guard var counts = self.counts else { return nil }
+            let missing = rows - counts.values.reduce(0, +)
+            if missing > 0 { counts["", default: 0] += missing }
+            let isFlag = counts.keys.allSatisfy { $0.isEmpty || ExportRow.isFlag($0) }
+            let hasWords = counts.keys.allSatisfy { !$0.contains(where: \.isNumber) }
+            // In a short file, even a column of ids has few values.
+            guard counts.count > 1, isFlag || hasWords || counts.count < rows else { return nil }
+            return counts.sorted { $0.key < $1.key }
+        }
+    }
+
+    private var columns: [Column] = []
+    private var places: [String: Int] = [:]
+    private var rows = 0
+    private var hasUnexplainedRow = false
+    private var ruledTitles: Set<String> = []
+    private var isEmpty = true
+
+    mutating func add(_ row: ExportRow) {
+        self.isEmpty = false
+        self.ruledTitles.formUnion(row.ruledTitles)
+        guard row.fault == nil, !row.isDecided, row.verdict == .suppress,
+            TableLayout.hasAt(row.address)
+        else { return }
+        self.rows += 1
+        if row.cause == nil { self.hasUnexplainedRow = true }
+        for (title, value) in row.unknownCells {
+            if self.places[title] == nil, self.columns.count < Limit.columns {
+                self.places[title] = self.columns.count
+                self.columns.append(Column(title: title))
+            }
+            guard let place = self.places[title], self.columns[place].counts != nil else {
+                continue
+            }
+            self.columns[place].counts?[ColumnRules.kind(of: value), default: 0] += 1
+            if self.columns[place].counts?.count ?? 0 > Limit.values || TableLayout.hasAt(value) {
+                self.columns[place].counts = nil
+            }
+        }
+    }
+
+    /// Adds the operator's answers to the rules. Where nobody can be asked, it fails instead.
+    func settle(_ rules: inout ColumnRules, _ terminal: Terminal, mayAsk: Bool)
+        throws(CommandFailure)
+    {
+        if !self.isEmpty, let title = Set(rules.stopping.keys).subtracting(self.ruledTitles).min() {
+            throw CommandFailure(.badData, "the file has no column \(Human.safe(title))")
+        }
+        guard self.hasUnexplainedRow else { return }
+        var hasOpenQuestion = false
+        for column in self.columns {
+            guard let groups = column.groups(of: self.rows) else { continue }
+            let shown = groups.map { "\"\(Human.safe($0.key))\" in \(Human.count($0.value))" }
+            let start = "the column \"\(Human.safe(column.title))\" divides the rows:"
+            guard mayAsk else {
+                terminal.tell("\(start) \(shown.joined(separator: ", "))")
+                hasOpenQuestion = true
+                continue
+            }
+            terminal.tell(start)
+            for (letter, text) in zip(Self.letters, shown) { terminal.tell("  \(letter)) \(text)") }
+            rules.add(column.title, stopping: try Self.ask(terminal, groups.map(\.key)))
+        }
+        guard hasOpenQuestion else { return }
+        throw CommandFailure(
+            .badData,
+            "nothing is added; say who gets no more mail with --stop-if 'COLUMN=VALUE', or that "
+                + "a column does not matter with --ignore COLUMN")
+    }
+
+    /// Numbers would be confused with the values 0 and 1.
+    private static let letters = "abcdefghijklm".map { String($0) }
+
+    private static func ask(_ terminal: Terminal, _ kinds: [String]) throws(CommandFailure)
+        -> [String]
+    {
+        let answer = terminal.ask(
+            "Which of these get no more mail? Type letters, or - if the column does not matter: ")
+        let words = (answer ?? "").lowercased().split { $0 == "," || $0.isWhitespace }
+        if words == ["-"] { return [] }
+        let chosen = words.compactMap { word in
+            zip(Self.letters, kinds).first { $0.0 == word }?.1
+        }
+        guard !words.isEmpty, chosen.count == words.count else {
+            throw CommandFailure(.usage, "that is none of the letters; nothing is added")
+        }
+        return chosen
+    }
+}

@@ -1,0 +1,76 @@
+"""Lists are exported and read back, and imports are undone."""
+
+import csv
+import json
+
+from tenants.feedback.marks_rig import MarksRig, link
+
+ENTRIES = [
+    {"address": "jo@far.test", "list": "weekly", "cause": "unsubscribe", "reason": "=1+1"},
+    {"address": "jo@far.test", "list": "**", "cause": "complaint", "reason": "transient"},
+    {"address": "+1@far.test", "list": "-x", "reason": "'tis \"so\";\n  ü, b@far.test"},
+    {"address": "'t@far.test", "cause": "manual", "since": "1999-01-02T03:04:05.678Z"},
+    {"address": '"a,b"@far.test', "list": "*"}, {"address": "#jörg@far.test"},
+    {"address": "closed@far.test", "cause": "bounce", "automatic": True,
+     "expires": "2099-01-01T00:00:00Z"}]
+
+
+def imported(rig, text, *options):
+    printed = rig.relay.command("suppress", "import", "-", "-o", "json", *options, content=text)
+    return json.loads(printed)["import"]
+
+
+def test_export(rig: MarksRig) -> None:
+    node = rig.relay
+    node.settings["suppression"] = {"enabled": True}
+    rig.start()
+    old, new = rig.customer("old"), rig.customer("shop")
+    erased = [{"address": "erased@far.test", "list": "weekly", "cause": "unsubscribe"}]
+    rig.equal("added", old.request("/v1/suppressions/add", {"entries": ENTRIES + erased}).json[
+        "changed"], 8)
+    node.command("address", "erase", "erased@far.test", "--yes")
+    text = node.command("suppress", "export", "--account", "old")
+    rows = list(csv.reader(text.splitlines(keepends=True)))
+    rig.equal("rows, and the erased address", (len(rows), "erased@" in text), (9, False))
+    rig.equal("formulas", [cell for row in rows for cell in row if cell[:1] in set("=+-@")], [])
+    rig.equal("the listing",
+              node.command("suppress", "list", "--account", "old", "-o", "csv"), text)
+    for form in (text, json.dumps(node.ask("suppress list --account old"))):
+        batch = imported(rig, form, "--account", "shop")
+        rig.equal("read back", node.command("suppress", "export", "--account", "shop"), text)
+        rig.equal("newsletter and receipt",
+                  [rig.is_stopped(new, "erased@far.test", **members)
+                   for members in ({"list": "weekly"}, {})], [True, False])
+        node.command("suppress", "remove", "--import", batch, "--account", "shop")
+        rig.equal("after undoing", rig.entries(new), [])
+    with rig.case("without an account"):
+        batch = imported(rig, text)
+        own = node.command("suppress", "export")
+        rig.equal("undone", node.ask(f"suppress remove --import {batch}")["changed"], 8)
+        rig.equal("lines left", node.command("suppress", "export").count("\n"), 1)
+        imported(rig, own)
+        rig.equal("read back", (node.command("suppress", "export"), own.count("\n")),
+                  (own, text.count("\n")))
+
+
+def test_undo(rig: MarksRig) -> None:
+    rig.start()
+    node, shop, club = rig.relay, rig.customer(), rig.customer("club")
+    where = ("--account", "shop", "--list", "news")
+    url = link(rig.send(shop, "clicks@far.test", list="news"))
+    node.command("suppress", "add", "before@far.test", *where)
+    kept = [f"{name}@far.test" for name in ("after", "before", "clicks", "twice")]
+    text = "E-Mail;Abgemeldet\n" + "".join(f"n{n}@far.test;nein\n" for n in range(2100))
+    text += "".join(f"{address};ja\n" for address in kept)
+    ended = node.run("suppress", "import", "-", *where, content=text)
+    rig.check("a question", ended.returncode == 65 and '"ja" in 4' in ended.stderr, ended.stderr)
+    rig.equal("entries meanwhile", len(rig.entries(shop)), 1)
+    batch = imported(rig, text, *where, "--ignore", "Abgemeldet")
+    node.command("suppress", "add", "after@far.test", *where)
+    node.command("suppress", "import", "-", *where, content="twice@far.test")
+    rig.equal("the click", rig.click(url).status, 200)
+    rig.equal("what another account undoes",
+              club.request("/v1/suppressions/remove", {"import": batch}).json["changed"], 0)
+    node.restart()
+    node.command("suppress", "remove", "--import", batch, "--account", "shop")
+    rig.equal("those with another reason", [entry[0] for entry in rig.entries(shop)], kept)
