@@ -162,7 +162,7 @@ let package = Package(
             ]),
 
         // Mail: the protocols and rules of mail.
-        library("Mail/SMTP", ["Primitives", "CLines", nio]),
+        library("Mail/SMTP", ["Primitives", "CLines", "CText", nio]),
         library("Mail/Milter", ["Primitives", "SMTP", nio]),
         library("Mail/Pace", ["Primitives", "MailQueue", "SMTP", "Settings"]),
         library("Mail/ReportReader", ["Primitives", "SMTP", "Pace", nio]),
@@ -446,7 +446,7 @@ if Context.environment["POSTHOUSE_BENCHMARKS"] == "1" {
             ["Primitives", "SMTP", "Spool", "Tables", "MailQueue", "Storage"]),
         tool(
             "Benchmarks/historybench",
-            ["Primitives", "SMTP", "Spool", "MailQueue", "Storage", "History"]),
+            ["Primitives", "SMTP", "Spool", "MailQueue", "Storage", "History", "API"]),
         tool("Benchmarks/raftbench", ["Primitives", "Raft"]),
     ]
 }

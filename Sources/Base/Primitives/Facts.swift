@@ -55,6 +55,9 @@ package struct Facts<Tag: RawRepresentable<UInt8>>: Hashable, Sendable {
         self.replace(tag.rawValue, by: value)
     }
 
+    /// The memory is used again unless it is shared.
+    package mutating func removeAll() { self.bytes.removeAll(keepingCapacity: true) }
+
     /// Replaces all values by one. The memory is used again unless it is shared.
     package mutating func reset(to tag: Tag, bytes value: UnsafeRawBufferPointer) {
         self.bytes.removeAll(keepingCapacity: true)

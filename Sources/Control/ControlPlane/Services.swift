@@ -61,6 +61,7 @@ package final class Services: Sendable {
 
         self.queue = QueueService(node, settings, accounts: accounts, keys: keys)
         self.history = HistoryService(node, accounts: accounts, keys: keys, queue: self.queue)
+        self.history.attach(to: admission, settings)
         self.stats = StatsService(node, accounts: accounts)
         self.accounts = AccountService(
             node, settings, accounts: accounts, keys: keys, queue: self.queue)
@@ -109,6 +110,7 @@ package final class Services: Sendable {
         self.accountDirectory.use(settings)
         self.accounts.use(settings)
         self.queue.use(settings)
+        self.history.use(settings)
         self.users.use(settings)
         self.sites.use(settings)
         self.status.use(settings)

@@ -30,6 +30,8 @@ package enum MessageFact: UInt8, Sendable {
     case author = 80
     /// Text: the decoded Subject field, if subjects are kept. It is content.
     case subject = 81
+    /// Text: the envelope's sender as the client gave it, if it was rewritten.
+    case givenSender = 82
     /// Text: a JSON object from the application that injected the message.
     case meta = 20
     /// These three make an `IdempotencyKey`: 16 bytes and two numbers.
@@ -111,6 +113,8 @@ package enum VerdictFact: UInt8, Sendable {
     case unanswered = 10
     /// Number, 1: a route has discarded the message.
     case discarded = 11
+    /// Empty: `AttemptFact.atMX`, for a deferral whose words an account would not see without it.
+    case byMX = 20
 }
 
 package enum AttemptFact: UInt8, Sendable {
@@ -128,4 +132,6 @@ package enum AttemptFact: UInt8, Sendable {
     case dkim = 6
     /// Number: the time that the transaction took.
     case milliseconds = 7
+    /// Empty: the next host is the recipient's own, and no route's.
+    case atMX = 20
 }

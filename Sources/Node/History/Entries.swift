@@ -136,15 +136,10 @@ struct RecordReader {
         (self.isNewMessage, self.retry) = (true, nil)
     }
 
-    /// Where the name of the message's account lies; see `MessageDetails`.
-    func account() throws(CodecError) -> Range<Int> {
-        guard !self.message.isEmpty else { return 0..<0 }
-        var reader = ByteReader(self.bytes, range: self.message)
-        for _ in 0..<3 { _ = try reader.varint() }
-        try reader.skip(1)
-        for _ in 0..<2 { _ = try reader.span(end: self.message.upperBound) }
-        return try reader.span(end: self.message.upperBound)
-    }
+    var detailSpans: DetailSpans { DetailSpans(self.bytes, self.message) }
+
+    /// Where the name of the message's account lies.
+    func account() throws(CodecError) -> Range<Int> { self.detailSpans.account }
 
     /// The index in the envelope; see `EventDetails`.
     func recipient() throws(CodecError) -> Int {
@@ -160,12 +155,19 @@ struct RecordReader {
     /// The event's bytes, with those of its message.
     var size: Int { self.message.count + self.details.count + self.messageID.count }
 
-    /// Whether the queue id, the Message-ID, the sender or the recipient has this key.
+    /// Whether the queue id, the Message-ID, a sender or the recipient has this key.
     func has(_ key: UInt64) -> Bool {
         key == SearchKey.of(self.id) || key == SearchKey.of(self.bytes, self.address)
             || key == SearchKey.of(self.bytes, self.sender)
             || key == SearchKey.of(self.bytes, self.messageID)
             || !self.original.isEmpty && key == SearchKey.of(self.bytes, self.original)
+            || self.hasOtherSender(key)
+    }
+
+    private func hasOtherSender(_ key: UInt64) -> Bool {
+        let spans = self.detailSpans
+        return !spans.author.isEmpty && key == SearchKey.of(self.bytes, spans.author)
+            || !spans.givenSender.isEmpty && key == SearchKey.of(self.bytes, spans.givenSender)
     }
 
     /// Nil for a kind that a later version has added.

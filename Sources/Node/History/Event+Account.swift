@@ -26,10 +26,14 @@ extension Event {
             shown.details.facts[bytes: fact] = self.details.facts[bytes: fact]
         }
         if self.kind == .possibleDuplicate { shown.details.reason = "" }
-        if var verdict = self.details.verdict {
+        // The account has been told the words of a refusal.
+        if var verdict = self.details.verdict, self.kind != .refused {
             // A deferral without an attempt repeats what a site has said to somebody else.
             let isShared = self.kind == .deferred && self.details.facts.isEmpty
-            verdict.reply = verdict.replyForAccount(isOwn: roles[index] == .given && !isShared)
+            let isRemote = verdict.remoteHost != nil || self.kind == .bounced
+            verdict.reply = verdict.replyForAccount(
+                isOwn: roles[index] == .given && !isShared,
+                isByMX: isRemote && self.details.facts.has(.atMX))
             verdict.remoteHost = nil
             shown.details.verdict = verdict
         }

@@ -38,6 +38,15 @@ package struct Event: Hashable, Sendable {
     /// The address in From; nil if it is not known.
     package var author: String? { self.message.author.map { $0.isEmpty ? self.sender : $0 } }
 
+    /// The envelope's sender, and the other addresses that the message is from.
+    var senders: [String] {
+        [self.sender, self.author, self.message.givenSender].compactMap { $0 }
+    }
+
+    package func subject(for access: SubjectAccess) -> String? {
+        access.includes(isTest: self.message.simulation == .all) ? self.message.subject : nil
+    }
+
     var domain: String { String(Recipient(address: self.address).domain) }
 }
 
@@ -72,13 +81,14 @@ extension EventDocument {
         self.messageID = Self.known(event.messageID)
         self.from = isKnown || !event.sender.isEmpty ? event.sender : nil
         self.headerFrom = event.author
+        self.originalFrom = message.givenSender
         self.to = Self.known(event.address)
         self.originalTo = Self.known(event.original)
         self.domain = Self.known(event.domain)
         self.recipient = event.details.recipient
         self.recipients = Self.known(message.recipients)
         self.size = Self.known(message.bytes)
-        self.acceptedAt = isKnown ? message.acceptedAt.rfc3339 : nil
+        self.acceptedAt = isKnown && event.kind != .refused ? message.acceptedAt.rfc3339 : nil
         self.sendAt = message.timing.flatMap { $0.isScheduled ? $0.start.rfc3339 : nil }
         self.expiresAt = message.timing?.end?.rfc3339
         self.client.ip = origin?.address?.description
@@ -92,7 +102,7 @@ extension EventDocument {
         self.isTest = event.isTest
     }
 
-    private static func meta(_ text: String) -> JSON {
+    static func meta(_ text: String) -> JSON {
         guard !text.isEmpty else { return .null }
         do {
             return try JSON.parse(Array(text.utf8), depthLimit: JSON.embeddedDepthLimit)
@@ -126,7 +136,7 @@ extension EventDocument {
         }
         self.replyClass = verdict?.replyClass?.label
         self.scope = verdict?.scope?.label
-        if event.message.recipients > 0 {
+        if event.message.recipients > 0, event.kind != .refused {
             let start = event.message.timing?.start ?? event.message.acceptedAt
             self.times.queued = max(0, (event.time - start).inMilliseconds)
         }

@@ -76,6 +76,7 @@ extension EventStore {
                 min(begins, table[number].newest) <= search.period.upperBound
             else { continue }
             let block = try segment.block(number, of: table)
+            search.blocksRead += 1
             guard try self.search(block, in: segments, &search, mustPause) else { return false }
             search.pass(EventPosition(index: after), at: begins)
             if mustPause() { return false }
@@ -98,7 +99,7 @@ extension EventStore {
             else { continue }
             if search.matches(event),
                 let row = kind.isPassing
-                    ? try self.outcome(after: event, at: position, in: segments, search) : event
+                    ? try self.outcome(after: event, at: position, in: segments, &search) : event
             {
                 search.add(row, bytes: records.size)
             }
@@ -112,7 +113,7 @@ extension EventStore {
     /// outcome than those that are wanted.
     private func outcome(
         after event: Event, at position: EventPosition, in segments: ArraySlice<Segment>,
-        _ search: MailSearch
+        _ search: inout MailSearch
     ) throws -> Event? {
         var last = event
         for segment in segments {
@@ -120,6 +121,7 @@ extension EventStore {
             let table = numbers.isEmpty ? [] : try self.reading(segment, segment.table)
             for number in numbers.sorted()
             where number < table.count && table[number].last >= event.index {
+                search.blocksRead += 1
                 let later = try self.reading(segment) {
                     try segment.block(number, of: table).events(of: event, after: position)
                 }
@@ -158,7 +160,7 @@ extension MailSearch {
             var records = RecordReader(entry, in: block.entries)
             var position = EventPosition(index: entry.index - 1)
             while try records.next(), self.isLeft(position) {
-                if try self.mayMatch(records) { found.append((position, records)) }
+                if self.mayMatch(records) { found.append((position, records)) }
                 position.skipped += 1
             }
         }

@@ -65,6 +65,8 @@ package struct MailSearch: Sendable {
     /// All events after this time are read.
     package internal(set) var reached: WallTime?
     package private(set) var isAtEnd = false
+    /// The measure of its cost.
+    package internal(set) var blocksRead = 0
 
     package init(
         _ text: SearchText?, _ filter: EventFilter, until: WallTime? = nil, limit: Int,
@@ -74,7 +76,7 @@ package struct MailSearch: Sendable {
         let since = filter.since?.milliseconds ?? 1
         self.period = since...max(since, until?.milliseconds ?? .max)
         self.prefilter = RecordPrefilter(filter)
-        self.cursor = cursor ?? SearchCursor(text?.firstPhase ?? .whole)
+        self.cursor = cursor ?? SearchCursor(text?.firstPhase(with: filter) ?? .whole)
         let wanted = filter.kinds.isEmpty ? EventKind.outcomes : filter.kinds
         // Every outcome ends a passing one.
         self.kinds = (wanted.contains(where: \.isPassing) ? EventKind.outcomes : wanted)
@@ -91,10 +93,12 @@ package struct MailSearch: Sendable {
     }
 
     /// Decodes nothing. It passes every event that `matches` would.
-    func mayMatch(_ records: borrowing RecordReader) throws(CodecError) -> Bool {
+    func mayMatch(_ records: RecordReader) -> Bool {
         guard self.kinds >> UInt64(records.kind) & 1 == 1 else { return false }
-        if self.text?.matches(records, whole: self.cursor.phase != .start) == false { return false }
-        return try self.prefilter.passes(records)
+        let texts = SearchedTexts(records, for: self.filter)
+        guard self.prefilter.passes(records, texts) else { return false }
+        return self.text?.matches(texts, whole: self.cursor.phase != .start) { records.has($0) }
+            != false
     }
 
     func wants(_ kind: EventKind) -> Bool {

@@ -1,5 +1,6 @@
 // Queries.swift - what readers ask of the history, and what they get.
 
+package import API
 package import MailQueue
 package import Primitives
 import SMTP
@@ -57,9 +58,16 @@ package struct Gap: Hashable, Sendable {
 /// A nil or empty field matches everything. Texts are as `QueueFilter` has them.
 package struct EventFilter: Hashable, Sendable {
     private(set) var account: AccountID?
-    private var isConfined = false
+    private(set) var isConfined = false
+    package var subjects = SubjectAccess.noMail
+    /// All of these are in the subject.
+    private(set) var subjectWords: [SearchWord] = []
+    /// A member of `meta`: `name=value`, or `name` for any value.
+    package var meta: String?
     package var id: QueueID?
     package var from: String?
+    /// `from` may also be the header's From, or the sender before a rewrite.
+    package var takesAnySender = false
     package var to: String?
     package var domain: String?
     /// A pattern of `MessageTags`.
@@ -80,8 +88,14 @@ package struct EventFilter: Hashable, Sendable {
         self.isConfined = isConfined
     }
 
+    package mutating func select(subject words: String) {
+        self.subjectWords = SearchWord.all(in: words)
+    }
+
     /// The event as the reader will see it; nil if it is another account's.
     func shown(_ event: Event) -> Event? {
+        var event = event
+        event.message.subject = event.subject(for: self.subjects)
         guard let account else { return event }
         return event.selected(for: account, isConfined: self.isConfined)
     }
@@ -96,12 +110,18 @@ package struct EventFilter: Hashable, Sendable {
     func matches(_ event: Event) -> Bool {
         if let webhook, !webhook.matches(event) { return false }
         if let from = self.from?.lowercased() {
-            let sender = event.sender.lowercased()
-            guard from.hasPrefix("@") ? sender.hasSuffix(from) : sender == from else {
-                return false
+            let senders = (self.takesAnySender ? event.senders : [event.sender]).map {
+                $0.lowercased()
             }
+            guard senders.contains(where: { from.hasPrefix("@") ? $0.hasSuffix(from) : $0 == from })
+            else { return false }
         }
         guard let event = self.shown(event) else { return false }
+        if let meta, !event.message.hasMeta(meta) { return false }
+        for word in self.subjectWords {
+            let subject = Array((event.message.subject ?? "").utf8)
+            guard word.occurs(in: subject, subject.indices) else { return false }
+        }
         if let to = self.to?.lowercased(), event.address.lowercased() != to,
             event.original.isEmpty || event.original.lowercased() != to
         {
@@ -110,6 +130,15 @@ package struct EventFilter: Hashable, Sendable {
         if let tag, !event.message.tags.matches(tag) { return false }
         if let domain, event.domain.lowercased() != domain { return false }
         return event.id == self.id ?? event.id
+    }
+}
+
+extension MessageDetails {
+    fileprivate func hasMeta(_ pattern: String) -> Bool {
+        let pair = pattern.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
+        guard let value = EventDocument.meta(self.meta)[String(pair[0])] else { return false }
+        let text = value.asText ?? String(decoding: value.bytes, as: UTF8.self)
+        return pair.count == 1 || text == pair[1]
     }
 }
 

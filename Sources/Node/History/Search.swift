@@ -69,7 +69,7 @@ struct Search {
             }
             guard self.seen.insert(event.eventID).inserted else { continue }
             self.events[event.id, default: []].append(event)
-            guard event.kind == .accepted else { continue }
+            guard event.kind == .accepted || event.kind == .refused else { continue }
             self.unfinished.remove(event.id)
             if self.isForOneID { self.completed.insert(cluster) }
         }
@@ -83,7 +83,7 @@ struct Search {
         guard let event = whole?.selected(for: account, isConfined: self.isConfined) else {
             return false
         }
-        let texts = [event.address, event.original, event.sender, event.messageID]
+        let texts = [event.address, event.original, event.messageID] + event.senders
         return self.asked.contains(SearchKey.of(event.id))
             || texts.contains { self.asked.contains(SearchKey.of($0)) }
     }

@@ -5,15 +5,62 @@
 import MailQueue
 import Primitives
 
-/// What somebody has typed: an id, an address, the start of one, or `@domain`.
+/// What somebody has typed: words, of which one may name mail by an address.
 package struct SearchText: Sendable {
+    private let name: SearchName?
+    /// A lone word may be either a name or a word.
+    private let alternative: SearchWord?
+    private let words: [SearchWord]
+
+    package init(_ typed: String) {
+        // An address may have blanks in quotes.
+        let isOne = typed.contains("\"@") && QueueFilter.address(typed, isSender: false) != nil
+        var parts = isOne ? [typed[...]] : typed.split(whereSeparator: \.isWhitespace)
+        let named = parts.firstIndex { $0.contains("@") && $0 != "@" || $0.hasSuffix("*") }
+        let isLone = parts.count == 1
+        self.alternative = isLone && named == nil ? SearchWord.all(in: typed).first : nil
+        self.name = (isLone ? 0 : named).map { SearchName(String(parts.remove(at: $0))) }
+        self.words = parts.flatMap { SearchWord.all(in: $0) }
+    }
+
     /// For the index.
+    var keys: [UInt64]? { self.name?.keys }
+
+    /// A word that a reader's mail lacks must not lead to a search through all mail.
+    func firstPhase(with filter: EventFilter) -> SearchCursor.Phase {
+        guard let name else { return .start }
+        let hasWords = !self.words.isEmpty || !filter.subjectWords.isEmpty
+        return name.firstPhase == .trying && name.isAddress && hasWords ? .whole : name.firstPhase
+    }
+
+    /// - Parameter hasKey: asked only for a whole name.
+    func matches(_ texts: SearchedTexts, whole: Bool, hasKey: (UInt64) -> Bool) -> Bool {
+        if let name, whole {
+            guard name.keys.contains(where: hasKey) else { return false }
+        } else if let name, !name.begins(texts), self.alternative?.occurs(in: texts) != true {
+            return false
+        }
+        return self.words.allSatisfy { $0.occurs(in: texts) }
+    }
+
+    func matches(_ event: Event, whole: Bool) -> Bool {
+        let names = [event.address, event.original, event.messageID] + event.senders
+        return self.matches(SearchedTexts(event), whole: whole) { key in
+            key == SearchKey.of(event.id) || names.contains { key == SearchKey.of($0) }
+        }
+    }
+}
+
+/// An id, an address, the start of one, or `@domain`.
+private struct SearchName {
     let keys: [UInt64]
     let firstPhase: SearchCursor.Phase
+    let isAddress: Bool
     private let patterns: [AddressPattern]
 
     /// `<text>` is only a whole name, and `text*` only a start.
-    package init(_ typed: String) {
+    init(_ typed: String) {
+        self.isAddress = typed.drop { $0 != "@" }.dropLast().contains(".")
         let isOpen = typed.hasSuffix("*")
         let isClosed = typed.hasPrefix("<") && typed.hasSuffix(">")
         var text = isOpen ? String(typed.dropLast()) : typed
@@ -30,27 +77,8 @@ package struct SearchText: Sendable {
             + domains.map { AddressPattern(isDomain && !isOpen ? .domain : .domainStart, $0) }
     }
 
-    func matches(_ records: borrowing RecordReader, whole: Bool) -> Bool {
-        if whole {
-            for key in self.keys where records.has(key) { return true }
-            return false
-        }
-        for pattern in self.patterns
-        where pattern.matches(records.bytes, records.sender) || pattern.matchesRecipient(records) {
-            return true
-        }
-        return false
-    }
-
-    func matches(_ event: Event, whole: Bool) -> Bool {
-        let addresses = [event.address, event.original, event.sender].filter { !$0.isEmpty }
-        if whole {
-            let own = (addresses + [event.messageID]).map(SearchKey.of) + [SearchKey.of(event.id)]
-            return own.contains(where: self.keys.contains)
-        }
-        return addresses.contains { address in
-            self.patterns.contains { $0.matches(Array(address.utf8), 0..<address.utf8.count) }
-        }
+    func begins(_ texts: SearchedTexts) -> Bool {
+        self.patterns.contains { pattern in texts.hasAddress { pattern.matches(texts.bytes, $0) } }
     }
 }
 
@@ -93,8 +121,11 @@ struct RecordPrefilter {
     private let senderDomain: AddressPattern?
     private let domain: AddressPattern?
     private let account: AddressPattern?
-    private let tag: [UInt8]?
+    private let tag: SearchWord?
     private let needsNullSender: Bool
+    private let subject: [SearchWord]
+    /// The parts of the wanted member that JSON does not escape.
+    private let meta: [SearchWord]
 
     init(_ filter: EventFilter) {
         // The filter folds other letters too.
@@ -102,30 +133,29 @@ struct RecordPrefilter {
             text.flatMap { $0.utf8.allSatisfy { $0 < 0x80 } ? AddressPattern(part, $0) : nil }
         }
         self.key = filter.key
+        self.subject = filter.subjectWords
+        self.meta = (filter.meta ?? "").split { !$0.isLetter && !$0.isNumber }.map {
+            SearchWord($0)
+        }
         self.needsNullSender = filter.from == ""
         self.senderDomain = pattern(
             .domain, filter.from.flatMap { $0.hasPrefix("@") ? String($0.dropFirst()) : nil })
         self.domain = pattern(.domain, filter.domain)
         self.account = pattern(.start, filter.account?.name)
-        self.tag = filter.tag.map { Array($0.utf8) }
+        self.tag = filter.tag.map { SearchWord($0) }
     }
 
-    func passes(_ records: borrowing RecordReader) throws(CodecError) -> Bool {
+    func passes(_ records: borrowing RecordReader, _ texts: SearchedTexts) -> Bool {
         if self.needsNullSender, !records.sender.isEmpty { return false }
         if self.domain?.matchesRecipient(records) == false { return false }
-        if self.senderDomain?.matches(records.bytes, records.sender) == false { return false }
-        if let account, !account.matches(records.bytes, try records.account()) { return false }
-        if let key, !records.has(key) { return false }
-        guard let tag, let first = tag.first else { return true }
-        var place = records.message.lowerBound
-        while place + tag.count <= records.message.upperBound {
-            if records.bytes[place] == first,
-                records.bytes[place..<place + tag.count].elementsEqual(tag)
-            {
-                return true
-            }
-            place += 1
+        if let senderDomain, !texts.hasSender(where: { senderDomain.matches(texts.bytes, $0) }) {
+            return false
         }
-        return false
+        if let account, !account.matches(texts.bytes, texts.details.account) { return false }
+        guard self.subject.allSatisfy({ $0.occurs(in: texts.bytes, texts.details.subject) }),
+            self.meta.allSatisfy({ $0.occurs(in: texts.bytes, texts.details.meta) })
+        else { return false }
+        if let key, !records.has(key) { return false }
+        return self.tag?.occurs(in: texts.bytes, texts.details.tags) != false
     }
 }

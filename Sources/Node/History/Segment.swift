@@ -145,8 +145,10 @@ final class Segment {
             open.add(SearchKey.of(records.id))
             open.add(SearchKey.of(bytes, records.sender))
             open.add(SearchKey.of(bytes, records.messageID))
-            let account = try records.account()
-            if !account.isEmpty { open.add(SearchKey.ofAccount(bytes, account)) }
+            let spans = records.detailSpans
+            if !spans.account.isEmpty { open.add(SearchKey.ofAccount(bytes, spans.account)) }
+            if !spans.author.isEmpty { open.add(SearchKey.of(bytes, spans.author)) }
+            if !spans.givenSender.isEmpty { open.add(SearchKey.of(bytes, spans.givenSender)) }
         }
         bytes.withUnsafeBytes {
             let start = $0.baseAddress?.advanced(by: entry.whole.lowerBound)

@@ -38,6 +38,7 @@ package final class AdmissionService: Sendable {
     package let intake: any MessageIntake  // existential: the node's, or a test's
     package let monitor: ServiceMonitor
     package let refusals: RefusalLog
+    package let recorder = RefusalRecorder()
     package let meter: IntakeMeter
     let verifier: (any RecipientVerifier)?  // existential: asked for our own domains only
     let memory: ContentMemory

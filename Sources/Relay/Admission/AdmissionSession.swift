@@ -40,6 +40,7 @@ package final class AdmissionSession {
     var authors: AuthorCheck?
     /// Only for accounts' keys: other clients may have Amazon as the smart host.
     var placeholder: PlaceholderSearch?
+    var recorded = RecordedFields()
     var repair: StoredRepair?
     /// Nil if no filter is asked about this client.
     var filters: FilterChain?
@@ -112,6 +113,7 @@ package final class AdmissionSession {
         self.policy.identify(&self.principal, managed: managed)
         self.userLimit = self.policy.userLimit(of: self.principal)
         self.resetSkipping()
+        self.recorded.begin(keepingSubject: false)
         if self.hasNewRules { self.changeFilters() }
         switch self.decideSender(address) {
         case .failure(let refusal): self.client?.answerSender(.failure(refusal))

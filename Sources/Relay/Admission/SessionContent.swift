@@ -27,6 +27,7 @@ extension AdmissionSession {
         case .failure(let refusal): return refusal
         case .success(let sink):
             self.sink = sink
+            self.recorded.begin(keepingSubject: self.policy.keepsSubjects(of: self.principal))
             self.authors = self.principal.sendingAccount.flatMap { AuthorCheck($0) }
             self.placeholder = self.principal.keyAccount == nil ? nil : PlaceholderSearch()
             return nil
@@ -49,6 +50,7 @@ extension AdmissionSession {
             if self.placeholder != nil {
                 piece?.withUnsafeReadableBytes { _ = self.placeholder?.scan($0) }
             }
+            piece?.withUnsafeReadableBytes { self.recorded.scan($0) }
             let body = if let filtered = self.filtered { filtered.body(in: piece) } else { piece }
             if let body, !sink.append(body) { self.isFull = true }
         }
@@ -138,7 +140,7 @@ extension AdmissionSession {
             filtered.holdReason = holdReason
             return self.askFilters(chain, filtered, message, trace)
         }
-        self.noteMessageID(of: client, in: &message.envelope)
+        self.noteHeader(of: client, trace, in: &message)
         let time = SystemClock.wallTime()
         let messageID: PendingMessage.MessageID =
             message.added.contains(.messageID)
@@ -164,15 +166,6 @@ extension AdmissionSession {
         guard message.added.contains(.from) else { return nil }
         let sender = message.author?.from ?? message.envelope.sender
         return authors.refusal(ofSupplied: trace.fields.author(sender: sender))
-    }
-
-    private func noteMessageID(of client: any AdmissionClient, in envelope: inout Envelope) {
-        guard client.putMessageID(into: &self.messageFacts) else { return }
-        if envelope.facts.isEmpty {
-            envelope.facts = self.messageFacts
-        } else {
-            envelope.facts[bytes: .messageID] = self.messageFacts[bytes: .messageID]
-        }
     }
 
     // MARK: The queue

@@ -66,6 +66,7 @@ extension AdmissionService {
     ) {
         let admission = WholeAdmission(message, of: principal, on: loop) { outcome in
             self.logRefusals(outcome, of: message, by: principal, on: loop)
+            self.record(outcome, of: message, by: principal)
             // The HTTP server counts its own refusals, of which many never get here.
             if principal.wayIn == .sendmail, case .failure(let refusal) = outcome.result {
                 self.meter.refuse(principal, refusal.reply.summary)

@@ -119,6 +119,11 @@ extension DeliveryLoop {
                     said = self.reviewed(said, refusal, of: piece, at: position, on: connection)
                 }
                 said = connection.directed(said, after: result[i], of: piece)
+                if said.kind == .deferred, said.reply.isAboutSystem,
+                    !connection.session.options.isRouted, said.remoteHost == connection.host.name
+                {
+                    said.facts[text: .byMX] = ""
+                }
                 let verdict = self.spared(said, lease, position, isRefusal: true)
                 steps.verdicts.append((lease.delivery.recipients[position].index, verdict))
             case .move(let verdict):

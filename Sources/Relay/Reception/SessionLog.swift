@@ -24,6 +24,7 @@ extension SessionHandler {
             case .message: "message refused"
             }
         self.countRefusal(refusal.reply)
+        self.admission?.record(refusal, of: self.principal)
         self.write(message, context) { metadata in
             Self.add(refusal, to: &metadata)
             metadata["reply"] = .string(refusal.reply)

@@ -194,6 +194,7 @@ package struct MailQueue: ~Copyable {
         case .withdraw(let queueID, let by): return self.withdraw(queueID, by: by, &effects)
         case .lateEvent(let event): return self.take(event)
         case .tick: return .done
+        case .refusals(let all): return self.recordRefusals(all)
         case .settings(let settings): return self.replace(settings)
         case .drain(let node, let draining): return self.drain(node, draining)
         case .replicaAdded(let message, let holder):

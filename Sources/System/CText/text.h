@@ -27,4 +27,9 @@ size_t posthouse_base64_decode(const void *bytes, size_t count, void *out);
 posthouse_progress posthouse_quoted_printable(const void *bytes, size_t count, void *out,
                                               size_t room, size_t *column);
 
+/// Converts a text in `charset` to UTF-8, as far as `room` lasts. A byte that is not valid becomes
+/// U+FFFD. Returns the number of bytes written, or -1 if the C library lacks the charset.
+long posthouse_to_utf8(const char *charset, const void *bytes, size_t count, void *out,
+                       size_t room);
+
 #endif

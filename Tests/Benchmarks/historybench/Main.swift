@@ -1,10 +1,11 @@
 // Main.swift - fills a history with realistic events, and measures its size and its readers.
 //
-// Usage     historybench FOLDER [events] [--replies] [--accounts]; 1,000,000 if left out. Build it
-//           for release. FOLDER must not exist, and is left for `du`.
+// Usage     historybench FOLDER [events] [--replies] [--accounts] [--subjects]; 1,000,000 if left
+//           out. Build it for release. FOLDER must not exist, and is left for `du`.
 // Mail      one recipient among a million, at 1,000 domains; 20 senders; Message-IDs with 122
 //           random bits; 85 messages a second. One in 20 is deferred and delivered a minute later.
 //           Without --replies, reply texts are empty. --accounts adds one of 10,000, and a tag.
+//           --subjects adds a subject, and a From that is not the sender.
 
 import Glibc
 import History
@@ -37,6 +38,7 @@ final class Mail {
     private var hosts: [QueueID: (domain: Int, attempt: UInt32)] = [:]
     private let hasReplies: Bool
     var hasAccounts = false
+    var hasSubjects = false
     private(set) var events = 0
     /// Bytes of the last Enqueue and Outcome: as the first release writes them, and with facts.
     private(set) var sizes = [[0, 0], [0, 0]]
@@ -97,6 +99,10 @@ final class Mail {
         let uuid = [8, 4, 4, 4, 12].map(self.hex).joined(separator: "-")
         let messageID = "<\(uuid)@shop\(shop).example>"
         envelope.facts[text: .messageID] = messageID
+        envelope.facts[text: .author] = self.hasSubjects ? "billing@shop\(shop).example" : ""
+        if self.hasSubjects {
+            envelope.facts[text: .subject] = "Your invoice \(self.sequence) from Shop \(shop)"
+        }
         if self.hasAccounts {
             envelope.facts[text: .account] = "customer\(self.dice.below(10_000))"
             envelope.facts[text: .tags] = "invoice=\(self.sequence)\n"
@@ -156,16 +162,17 @@ final class Mail {
 @main enum Main {
     static func main() throws {
         let words = CommandLine.arguments.dropFirst().filter {
-            !["--replies", "--accounts"].contains($0)
+            !["--replies", "--accounts", "--subjects"].contains($0)
         }
         guard let folder = words.first, access(folder, F_OK) != 0,
             let count = words.count > 1 ? Int(words[1]) : 1_000_000
         else {
-            print("usage: historybench NEW-FOLDER [events] [--replies] [--accounts]")
+            print("usage: historybench NEW-FOLDER [events] [--replies] [--accounts] [--subjects]")
             exit(64)
         }
         let mail = Mail(hasReplies: CommandLine.arguments.contains("--replies"))
         mail.hasAccounts = CommandLine.arguments.contains("--accounts")
+        mail.hasSubjects = CommandLine.arguments.contains("--subjects")
         let limits = HistoryLimits(keep: .seconds(1 << 28), bytes: 1 << 40, freeBytesMin: 0)
         var store = EventStore(directory: folder, files: DiskFiles(), limits: limits, now: mail.now)
         var samples: [[String]] = []
@@ -203,7 +210,7 @@ final class Mail {
         for isCold in [false, true] {
             print("searches, \(isCold ? "cold" : "warm"):")
             guard try searches.run(after: { if isCold { try Self.evict(folder) } }) else {
-                print("a search has overrun its time")
+                print("a search has overrun its time, or has read too much")
                 exit(1)
             }
         }

@@ -1,8 +1,10 @@
 // Searches.swift - times searches as a node runs them: in slices, for `MailSearch.timeMax`.
 //
 // Gives     for each, the time of a request, its longest slice, and the events that it has passed.
-// Fails     if a request overruns its time by a tenth.
+// Fails     if a request overruns its time by a tenth, or if a subject makes a search by
+//           recipient read more than twice the blocks.
 
+import API
 import History
 import Primitives
 
@@ -17,6 +19,7 @@ struct Searches {
         _ text: String? = nil, until: WallTime? = nil, _ set: (inout EventFilter) -> Void = { _ in }
     ) -> MailSearch {
         var filter = EventFilter()
+        filter.subjects = .allMail
         set(&filter)
         return MailSearch(text.map(SearchText.init), filter, until: until, limit: 50)
     }
@@ -28,6 +31,13 @@ struct Searches {
             ("the newest", self.search()),
             ("the newest, until the middle", self.search(until: middle)),
             ("a whole address", self.search(self.names[2])),
+            (
+                "a whole address and a subject",
+                self.search(self.names[2]) { $0.select(subject: "invoice") }
+            ),
+            ("a whole address and a word that it lacks", self.search(self.names[2] + " parcel")),
+            ("a subject that nobody has", self.search { $0.select(subject: "parcel") }),
+            ("a word that nobody has", self.search("parcel")),
             ("an address that nobody has", self.search("nobody@provider1.example")),
             ("a common start", self.search("anna.")),
             ("a start that nobody has", self.search("nobody*")),
@@ -39,11 +49,12 @@ struct Searches {
         ]
     }
 
-    /// - Returns: whether all kept their time.
+    /// - Returns: whether all kept their bounds.
     func run(after prepare: () throws -> Void) throws -> Bool {
         let most = Double(MailSearch.timeMax.inMilliseconds) / 1000
         let slice = Double(MailSearch.sliceTime.inMilliseconds) / 1000
         var isInTime = true
+        var blocksByAddress: [Int] = []
         for (name, given) in self.all {
             try prepare()
             var (search, longest, began) = (given, 0.0, seconds())
@@ -55,13 +66,15 @@ struct Searches {
             } while !search.isAtEnd && !search.isFull && seconds() < began + most
             let time = seconds() - began
             isInTime = isInTime && time <= 1.1 * most
+            if name.hasPrefix("a whole address") { blocksByAddress.append(search.blocksRead) }
             let reached = search.isAtEnd ? self.period.lowerBound : search.reached?.milliseconds
             let span = Double(self.period.upperBound - (reached ?? self.period.upperBound))
             let passed = Int(Double(self.events) * span / Double(self.period.count))
             print(
                 "  \(name): \(search.rows.count) rows in \(Int(time * 1000)) ms, longest slice "
-                    + "\(Int(longest * 1000)) ms, \(passed) events back")
+                    + "\(Int(longest * 1000)) ms, \(passed) events back, "
+                    + "\(search.blocksRead) blocks read")
         }
-        return isInTime
+        return isInTime && blocksByAddress.allSatisfy { $0 <= 2 * blocksByAddress[0] }
     }
 }

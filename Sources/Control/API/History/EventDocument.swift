@@ -21,6 +21,7 @@ package struct EventDocument: Document {
     package var messageID: String?
     package var from: String?
     package var headerFrom: String?
+    package var originalFrom: String?
     package var subject: String?
     package var to: String?
     package var originalTo: String?
@@ -67,6 +68,7 @@ package struct EventDocument: Document {
         visitor.visit("id", &self.id, "The queue id.")
         visitor.visit("message_id", &self.messageID, "The first 200 bytes of the Message-ID.")
         visitor.visit("from", &self.from, "Empty for the null sender.")
+        visitor.visitIfPresent("original_from", &self.originalFrom, "The sender before a rewrite.")
         visitor.visit("header_from", &self.headerFrom, "The address in the From field.")
         visitor.visitIfPresent(
             "subject", &self.subject, "If it is [recorded](Events.md#subjects) and you may read it."

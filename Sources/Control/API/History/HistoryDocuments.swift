@@ -79,6 +79,7 @@ package struct TraceDocument: Document {
     package struct Waiting: Document {
         package var to = ""
         package var state: String?
+        package var cause: String?
         package var nextAttempt: String?
         package var lastReply: String?
 
@@ -87,6 +88,7 @@ package struct TraceDocument: Document {
         package mutating func visitMembers(_ visitor: inout MemberVisitor) {
             visitor.visit("to", &self.to)
             visitor.visit("state", &self.state)
+            visitor.visit("cause", &self.cause, "[Why it waits](Events.md#why-mail-waits).")
             visitor.visit("next_attempt", &self.nextAttempt)
             visitor.visit("last_reply", &self.lastReply)
         }

@@ -10,7 +10,7 @@ extension API {
         details: """
             Store `next` together with your data, and pass it as `after` in the next request, to \
             any node. You then get each event exactly once. An empty parameter other than `from` \
-            counts as absent.
+            counts as absent. `Accept: text/csv` gives [CSV](Events.md#csv).
 
             | answer | cause |
             |---|---|
@@ -64,7 +64,9 @@ package struct EventsQuery: Document {
         visitor.visitIfPresent("domain", &self.domain, "The recipients' domain.")
         visitor.visitIfPresent("account", &self.account, "An account's mail.")
         visitor.visitIfPresent("tag", &self.tag, "`NAME=VALUE`, or `NAME` for any value.")
-        visitor.visitIfPresent("event", &self.kinds, "Kinds; commas separate them too.")
+        visitor.visitIfPresent(
+            "event", &self.kinds,
+            "Kinds; commas separate them too. Some, such as `refused`, come only if named.")
         visitor.visitAge("since_ms", &self.sinceMilliseconds, "The greatest age.")
     }
 }

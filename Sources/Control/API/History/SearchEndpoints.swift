@@ -11,7 +11,8 @@ extension API {
             A recipient must match all parameters; an empty one other than `from` counts as \
             absent. The node [searches](../Guides/Troubleshooting.md#search) for at most 2 s. So \
             an answer may be short or empty although older mail matches: repeat the request with \
-            `next` as `after`, at any node, until `next` is null.
+            `next` as `after`, at any node, until `next` is null. `Accept: text/csv` gives \
+            [CSV](Events.md#csv).
             """)
 }
 
@@ -27,6 +28,8 @@ package struct SearchQuery: Document {
     package var domain: String?
     package var account: String?
     package var tag: String?
+    package var subject: String?
+    package var meta: String?
     package var outcomes: [String]?
     package var since: String?
     package var until: String?
@@ -39,11 +42,18 @@ package struct SearchQuery: Document {
         visitor.visitIfPresent(
             "q", &self.text,
             "A queue id, a Message-ID, or an address of a recipient or sender. If no mail has it: "
-                + "the start of an address or of its domain. `jo*` is always a start, `<jo@a.b>` "
-                + "never, and `@example.com` is a whole domain.")
+                + "the start of an address, or a word of an address, the subject, the tags or "
+                + "`meta`. `jo*` is always a start, `<jo@a.b>` never, and `@example.com` is a "
+                + "whole domain. Of several words, all must match.")
+        visitor.visitIfPresent(
+            "subject", &self.subject, "Words that the subject has. It needs `read_content`.")
+        visitor.visitIfPresent(
+            "meta", &self.meta, "A member of `meta`: `NAME=VALUE`, or `NAME` for any value.")
         visitor.visitIfPresent("id", &self.id, "A queue id.")
         visitor.visitIfPresent(
-            "from", &self.from, "A sender; `@example.com` for a domain; empty for the null sender.")
+            "from", &self.from,
+            "The sender of the envelope or of the header; `@example.com` for a domain; "
+                + "empty for the null sender.")
         visitor.visitIfPresent("to", &self.to, "A recipient.")
         visitor.visitIfPresent("domain", &self.domain, "The recipients' domain.")
         visitor.visitIfPresent("account", &self.account, "An account's mail.")
@@ -65,6 +75,7 @@ package struct SearchQuery: Document {
 package struct SearchDocument: Document {
     package var rows: [Row] = []
     package var isByStart = false
+    package var hasSubjects = false
     package var next: String?
     package var reached: String?
     package var gaps: [GapDocument] = []
@@ -77,7 +88,9 @@ package struct SearchDocument: Document {
         visitor.visit(
             "rows", &self.rows,
             "One for each recipient. A later bounce, complaint or unsubscription is one more.")
-        visitor.visit("by_start", &self.isByStart, "`q` was taken as a part of addresses.")
+        visitor.visit("by_start", &self.isByStart, "`q` was taken as a part of a text.")
+        visitor.visit(
+            "subjects", &self.hasSubjects, "Subjects are being recorded, and you may read them.")
         visitor.visit("next", &self.next, "The cursor to go on with; null if all is searched.")
         visitor.visit("reached", &self.reached, "With `next`: the search has come back to then.")
         visitor.visit("gaps", &self.gaps)

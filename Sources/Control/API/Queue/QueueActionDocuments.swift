@@ -59,6 +59,7 @@ package struct ListRequest: Document {
 
     package var limit: Int?
     package var recipientsLimit: Int?
+    package var after: String?
     package var filter = FilterRequest()
 
     package init() {}
@@ -70,6 +71,7 @@ package struct ListRequest: Document {
         visitor.visitIfPresent(
             "recipients_limit", &self.recipientsLimit, in: Self.limits,
             "The most recipients of each message; all if left out.")
+        visitor.visitIfPresent("after", &self.after, "`next` of the page before, from any node.")
         self.filter.visitMembers(&visitor)
     }
 }

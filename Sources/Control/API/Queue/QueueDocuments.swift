@@ -10,13 +10,16 @@ package struct QueueDocument: Document {
     package var messages: [QueuedMail] = []
     package var total: Int?
     package var isStale: Bool?
+    package var next: String?
 
     package init() {}
 
     package mutating func visitMembers(_ visitor: inout MemberVisitor) {
         visitor.visitSchema("posthouse.queue/1")
         visitor.visit("messages", &self.messages)
-        visitor.visit("total", &self.total, "All messages that match, shown or not.")
+        visitor.visit(
+            "total", &self.total, "All messages that match from `after` on, shown or not.")
+        visitor.visitIfPresent("next", &self.next, "`after` for the next page, if there is one.")
         visitor.visitIfPresent(
             "stale", &self.isStale,
             "The node has started without a quorum, and shows the queue as it last knew it.")
@@ -24,8 +27,11 @@ package struct QueueDocument: Document {
 
     /// The text in front of the messages and behind them, for a node that writes them while it
     /// walks the queue.
-    package static func frame(total: Int, isStale: Bool = false) -> (head: [UInt8], tail: [UInt8]) {
+    package static func frame(total: Int, isStale: Bool = false, next: String? = nil) -> (
+        head: [UInt8], tail: [UInt8]
+    ) {
         var empty = Self()
+        empty.next = next
         (empty.total, empty.isStale) = (total, isStale ? true : nil)
         // Between the brackets of the empty list.
         let parts = empty.json.bytes.split(separator: UInt8(ascii: "]"), maxSplits: 1)
@@ -50,6 +56,8 @@ package struct MessageDocument: Document {
 package struct QueuedMail: Document {
     package var id = "-"
     package var from = ""
+    package var headerFrom: String?
+    package var subject: String?
     package var size: UInt64 = 0
     package var acceptedAt = "-"
     package var sendAt: String?
@@ -67,6 +75,10 @@ package struct QueuedMail: Document {
     package mutating func visitMembers(_ visitor: inout MemberVisitor) {
         visitor.visit("id", &self.id)
         visitor.visit("from", &self.from, "Empty for the null sender.")
+        visitor.visitIfPresent("header_from", &self.headerFrom, "The address in the From field.")
+        visitor.visitIfPresent(
+            "subject", &self.subject, "If it is [recorded](Events.md#subjects) and you may read it."
+        )
         visitor.visit("size", &self.size)
         visitor.visit("accepted_at", &self.acceptedAt)
         visitor.visitIfPresent("send_at", &self.sendAt, "For mail that was scheduled.")
@@ -103,6 +115,7 @@ package struct QueuedMail: Document {
         package var domain = "-"
         package var recipients: [String] = []
         package var state: String?
+        package var cause: String?
         package var attempts = 0
         package var nextAttempt: String?
         package var node: String?
@@ -115,6 +128,8 @@ package struct QueuedMail: Document {
             visitor.visit("recipients", &self.recipients)
             visitor.visit(
                 "state", &self.state, "`queued`, `leased`, `deferred`, `held` or `scheduled`.")
+            visitor.visitIfPresent(
+                "cause", &self.cause, "[Why it waits](Events.md#why-mail-waits).")
             visitor.visit("attempts", &self.attempts)
             visitor.visit("next_attempt", &self.nextAttempt)
             visitor.visit("node", &self.node, "The node that holds the lease.")

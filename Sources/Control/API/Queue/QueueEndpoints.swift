@@ -8,7 +8,10 @@ extension API {
         isForAccounts: true, testKeys: .allowed,
         summary: "Lists queued mail, the oldest first.", query: ListRequest.self,
         answer: QueueDocument.self, errors: [.noSuchAccount] + .ofReading,
-        details: "The parameters are a filter. It selects the recipients that match all of them.")
+        details: """
+            The parameters are a filter. It selects the recipients that match all of them. \
+            `Accept: text/csv` gives [CSV](Events.md#csv).
+            """)
 
     package static let showMessage = HTTPEndpoint(
         .get, "/v1/queue/{id}", name: "showMessage", topic: "Queue", permission: .readAccount,
@@ -17,7 +20,7 @@ extension API {
         query: IgnoredQuery.self, answer: MessageDocument.self,
         errors: [.noSuchMessage] + .ofReading,
         details: """
-            A message that has left the queue gets 404; [trace](#get-v1trace) still finds it.
+            A message that has left the queue gets 404; [its record](#get-v1messagesid) remains.
             """)
 
     package static let messageContent = HTTPEndpoint(

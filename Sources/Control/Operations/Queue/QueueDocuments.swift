@@ -6,24 +6,37 @@ import NIOCore
 import Primitives
 import SMTP
 
-/// A `QueueDocument`, written while the queue is walked.
+/// A `QueueDocument` or its CSV, written while the queue is walked.
 struct QueueListing {
-    private var text = QueueDocument.frame(total: 0).head
-    private var isFirst = true
+    private let isCSV: Bool
+    private var text: [UInt8]
+    private var listed = 0
     private var total = 0
+
+    init(isCSV: Bool = false) {
+        self.isCSV = isCSV
+        self.text = isCSV ? Array(MailCSV.queueHeader.utf8) : QueueDocument.frame(total: 0).head
+    }
 
     /// - Parameter total: all matches in this slice of the queue, listed or not.
     mutating func add(_ messages: [QueuedMail], _ total: Int) {
+        guard !self.isCSV else {
+            self.text += MailCSV.lines(messages).utf8
+            return
+        }
         for message in messages {
-            if !self.isFirst { self.text.append(UInt8(ascii: ",")) }
-            self.isFirst = false
+            if self.listed > 0 { self.text.append(UInt8(ascii: ",")) }
+            self.listed += 1
             message.json.write(to: &self.text)
         }
         self.total += total
     }
 
-    mutating func end(isStale: Bool) {
-        self.text += QueueDocument.frame(total: self.total, isStale: isStale).tail
+    /// - Parameter last: the `order` of the last message that was listed.
+    mutating func end(isStale: Bool, last: UInt64 = 0) {
+        guard !self.isCSV else { return }
+        let next = last > 0 && self.total > self.listed ? Base32.text(last) : nil
+        self.text += QueueDocument.frame(total: self.total, isStale: isStale, next: next).tail
         self.text.append(UInt8(ascii: "\n"))
     }
 
@@ -36,10 +49,12 @@ struct QueueListing {
 
 extension QueuedMail {
     /// - Parameter queueStart: the wall time of queue time zero.
-    init(_ message: MessageView, queueStart: WallTime) {
+    init(_ message: MessageView, queueStart: WallTime, subjects: SubjectAccess = .noMail) {
         self.init()
         self.id = message.queueID.text
         self.from = message.sender
+        self.headerFrom = message.author
+        if subjects.includes(isTest: message.isTest) { self.subject = message.subject }
         self.account = message.account
         (self.list, self.isTest) = (message.list, message.isTest)
         self.tags = TagValues(message.tags.all)
@@ -61,6 +76,7 @@ extension QueuedMail.Delivery {
         self.domain = delivery.destination
         self.recipients = delivery.recipients
         self.state = QueueState(delivery.state)?.rawValue
+        self.cause = delivery.cause?.rawValue
         self.attempts = Int(delivery.attempts)
         self.nextAttempt = delivery.nextAttempt.map { (queueStart + ($0 - .zero)).rfc3339 }
         self.node = delivery.node

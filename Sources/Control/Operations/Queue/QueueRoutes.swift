@@ -3,6 +3,7 @@
 package import API
 import Cluster
 package import HTTPServer
+import HTTPTypes
 import Hummingbird
 import HummingbirdCore
 import Logging
@@ -38,7 +39,11 @@ extension RouteList<any QueueServing> {
         var routes = Self()
         routes.add(
             API.listQueue,
-            streaming: { service, call, input in try await service.list(call, input.query) })
+            responding: { service, call, input in
+                Response(
+                    .ok, type: call.wantsCSV ? MailCSV.mediaType : "application/json",
+                    try await service.list(call, input.query))
+            })
         routes.add(API.showMessage) { service, call, input in
             var message = try await service.queuedMail(call, input.parameters.id)
             if call.account == nil, await !service.showsStaleQueue {
@@ -82,30 +87,42 @@ extension QueueServing {
             guard let own = found.messages.first else { throw NodeError.noSuchMessage }
             view = own
         }
-        return QueuedMail(view, queueStart: await self.wallTime(of: .zero))
+        return QueuedMail(
+            view, queueStart: await self.wallTime(of: .zero), subjects: await call.subjectAccess)
     }
 
     fileprivate func list(_ call: Call, _ query: ListRequest) async throws -> ResponseBody {
         let filter = try call.confined(QueueFilter(query.filter))
-        let limit = query.limit ?? ListRequest.usualLimit
+        let (isCSV, subjects) = (call.wantsCSV, await call.subjectAccess)
+        let limit = query.limit ?? (isCSV ? .max : ListRequest.usualLimit)
+        var cursor = QueueCursor()
+        if let after = query.after {
+            guard let order = Base32.value(after.utf8[...]) else {
+                throw APIError.invalid("after takes a cursor from `next`")
+            }
+            cursor = QueueCursor(after: order)
+        }
         let recipientsLimit = query.recipientsLimit
         // Fetch the first slice now: the status cannot change once the body has begun.
-        let first = try await self.list(filter, limit: limit, from: QueueCursor())
+        let first = try await self.list(filter, limit: limit, from: cursor)
         let isStale = await self.showsStaleQueue
         return ResponseBody { writer in
-            var (slice, listing, left) = (first, QueueListing(), limit)
+            var (slice, listing, left) = (first, QueueListing(isCSV: isCSV), limit)
+            var last: UInt64 = 0
             while true {
                 let start = await self.wallTime(of: .zero)
                 left -= slice.messages.count
+                last = slice.messages.last?.order ?? last
                 let messages = slice.messages.map {
-                    QueuedMail($0, queueStart: start).shortened(toRecipients: recipientsLimit)
+                    QueuedMail($0, queueStart: start, subjects: subjects)
+                        .shortened(toRecipients: recipientsLimit)
                 }
                 listing.add(messages, slice.total)
                 if slice.next.isDone { break }
                 try await writer.write(listing.takeText())
                 slice = try await self.list(filter, limit: left, from: slice.next)
             }
-            listing.end(isStale: isStale)
+            listing.end(isStale: isStale, last: last)
             try await writer.write(listing.takeText())
             try await writer.finish(nil)
         }

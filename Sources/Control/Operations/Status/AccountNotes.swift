@@ -17,7 +17,8 @@ extension StatusReason {
         return Self(
             .accountPaused,
             "account \(name) is paused\(waiting)" + (reason.isEmpty ? "" : ": \(reason)"),
-            remedy: "posthouse account show \(name); then posthouse account resume \(name)"
+            remedy: "posthouse account show \(name); drop any bad mail that waits, "
+                + "then posthouse account resume \(name)"
         ).about(.account, name)
     }
 

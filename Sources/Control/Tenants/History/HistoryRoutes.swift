@@ -4,6 +4,7 @@ import API
 import Directories
 package import HTTPServer
 import History
+import HummingbirdCore
 import MailQueue
 import Networking
 import Primitives
@@ -12,7 +13,15 @@ import Settings
 extension RouteList<HistoryService> {
     package static var history: Self {
         var routes = Self()
-        routes.add(API.events) { service, call, input in try await service.events(call, input.query)
+        routes.add(
+            API.events,
+            responding: { service, call, input in
+                let page = try await service.events(call, input.query)
+                guard call.wantsCSV else { return Response(json: page) }
+                return Response(csv: page.events, next: page.hasMore ? page.next : nil)
+            })
+        routes.add(API.messageRecord) { service, call, input in
+            try await service.record(call, of: input.parameters.id)
         }
         routes.add(API.trace) { service, call, input in try await service.trace(call, input.query) }
         return routes
@@ -33,14 +42,21 @@ extension HistoryService {
         return (row.id, row)
     }
 
-    func documents(of events: [Event], for own: ManagedAccount?) -> [EventDocument] {
-        guard let own else { return events.map(EventDocument.init) }
-        return events.compactMap { self.document(of: $0, for: own) }
+    func documents(
+        of events: [Event], for own: ManagedAccount?, subjects: SubjectAccess = .noMail
+    ) -> [EventDocument] {
+        events.compactMap { event in
+            var document: EventDocument? =
+                if let own { self.document(of: event, for: own) } else { EventDocument(event) }
+            document?.subject = event.subject(for: subjects)
+            return document
+        }
     }
 
     fileprivate func events(_ call: Call, _ query: EventsQuery) async throws -> EventsDocument {
         let (start, wait) = (try query.start(), try query.waitTime())
         var filter = try query.filter()
+        if filter.kinds.isEmpty { filter.kinds = EventKind.allCases.filter { !$0.isOptIn } }
         let (account, own) = try self.reader(call, asking: query.account)
         filter.select(account, isConfined: call.isConfined)
         if query.wait != nil { try call.refuseIfCrowded() }
@@ -48,7 +64,7 @@ extension HistoryService {
             try await self.events(
                 start, filter, limit: query.limit ?? EventsQuery.usualLimit, wait: wait)
         }
-        let events = self.documents(of: page.events, for: own)
+        let events = self.documents(of: page.events, for: own, subjects: await call.subjectAccess)
         page.events = []
         var answer = EventsDocument(page, of: cluster)
         answer.events = events
@@ -65,7 +81,8 @@ extension HistoryService {
         var answer = TraceDocument()
         for events in trace.messages {
             var message = TraceDocument.Message()
-            message.events = self.documents(of: events, for: own)
+            message.events = self.documents(
+                of: events, for: own, subjects: await call.subjectAccess)
             message.id = message.events.first?.id
             message.messageID = message.events.first?.messageID
             message.from = message.events.first?.from
@@ -89,16 +106,7 @@ extension HistoryService {
             return []
         }
         do {
-            return try await self.queue.queuedMail(call, id).deliveries.flatMap { delivery in
-                delivery.recipients.filter(open.contains).map { to in
-                    var waiting = TraceDocument.Waiting()
-                    waiting.to = to
-                    waiting.state = delivery.state
-                    waiting.nextAttempt = delivery.nextAttempt
-                    waiting.lastReply = delivery.lastReply
-                    return waiting
-                }
-            }
+            return try await self.queue.queuedMail(call, id).waiting.filter { open.contains($0.to) }
         } catch {
             return []  // it has left the queue meanwhile, or the node is starting
         }

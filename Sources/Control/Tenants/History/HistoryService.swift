@@ -13,6 +13,7 @@ import Networking
 package import Primitives
 import Raft
 import SMTP
+import Synchronization
 
 package enum HistoryFailure: Error, Equatable, Sendable {
     case off
@@ -46,6 +47,7 @@ package final class HistoryService: Sendable {
     let keys: APIKeyDirectory
     let queue: any TenantQueue  // `any`: Operations is beside this target
     let searchLock = KeyedLock()
+    let keepsSubjects = Atomic(false)
 
     package init(
         _ node: NodeAccess, accounts: ManagedAccounts, keys: APIKeyDirectory, queue: any TenantQueue

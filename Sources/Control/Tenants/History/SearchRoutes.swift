@@ -1,8 +1,9 @@
-// SearchRoutes.swift - finds recipients by a part of an address, and by filters.
+// SearchRoutes.swift - finds recipients by addresses and words, and by filters.
 
 import API
 package import HTTPServer
 import History
+import HummingbirdCore
 import MailQueue
 import Networking
 import Primitives
@@ -11,8 +12,13 @@ import Settings
 extension RouteList<HistoryService> {
     package static var search: Self {
         var routes = Self()
-        routes.add(API.search) { service, call, input in try await service.search(call, input.query)
-        }
+        routes.add(
+            API.search,
+            responding: { service, call, input in
+                let page = try await service.search(call, input.query)
+                guard call.wantsCSV else { return Response(json: page) }
+                return Response(csv: page.rows.map(\.event), next: page.next)
+            })
         return routes
     }
 }
@@ -20,6 +26,10 @@ extension RouteList<HistoryService> {
 extension HistoryService {
     fileprivate func search(_ call: Call, _ query: SearchQuery) async throws -> SearchDocument {
         var filter = try query.filter()
+        filter.subjects = await call.subjectAccess
+        if query.subject != nil, filter.subjects == .noMail {
+            throw APIError(.forbidden, "a search by subject needs the permission read_content")
+        }
         let (account, own) = try self.reader(call, asking: query.account)
         filter.select(account, isConfined: call.isConfined)
         let until = try StatedTime.read(query.until, named: "until", at: SystemClock.wallTime())
@@ -36,6 +46,7 @@ extension HistoryService {
         let (cluster, gaps, oldest) = try await self.historyExtent(since: filter.since)
         var answer = SearchDocument()
         answer.rows = await self.rows(call, search.rows, of: cluster, for: own)
+        answer.hasSubjects = filter.subjects != .noMail && self.recordsSubjects(of: account)
         answer.isByStart = search.cursor.phase == .start
         if !search.isAtEnd {
             (answer.next, answer.reached) = (search.cursor.text, search.reached?.rfc3339)
@@ -54,8 +65,9 @@ extension HistoryService {
             let same = open.filter { $0.id == event.id }
             queued[event.id] = await self.waiting(call, self.documents(of: same, for: own))
         }
+        let subjects = await call.subjectAccess
         return events.flatMap { event in
-            self.documents(of: [event], for: own).map { document in
+            self.documents(of: [event], for: own, subjects: subjects).map { document in
                 var row = SearchDocument.Row()
                 row.event = document
                 if event.kind.isPassing, event.cluster == cluster {
@@ -73,6 +85,7 @@ extension SearchQuery {
         var pasted = TraceQuery()
         pasted.text = text
         let subject = try pasted.subject()
+        guard !subject.contains(where: \.isWhitespace) else { return SearchText(subject) }
         let inner = subject.trimmingPrefix("*@").dropLast()
         // A star is legal in an address, but far more often it is meant as a wildcard.
         guard !inner.contains("*") || QueueFilter.address(subject, isSender: false) != nil else {
@@ -86,6 +99,10 @@ extension SearchQuery {
         (same.id, same.from, same.to) = (self.id, self.from, self.to)
         (same.domain, same.tag) = (self.domain, self.tag)
         var filter = try same.filter()
+        filter.takesAnySender = true
+        filter.select(
+            subject: try parseParameter("subject", self.subject, as: "words") { $0 } ?? "")
+        filter.meta = try parseParameter("meta", self.meta, as: "NAME=VALUE") { $0 }
         let labels = EventKind.outcomes.map(\.label).joined(separator: ", ")
         filter.kinds =
             try parseParameter(

@@ -31,6 +31,8 @@ package final class AdmissionPolicy: Sendable {
     private let isDev: Bool
     private let rewrites: ClientRewriting
     private let hidesClients: Bool
+    private let keepsSubjects: Bool
+    package let keepsHistory: Bool
     /// An SMTP session applies these itself, while it reads.
     package let limits: ServerLimits
     /// Whether any route verifies recipients for all clients.
@@ -51,6 +53,8 @@ package final class AdmissionPolicy: Sendable {
         self.takesReports = settings.feedback.isOn
         self.rewrites = ClientRewriting(settings, local: self.routes.local)
         self.hidesClients = relay.hidesClient
+        self.keepsSubjects = settings.history.subjects
+        self.keepsHistory = settings.history.enabled
         self.limits = ServerLimits(
             messageBytes: UInt64(relay.maxMessageBytes), recipients: relay.maxRecipients,
             messages: relay.maxMessagesPerSession, errors: relay.maxErrors,
@@ -90,6 +94,10 @@ package final class AdmissionPolicy: Sendable {
     package func userLimit(of principal: Principal) -> UserLimit? {
         guard principal.user != nil, principal.keyAccount == nil else { return nil }
         return UserLimit(stated: self.messagesPerUserPerHour, account: principal.account)
+    }
+
+    package func keepsSubjects(of principal: Principal) -> Bool {
+        principal.account?.options.keepsSubjects ?? self.keepsSubjects
     }
 
     /// Whether our Received field leaves the client out. Strangers are always named.

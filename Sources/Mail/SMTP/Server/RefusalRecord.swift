@@ -1,4 +1,4 @@
-// RefusalRecord.swift - what a client was refused, for the operator's log.
+// RefusalRecord.swift - what a client was refused, for the log and the history.
 //
 // Takes     the command that was read last, and the reply.
 // Gives     one value per refused sender, recipient or message. Unknown and out-of-order commands
@@ -22,6 +22,8 @@ package struct RefusalRecord: Equatable, Sendable {
     package var messageID: String?
     /// The reply as a single line.
     package var reply: String
+    /// All recipients of a refused message.
+    package var recipients: [Recipient] = []
 }
 
 /// The sender, recipient or message that the last command refers to.
@@ -81,7 +83,8 @@ extension ServerSession {
         self.refusal = RefusalRecord(
             subject: refusal.subject, sender: refusal.sender, recipient: refusal.recipient,
             recipientCount: envelope?.recipients.count ?? 0, messageID: self.messageID,
-            reply: reply())
+            reply: reply(),
+            recipients: refusal.subject == .message ? envelope?.recipients ?? [] : [])
     }
 
     /// A message whose content has begun and not ended, with an empty reply; nil: there is none.
@@ -102,5 +105,20 @@ extension ServerSession {
     /// See `HeaderScanner.putMessageID`.
     package func putMessageID(into facts: inout Facts<MessageFact>) -> Bool {
         self.transaction?.reader?.header.putMessageID(into: &facts) ?? false
+    }
+}
+
+extension Reply {
+    /// The inverse of `summary`.
+    package init?(summary: String) {
+        var words = summary.split { $0 == " " || $0.isNewline }[...]
+        guard let code = words.popFirst().flatMap({ UInt16($0) }) else { return nil }
+        let numbers = words.first?.split(separator: ".").compactMap { UInt16($0) } ?? []
+        var enhanced: EnhancedCode?
+        if numbers.count == 3, numbers[0] == code / 100 {
+            enhanced = EnhancedCode(UInt8(clamping: numbers[0]), numbers[1], numbers[2])
+            words.removeFirst()
+        }
+        self.init(code, enhanced, words.joined(separator: " "))
     }
 }

@@ -42,17 +42,24 @@ package struct RecipientRoles: Hashable, Sendable {
     }
 }
 
+extension Reply {
+    /// It speaks of a mail system, a route or a login (RFC 3463 §3.4, §3.5; RFC 4954 §6).
+    package var isAboutSystem: Bool {
+        [3, 4].contains(self.enhanced?.subject) || (530...538).contains(self.code)
+    }
+}
+
 extension Verdict {
     /// The reply as an account sees it. Only what concerns its own recipient keeps its words:
     /// others may name the operator's hosts and users, or another account's mail.
     ///
     /// - Parameter isOwn: it is the answer for this very address, which the sender has named.
-    package func replyForAccount(isOwn: Bool) -> Reply {
+    /// - Parameter isByMX: the recipient's own host has said it, which knows none of those.
+    package func replyForAccount(isOwn: Bool, isByMX: Bool = false) -> Reply {
         let reply = self.reply
-        let isOfSystem =
-            [3, 4].contains(reply.enhanced?.subject) || (530...538).contains(reply.code)
+        if isOwn, isByMX || self.facts.has(.byMX) { return reply }
         let isLocalDeferral = self.kind == .deferred && self.remoteHost == nil
-        if isOwn, !isOfSystem, !isLocalDeferral, reply.code / 100 != 2 { return reply }
+        if isOwn, !reply.isAboutSystem, !isLocalDeferral, reply.code / 100 != 2 { return reply }
         let text =
             switch self.kind {
             case .delivered, .relayed, .stored: "Accepted"

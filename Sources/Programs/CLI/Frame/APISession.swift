@@ -12,10 +12,14 @@ package final class APISession {
     private let address: AdminAddress
     private var knownClient: AdminClient?
 
-    package init(_ options: AdminOptions, _ terminal: Terminal) {
+    package convenience init(_ options: AdminOptions, _ terminal: Terminal) {
+        self.init(options.node, output: options.output, terminal)
+    }
+
+    init(_ address: AdminAddress, output: OutputFormat, _ terminal: Terminal) {
         self.terminal = terminal
-        self.output = options.output
-        self.address = options.node
+        self.output = output
+        self.address = address
     }
 
     /// The client of the node that the options, the environment or the login name.

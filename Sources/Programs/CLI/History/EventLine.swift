@@ -39,12 +39,13 @@ struct EventLine {
     /// Who did it, where to, and what the answer was.
     var details: String {
         var parts = [self["actor"].map { "by \($0)" }, self["node"].map { "on node \($0)" }]
-        if self.kind == .accepted {
+        if self.kind == .accepted || self.kind == .refused {
             parts += [self["original_to"].map { "for \($0)" }]
             parts += [self["client", "ip"].map { "from \($0)" }]
             parts += [self["client", "way_in"].flatMap { $0 == "smtp" ? nil : "via \($0)" }]
             parts += [(self["client", "user"] ?? self["client", "local_user"]).map { "as \($0)" }]
         }
+        if self.kind == .refused { parts.append(self["reason"]) }
         let address = self["mx", "ip"].map { $0 == self.host ? "" : " [\($0)]" } ?? ""
         let tls = [self["tls", "version"], self["tls", "verified"]].compactMap { $0 }
         parts += [

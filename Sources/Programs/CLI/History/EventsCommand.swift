@@ -10,10 +10,11 @@ package struct EventsCommand: CLICommand {
     package static let configuration = CommandConfiguration(
         commandName: "events", abstract: "List the cluster's events, the oldest first.")
 
-    enum Form: String, ExpressibleByArgument, CaseIterable { case table, json, postfix }
+    enum Form: String, ExpressibleByArgument, CaseIterable { case table, json, csv, postfix }
 
     @OptionGroup var server: AdminAddress
-    @Option(name: [.short, .customLong("output")], help: "table, json (a line each) or postfix.")
+    @Option(
+        name: [.short, .customLong("output")], help: "table, json (a line each), csv or postfix.")
     var output = Form.table
     @Flag(name: .shortAndLong, help: "Wait for new events. Alone, it begins now.")
     var follow = false
@@ -58,6 +59,7 @@ package struct EventsCommand: CLICommand {
                 sleep(1)
                 continue
             }
+            if isFirst, self.output == .csv { terminal.write(MailCSV.eventHeader) }
             (isFirst, hasFailed, cursor) = (false, false, answer["next"]?.asText)
             for line in EventLine.gaps(of: answer) { terminal.tell(line) }
             let events = (answer["events"]?.asList ?? []).map(EventLine.init)
@@ -87,6 +89,7 @@ package struct EventsCommand: CLICommand {
     private func text(_ event: EventLine, _ log: inout PostfixLog) -> String {
         switch self.output {
         case .json: return String(decoding: event.json.bytes + [10], as: UTF8.self)
+        case .csv: return MailCSV.lines([EventDocument(reading: event.json)])
         case .postfix: return log.lines(of: event)
         case .table:
             let route = "<\(event["from"] ?? "")> -> <\(event["to"] ?? "")>"

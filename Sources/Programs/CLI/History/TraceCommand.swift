@@ -5,44 +5,49 @@ package import ArgumentParser
 package import CommandIO
 import Primitives
 
-package struct TraceCommand: APICommand {
+package struct TraceCommand: CLICommand {
     package static let configuration = CommandConfiguration(
         commandName: "trace", abstract: "Show what became of messages. Times are in UTC.")
 
-    @OptionGroup package var server: AdminOptions
+    @OptionGroup var server: ListOptions
     @OptionGroup var cells: CellOptions
     @Argument(
         help: ArgumentHelp(
             "A queue id, a Message-ID, or the address of a recipient or sender. "
-                + "Or search: jo* for the start of an address, @example.org for a domain."))
+                + "Or search: jo* for the start of an address, @example.org for a domain, "
+                + "or words of an address, a subject, tags or meta."))
     var text = ""
     @OptionGroup var search: TraceSearch
     @Option(help: "Only messages with an event since then: 2d, or 2026-03-02T22:00:00Z.")
     var since: String?
     @Option(help: "Only this account's mail.")
     var account: String?
-    @Option(help: "The most messages to show; the newest are chosen.")
-    var limit = 100
+    @Option(help: "The most messages to show; the newest are chosen. Left out: 100, or all as CSV.")
+    var limit: Int?
 
     package init() {}
 
-    package func perform(_ api: APISession) throws(CommandFailure) {
+    package func perform(_ terminal: Terminal) throws(CommandFailure) {
+        let api = self.server.session(terminal)
+        let isCSV = self.server.output == .csv
         var query = TraceQuery()
         query.text = Self.plain(self.text)
-        (query.limit, query.account) = (self.limit, self.account)
+        (query.limit, query.account) = (self.limit ?? TraceQuery.usualLimit, self.account)
         if let since { query.sinceMilliseconds = try api.terminal.age(since) }
         if self.text.isEmpty, self.search.isEmpty, self.since == nil, self.account == nil {
             throw CommandFailure(.usage, "give a queue id, a Message-ID, an address or a filter")
         }
-        if !self.search.isEmpty || self.isPattern {
+        if !self.search.isEmpty || self.isPattern || isCSV {
             guard self.cells.isEmpty else {
                 throw CommandFailure(.usage, "a search asks one cell; name its node with --server")
             }
+            if isCSV { return try self.search.export(query, limit: self.limit ?? .max, api) }
             return try self.search.run(query, api)
         }
         let (answer, failures) = try self.ask(query, api)
         let messages = answer["messages"]?.asList ?? []
-        let isName = self.text.contains("@") || QueueID(text: query.text) != nil
+        let hasWords = self.text.split(separator: " ").count > 1 && !self.text.hasSuffix(">")
+        let isName = self.text.contains("@") && !hasWords || QueueID(text: query.text) != nil
         // Scripts rely on the form of the JSON, and on code 66 for a name that no mail has.
         if messages.isEmpty, !isName, self.cells.isEmpty, api.output == .table {
             return try self.search.run(query, api)
@@ -81,7 +86,7 @@ package struct TraceCommand: APICommand {
         if self.cells.isEmpty { return (try request(api.client), []) }
         let answers = try self.cells.ask(
             self.server.node, api.terminal, isGood: { _ in true }, request)
-        let trace = CellsTrace(answers, limit: self.limit)
+        let trace = CellsTrace(answers, limit: self.limit ?? TraceQuery.usualLimit)
         return (trace.json, trace.failures)
     }
 
@@ -107,6 +112,7 @@ package struct TraceCommand: APICommand {
         let head = [
             id, EventLine(json: message)["cell"].map { "in \($0)" },
             first["from"].map { "from <\($0)>" },
+            first["header_from"].flatMap { $0 == first["from"] ? nil : "From: \($0)" },
             first["size"].flatMap { UInt64($0) }.map(Human.bytes),
             first["message_id"].map { "Message-ID \($0)" },
             EventDocument(reading: first.json).tags.map {
@@ -121,7 +127,8 @@ package struct TraceCommand: APICommand {
         table.rows += waiting.map { ["now", "waiting", $0["to"] ?? "-", Self.cause($0)] }
         let ended = Set(events.filter { $0.kind?.isFinal == true }.map { $0["to"] })
         let waits = events.contains { $0["to"] != nil && !ended.contains($0["to"]) }
-        return head.compactMap { $0 }.joined(separator: "  ") + "\n" + table.text
+        let subject = first["subject"].map { "Subject: \($0)\n" } ?? ""
+        return head.compactMap { $0 }.joined(separator: "  ") + "\n" + subject + table.text
             + (waits ? "Not finished; see: posthouse queue show \(id)\n" : "")
     }
 }
@@ -129,6 +136,9 @@ package struct TraceCommand: APICommand {
 extension TraceCommand: CommandWithExamples {
     package static let examples = [
         CommandExample("Find out what became of somebody's mail.", "trace ann@example.org"),
+        CommandExample(
+            "Find it by a word of its subject.", "trace ann@example.org --subject invoice"),
+        CommandExample("Export a day.", "trace --since 1d -o csv > mail.csv"),
         CommandExample(
             "List what has failed for a domain today.",
             "trace @example.org --outcome failed --since 1d"),

@@ -12,7 +12,11 @@ struct TraceSearch: ParsableArguments {
     var domain: String?
     @Option(help: "Search mail with this tag: NAME=VALUE, or NAME for any value.")
     var tag: String?
-    @Option(help: "Search these outcomes, such as delivered, bounced, failed or waiting.")
+    @Option(help: "Search mail whose subject has these words.")
+    var subject: String?
+    @Option(help: "Search mail with this member of meta: NAME=VALUE, or NAME for any value.")
+    var meta: String?
+    @Option(help: "Search these outcomes, such as delivered, bounced, failed, refused or waiting.")
     var outcome: [String] = []
     @Option(help: "Search mail with an event up to then; as --since.")
     var until: String?
@@ -21,7 +25,27 @@ struct TraceSearch: ParsableArguments {
 
     var isEmpty: Bool {
         [self.from, self.domain, self.tag, self.until, self.after].allSatisfy { $0 == nil }
-            && self.outcome.isEmpty
+            && self.outcome.isEmpty && self.subject == nil && self.meta == nil
+    }
+
+    /// Prints all pages as CSV, the newest row first.
+    func export(_ trace: TraceQuery, limit: Int, _ api: APISession) throws(CommandFailure) {
+        var query = try self.query(trace, api.terminal)
+        var left = limit
+        var isFirst = true
+        repeat {
+            query.limit = min(left, SearchQuery.limits.upperBound)
+            let answer = try api.client.call(API.search, query: query)
+            if isFirst {
+                for line in EventLine.gaps(of: answer.json) { api.terminal.tell(line) }
+                api.terminal.write(MailCSV.eventHeader)
+            }
+            isFirst = false
+            let page = answer.value
+            api.terminal.write(MailCSV.lines(page.rows.map(\.event)))
+            left -= page.rows.count
+            query.after = page.next
+        } while query.after != nil && left > 0
     }
 
     /// Prints one page.
@@ -43,6 +67,9 @@ struct TraceSearch: ParsableArguments {
             terminal.tell("posthouse: \(more)")
         }
         guard rows.isEmpty else { return }
+        if self.subject != nil, answer["subjects"]?.asFlag == false {
+            terminal.tell("posthouse: subjects are recorded only with history.subjects = true")
+        }
         let begins = line["oldest"].map { "; it begins at \(EventLine.time($0)) UTC" } ?? ""
         let what = trace.text.isEmpty ? "that matches" : "for \(Human.safe(trace.text))"
         let older = self.after == nil ? "" : "older "
@@ -56,6 +83,8 @@ struct TraceSearch: ParsableArguments {
         (query.text, query.account) = (trace.text.isEmpty ? nil : trace.text, trace.account)
         (query.from, query.domain, query.tag) = (self.from, self.domain, self.tag)
         (query.outcomes, query.after) = (self.outcome.isEmpty ? nil : self.outcome, self.after)
+        query.subject = self.subject
+        query.meta = self.meta
         query.limit = trace.limit.map { min($0, SearchQuery.limits.upperBound) }
         let time = { (age: Int64) in WallTime(milliseconds: max(1, terminal.now() - age)).rfc3339 }
         query.since = trace.sinceMilliseconds.map(time)
@@ -64,17 +93,19 @@ struct TraceSearch: ParsableArguments {
     }
 
     private static func table(_ rows: [JSON]) -> String {
-        var table = TextTable(
-            ["TIME", "ID", "FROM", "TO", "OUTCOME", "DETAILS"].map { ($0, .left) })
+        let extra = rows.contains { $0["event"]?["subject"] != nil } ? ["SUBJECT"] : []
+        let titles: [String] = ["TIME", "ID", "FROM", "TO", "OUTCOME"] + extra + ["DETAILS"]
+        var table = TextTable(titles.map { ($0, .left) })
         table.rows = rows.reversed().map { json in
             let (row, event) = (EventLine(json: json), EventLine(json: json["event"] ?? .null))
             let details = row["waiting", "last_reply"] ?? event.reply ?? event["reason"]
-            return [
+            let cells: [String] = [
                 event.time, event["id"] ?? "-", event["from"].map { $0.isEmpty ? "<>" : $0 } ?? "-",
                 event["to"] ?? "-",
                 row["waiting", "state"].map(QueueState.text) ?? event["event"] ?? "-",
-                details ?? "",
             ]
+            let subject = Human.safe(json["event"]?["subject"]?.asText ?? "-", limit: 50)
+            return cells + extra.map { _ in subject } + [details ?? ""]
         }
         return table.text
     }

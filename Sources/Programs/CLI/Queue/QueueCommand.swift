@@ -16,24 +16,46 @@ package struct QueueCommand: ParsableCommand {
     package init() {}
 }
 
-struct QueueList: APICommand {
+struct QueueList: CLICommand {
     static let configuration = CommandConfiguration(
         commandName: "list", abstract: "List messages, the oldest first.")
-    @OptionGroup var server: AdminOptions
+    /// Messages in one request of an export.
+    private static let pageMessages = 20_000
+
+    @OptionGroup var server: ListOptions
     @OptionGroup var filter: FilterOptions
-    @Option(help: "Messages to show, at most.")
-    var limit = ListRequest.usualLimit
+    @Option(help: "Messages to show, at most. Left out: 1000, or all as CSV.")
+    var limit: Int?
+    @Option(help: "Go on with a list, from the cursor that it has printed.")
+    var after: String?
 
     func validate() throws {
-        guard ListRequest.limits.contains(self.limit) else {
+        guard ListRequest.limits.contains(self.limit ?? 1) else {
             throw ValidationError("--limit takes 1 … \(ListRequest.limits.upperBound)")
         }
     }
 
-    func perform(_ api: APISession) throws(CommandFailure) {
+    private func export(_ first: ListRequest, _ api: APISession) throws(CommandFailure) {
+        var request = first
+        var left = self.limit ?? .max
+        var header = MailCSV.queueHeader
+        repeat {
+            request.limit = min(left, Self.pageMessages)
+            let page = try api.client.call(API.listQueue, query: request).value
+            api.terminal.write(header + MailCSV.lines(page.messages))
+            header = ""
+            left -= page.messages.count
+            request.after = page.next
+        } while request.after != nil && left > 0
+    }
+
+    func perform(_ terminal: Terminal) throws(CommandFailure) {
+        let api = self.server.session(terminal)
         var request = ListRequest()
-        request.limit = self.limit
+        request.limit = self.limit ?? ListRequest.usualLimit
+        request.after = self.after
         request.filter = self.filter.request
+        if self.server.output == .csv { return try self.export(request, api) }
         let answer = try api.callAndShow(API.listQueue, query: request) { queue in
             var table = MessageTable(now: api.terminal.now())
             for message in queue.messages { table.add(message) }
@@ -46,6 +68,7 @@ struct QueueList: APICommand {
         let shown = answer.messages.count
         let total = answer.total ?? shown
         api.terminal.tell("\(Human.count(shown)) of \(Human.count(total)) shown")
+        if let next = answer.next { terminal.tell("For more, add --after \(Human.safe(next))") }
     }
 }
 
@@ -67,6 +90,10 @@ struct QueueShow: APICommand {
     private static func text(_ message: QueuedMail) -> String {
         var text = "ID        \(Human.safe(message.id))\n"
         text += "From      \(message.from.isEmpty ? "<>" : Human.safe(message.from))\n"
+        if let author = message.headerFrom, author != message.from {
+            text += "Header    From: \(Human.safe(author))\n"
+        }
+        if let subject = message.subject { text += "Subject   \(Human.safe(subject))\n" }
         text += "Size      \(Human.bytes(message.size))\n"
         text += "Accepted  \(Human.safe(message.acceptedAt))\n"
         if let time = message.sendAt { text += "Send at   \(Human.safe(time))\n" }
@@ -82,6 +109,7 @@ struct QueueShow: APICommand {
                 text += "  To         \(Human.safe(recipient))\n"
             }
             text += "  State      \(QueueState.text(delivery.state))\n"
+            if let cause = delivery.cause { text += "  Cause      \(Human.safe(cause))\n" }
             text += "  Attempts   \(delivery.attempts)\n"
             text += "  Next       \(Human.safe(delivery.nextAttempt ?? "-"))\n"
             text += "  Node       \(Human.safe(delivery.node ?? "-"))\n"
@@ -110,7 +138,7 @@ struct QueueCat: APICommand {
 
 extension MessagePath {
     fileprivate init(argument: String) throws(CommandFailure) {
-        guard let id = QueueID(text: argument) else {
+        guard let id = QueueID(text: String(argument.trimmingPrefix("id="))) else {
             throw CommandFailure(.noSuchThing, "\(argument.debugDescription) is not a queue id")
         }
         self.init(id)

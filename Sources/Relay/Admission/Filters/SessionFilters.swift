@@ -174,6 +174,7 @@ extension AdmissionSession {
             if let reply = authors.refusal { return self.refuse(.account(reply)) }
         }
         if message.hasNewAddresses { self.policy.qualify(&sealed.envelope) }
+        self.noteHeader(draft.header(endsWithEmptyLine: true).bytes, in: &sealed.envelope)
         sink.filtered = Filtered(queueID: queueID, holdReason: message.holdReason)
         (self.reservedID, self.filtered) = (nil, nil)
         var pending = PendingMessage(

@@ -429,6 +429,7 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
         facts[text: .source] = self.egress.address?.description
         facts[text: .address] = self.host.socket == nil ? self.host.address.description : nil
         facts[text: .tls] = self.tls
+        if !self.session.options.isRouted { facts[text: .atMX] = "" }
         facts[text: .tlsCheck] =
             self.host.tls?.label ?? (self.session.options.tls == .verify ? "verify" : nil)
         return facts

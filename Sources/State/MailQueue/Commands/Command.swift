@@ -99,6 +99,8 @@ package struct Command: Hashable, Sendable {
         case withdraw(QueueID, by: String)
         /// Any node: mail that had left has bounced, or its reader has objected to it.
         case lateEvent(LateEvent)
+        /// A session: it has refused this mail of known clients.
+        case refusals([RefusedMail])
         /// The session that had the last copy, or else the leader: no copy of the body is left.
         /// Deliveries in flight end after their attempt.
         case bodyLost(QueueID)

@@ -35,6 +35,7 @@ extension Command {
         case .change(let batch): batch.encode(into: &writer)
         case .suppress(let change): change.encode(into: &writer)
         case .moveWebhook(let webhook): webhook.encode(into: &writer)
+        case .refusals(let all): RefusedMail.encode(all, into: &writer)
         case .expireSession(let session): writer.varint(session.raw)
         case .enqueue(let message): message.encode(into: &writer)
         case .outcome(let outcome): outcome.encode(into: &writer)
@@ -159,6 +160,7 @@ extension Command {
         case .change: return .change(try TableBatch(from: &reader))
         case .suppress: return .suppress(try SuppressionChange(from: &reader))
         case .moveWebhook: return .moveWebhook(try WebhookPosition(from: &reader))
+        case .refusals: return .refusals(try RefusedMail.list(from: &reader))
         case .settings: return .settings(try ClusterSettings(from: &reader))
         case .drain: return .drain(node: try reader.string(), draining: try reader.bool())
         case .replicaAdded:

@@ -25,6 +25,7 @@ extension Command {
         case lateEvent = 47
         case reroute = 48
         case reach = 55
+        case refusals = 70
     }
 
     package struct Traits: Sendable {
@@ -67,7 +68,7 @@ extension Command.Kind {
         case .tick, .settings: Traits(isLeaders: true)
         case .drain: Traits()
         case .suppress, .change: Traits()
-        case .moveWebhook: Traits(needsSession: true)
+        case .moveWebhook, .refusals: Traits(needsSession: true)
         case .replicaAdded: Traits(needsSession: true)
         case .replicasLost: Traits(needsSession: true, losesCopies: true)
         case .removeNode: Traits(isLeaders: true, closesSession: true, losesCopies: true)
@@ -88,6 +89,7 @@ extension Command.Kind {
             .setDesired:
             FeatureLevel.released
         case .moveWebhook: FeatureLevel.history
+        case .refusals: FeatureLevel.messageRecord
         case .setRule, .cancelRule: FeatureLevel.standingRules
         case .keepTime, .withdraw: FeatureLevel.scheduling
         case .lateEvent: FeatureLevel.lateEvents
@@ -130,6 +132,7 @@ extension Command.Action {
         case .suppress: .suppress
         case .change: .change
         case .moveWebhook: .moveWebhook
+        case .refusals: .refusals
         case .settings: .settings
         case .drain: .drain
         case .replicaAdded: .replicaAdded

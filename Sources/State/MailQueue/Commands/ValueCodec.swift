@@ -124,10 +124,13 @@ extension Envelope {
 
     /// The envelope without the fields that `level` cannot encode; nil if it has none of them.
     func reduced(to level: UInt8) -> Envelope? {
-        if level < FeatureLevel.messageRecord, self.facts.has(.author) || self.facts.has(.subject) {
+        if level < FeatureLevel.messageRecord,
+            self.facts.has(.author) || self.facts.has(.subject) || self.facts.has(.givenSender)
+        {
             var envelope = self
             envelope.facts[text: .author] = nil
             envelope.facts[text: .subject] = nil
+            envelope.facts[text: .givenSender] = nil
             return envelope.reduced(to: level) ?? envelope
         }
         if level < FeatureLevel.streams, self.facts.has(.stream) || self.facts.has(.accountOptions)

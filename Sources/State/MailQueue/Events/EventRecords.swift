@@ -30,6 +30,7 @@ package struct MessageDetails: Hashable, Sendable {
     package var meta = ""
     /// See `MessageFact.author`.
     package var author: String?
+    package var givenSender: String?
     /// Only for those who may read content.
     package var subject: String?
     /// Nil if its sender has set no time.
@@ -63,12 +64,17 @@ package struct MessageDetails: Hashable, Sendable {
         self.meta = try reader.lenientString()
         self.account = AccountID(name: accountName, createdIndex: nil)
         guard reader.remaining > 0 else { return }
-        let facts = try Facts<MessageFact>(from: &reader)
+        self.read(try Facts<MessageFact>(from: &reader))
+    }
+
+    /// Takes the facts that end a record.
+    mutating func read(_ facts: Facts<MessageFact>) {
         if let index = facts[number: .managedAccount] {
-            self.account = .managed(accountName, createdIndex: index)
+            self.account = .managed(self.account.name, createdIndex: index)
         }
         self.tags = MessageTags(text: facts[text: .tags] ?? "")
         self.author = facts[text: .author]
+        self.givenSender = facts[text: .givenSender]
         self.subject = facts[text: .subject]
         self.roles = RecipientRoles(in: facts)
         self.list = facts[text: .list] ?? ""
@@ -299,6 +305,7 @@ extension StaticPart {
             tag == MessageFact.sendAt.rawValue || tag == MessageFact.expiresIn.rawValue
                 || tag == MessageFact.stream.rawValue || tag == MessageFact.accountOptions.rawValue
                 || tag == MessageFact.author.rawValue || tag == MessageFact.subject.rawValue
+                || tag == MessageFact.givenSender.rawValue
                 || tag == MessageFact.list.rawValue || tag == MessageFact.simulation.rawValue
                 || tag == MessageFact.tags.rawValue || tag == MessageFact.managedAccount.rawValue
         }

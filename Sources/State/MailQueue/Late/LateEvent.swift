@@ -113,6 +113,7 @@ extension MessageDetails {
             }
         }
         facts[text: .author] = self.author
+        facts[text: .givenSender] = self.givenSender
         facts[text: .subject] = self.subject
         facts.encode(into: &writer)
         return writer.bytes

@@ -45,6 +45,7 @@ package struct DeliveryView: Equatable, Sendable {
     package var node: NodeName?
     package var lastReply: Reply?
     package var stop: DeliveryStop?
+    package var cause: WaitCause?
     /// `lastReply` as one line for people.
     package var lastReplyText: String? { self.lastReply?.summary }
 }
@@ -69,6 +70,12 @@ package struct MessageView: Equatable, Sendable {
     /// The sender's times; see `Timing`.
     package var sendAt: WallTime?
     package var expiresAt: WallTime?
+    /// The address in From.
+    package var author: String?
+    /// Only for those who may read content.
+    package var subject: String?
+    /// Its place in the order of arrival, the same on all nodes.
+    package var order: UInt64 = 0
 }
 
 /// One destination's backlog.
@@ -102,6 +109,12 @@ package struct QueueCursor: Sendable {
     fileprivate var slot = Slot.none
     package fileprivate(set) var isDone = false
     package init() {}
+
+    /// Starts behind the message with this `MessageView.order`, which need not be queued any more.
+    package init(after order: UInt64) {
+        self.order = min(order, .max - 1) + 1
+        self.slot = 0
+    }
 }
 
 extension MailQueue {
@@ -323,6 +336,7 @@ extension MailQueue {
             var view = self.view(of: delivery, chosen[index])
             if let state = filter.state, view.state != state { continue }
             if let hop = filter.hop, !QueueFilter.names(view.destination, hop) { continue }
+            view.cause = self.cause(of: delivery, stop: view.stop)
             view.recipients = chosen[index].compactMap { shown[Int($0)]?.address }
             if filter.isConfined { self.confine(&view, delivery, of: contents.envelope) }
             views.append(view)
@@ -340,7 +354,10 @@ extension MailQueue {
             list: contents.envelope.facts[text: .list],
             tags: MessageTags(text: contents.envelope.facts[text: .tags] ?? ""),
             isTest: contents.envelope.simulation == .all,
-            sendAt: timing.isScheduled ? timing.start : nil, expiresAt: timing.end)
+            sendAt: timing.isScheduled ? timing.start : nil, expiresAt: timing.end,
+            author: contents.envelope.facts[text: .author].map {
+                $0.isEmpty ? contents.envelope.sender : $0
+            }, subject: contents.envelope.facts[text: .subject], order: row.order)
     }
 
     /// Without the addresses.

@@ -35,7 +35,7 @@ extension MailQueue {
     /// After this time, a destination or a pool counts as lost for mail that has expired.
     var lastingOutage: Duration { min(self.settings.suspensionMax, self.settings.expire / 2) }
 
-    private func delivers(_ session: Session) -> Bool {
+    func delivers(_ session: Session) -> Bool {
         session.isOpen && session.delivers && !self.nodes[Int(session.node)].draining
     }
 

@@ -91,7 +91,7 @@ extension Truth {
             .admit,
             .setDesired,
             .raise, .announceKeys, .storePolicy, .moveWebhook, .assignSite, .setPace,
-            .announceSources, .lateEvent, .reroute, .reach, .setRule,
+            .announceSources, .lateEvent, .refusals, .reroute, .reach, .setRule,
             .cancelRule:
             return origin + String("\(command.action)".prefix(60))
         }
@@ -113,7 +113,7 @@ extension Truth {
                 .replicasLost,
                 .removeNode, .admit, .setDesired, .raise, .announceKeys, .storePolicy, .moveWebhook,
                 .assignSite,
-                .setPace, .announceSources, .lateEvent, .reroute, .reach, .setRule,
+                .setPace, .announceSources, .lateEvent, .refusals, .reroute, .reach, .setRule,
                 .cancelRule:
                 []
             }
@@ -221,6 +221,7 @@ extension Truth {
             .clearSuspension, .waiveReport, .expire, .tick, .suppress, .change, .settings, .drain,
             .replicaAdded, .replicasLost, .removeNode, .admit, .setDesired, .raise, .announceKeys,
             .storePolicy, .moveWebhook, .assignSite, .setPace, .announceSources, .lateEvent,
+            .refusals,
             .reroute, .reach,
             .setRule,
             .cancelRule:
@@ -386,7 +387,7 @@ extension Truth {
             .replicasLost,
             .removeNode, .admit, .setDesired, .raise, .announceKeys, .storePolicy, .moveWebhook,
             .assignSite,
-            .setPace, .announceSources, .lateEvent, .reroute, .reach, .setRule,
+            .setPace, .announceSources, .lateEvent, .refusals, .reroute, .reach, .setRule,
             .cancelRule:
             return
         }

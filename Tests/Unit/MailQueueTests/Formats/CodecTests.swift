@@ -144,9 +144,16 @@ struct CommandDice {
             return .lateEvent(LateEvent(LateEvent.kinds[self.dice.below(3)], of: copy))
         case .reach: return .reach(self.reachReport())
         case .setPace: return .setPace(self.pace())
+        case .refusals: return .refusals([self.refusedMail()])
         case .announceSources: return .announceSources(self.sources())
         case .drain: return .drain(node: self.text(), draining: self.flag())
         }
+    }
+    mutating func refusedMail() -> RefusedMail {
+        let envelope = Envelope(sender: self.text(), recipients: [Recipient(address: self.text())])
+        var mail = RefusedMail(envelope, replies: [Reply(550, nil, "no")], client: self.text())
+        mail.note = self.text()
+        return mail
     }
     mutating func reachReport() -> ReachReport {
         let path = MailPath(destination: self.text(), pool: self.text())

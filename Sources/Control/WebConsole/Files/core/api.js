@@ -85,7 +85,7 @@ export const path = (texts, ...names) => String.raw(texts, ...names.map(encodeUR
  * The answer's JSON. Throws a `Refusal`.
  * @param {string} method
  * @param {string} target such as `/v1/cluster`
- * @param {{query?: Query, body?: unknown, signal?: AbortSignal, patience?: number,
+ * @param {{query?: Query, body?: unknown, signal?: AbortSignal, patience?: number, accept?: string,
  *   read?: (response: Response) => Promise<any>}} [options] `read` replaces the reading of JSON
  * @returns {Promise<any>}
  */
@@ -94,6 +94,7 @@ export async function request(method, target, options = {}) {
   const token = session.token;
   /** @type {Record<string, string>} */
   const headers = body === undefined ? {} : { "Content-Type": "application/json" };
+  if (options.accept) headers.Accept = options.accept;
   // A header carries bytes, and the token may be any UTF-8.
   const bytes = String.fromCharCode(...new TextEncoder().encode(token ?? ""));
   if (token) headers.Authorization = `Bearer ${bytes}`;

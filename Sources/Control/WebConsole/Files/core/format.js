@@ -90,7 +90,7 @@ const TONES = [
   ["warn", "deferred held paused spent limited deferring draining drained degraded impaired "
     + "pending unverified warning suppressed unsubscribed"],
   ["bad", "returned bounced expired dropped complained blocked suspended alert unreachable "
-    + "stopped no_quorum critical failing missing differs reported gone"],
+    + "refused stopped no_quorum critical failing missing differs reported gone"],
 ];
 
 /** The usual words for some names of the API. Its lists say "queued" for what all counts call "due". */

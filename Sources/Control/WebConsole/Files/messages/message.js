@@ -18,7 +18,8 @@ const RECIPIENTS_MAX = 50;
 /** @type {[string, string][]} */
 const ABOVE = [["Messages", url(["messages"])]];
 /** @type {Record<string, string[]>} */
-const VERBS = { held: ["release", "bounce", "drop"], deferred: ["retry", "hold", "bounce", "drop"] };
+const VERBS = { held: ["release", "bounce", "drop"], deferred: ["retry", "hold", "bounce", "drop"],
+  account_paused: ["hold", "bounce", "drop"] };
 
 /** @param {any} value @param {...number} statuses that mean "not here" */
 const orElse = (value, ...statuses) => (/** @type {any} */ error) => {
@@ -47,10 +48,13 @@ async function tracedWay(view, id, recipient) {
 function factsCard(about) {
   /** @param {import("../core/api.js").Query} query @param {import("../core/dom.js").Child} text */
   const search = (query, text) => link(url(["messages"], query), text);
+  const from = (/** @type {string} */ address) => address ? search({ from: address }, address) : sender(address);
+  const author = about.header_from ?? about.from;
   const tags = Object.entries(about.tags ?? {}).map(pair => pair.filter(Boolean).join("="));
   return card({ title: "Message", id: "facts" }, facts([
     ["To", about.to && search({ q: about.to }, about.to)], ["Written as", about.original_to],
-    ["From", about.from ? search({ from: about.from }, about.from) : sender(about.from)],
+    ["From", from(author)], ["Envelope from", about.from !== author && from(about.from)],
+    ["Before rewrite", about.original_from],
     ["Accepted", about.accepted_at && time(about.accepted_at)],
     ["Scheduled for", about.send_at && time(about.send_at)], ["Expires", about.expires_at && time(about.expires_at)],
     ["Size", about.size && bytes(about.size)],
@@ -127,9 +131,10 @@ export async function showMessage(view, id) {
     const { events, waiting, about, gaps } = way;
     const isAlone = about.recipients === 1;
     update(head, heading(about.to ?? id, { above: ABOVE,
-      below: ["From ", h("span", sender(about.from)),
+      below: [about.subject && h("b.subject", { id: "subject", dir: "auto" }, about.subject),
+        "From ", h("span", sender(about.header_from ?? about.from)),
         !isAlone && waiting && may("operate_account") && ". The buttons act on this recipient only."],
-      actions: waiting && verbButtons(VERBS[waiting.state] ?? ["hold", "bounce", "drop"],
+      actions: waiting && verbButtons(VERBS[waiting.cause] ?? VERBS[waiting.state] ?? ["hold", "bounce", "drop"],
         isAlone ? { id: about.id } : { id: about.id, to: about.to }, done => {
           fill(news, done);
           return view.refresh();

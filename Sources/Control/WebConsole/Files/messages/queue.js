@@ -6,7 +6,8 @@ import { fill, h, values } from "../core/dom.js";
 import { ago, count, counted, sentence, time } from "../core/format.js";
 import { button, card, empty, field, form, link, notice, stateBadge, table } from "../core/parts.js";
 import { go, url } from "../core/view.js";
-import { commonFields, including, pick, sender, top } from "./shared.js";
+import { EXPORT_MAX, exportButton } from "./export.js";
+import { commonFields, including, mailColumn, pick, top } from "./shared.js";
 import { ALL_VERBS, verbButtons } from "./verbs.js";
 
 /** @typedef {import("../core/view.js").View} View */
@@ -24,13 +25,16 @@ const AGES = [["", "Any"], ["600000", "Over 10 minutes"], ["3600000", "Over 1 ho
 /** @param {string | null} reply */
 const replyCell = reply => reply && h("span.clipped", reply);
 
-/** @type {{title: string, kind?: string, cell: (row: any) => import("../core/dom.js").Child}[]} */
-const COLUMNS = [
+/**
+ * @param {any[]} rows
+ * @returns {{title: string, kind?: string, cell: (row: any) => import("../core/dom.js").Child}[]}
+ */
+const columns = rows => [
   { title: "To", cell: ({ recipients, more }) => [recipients.join(", "), more > 0 && ` and ${count(more)} more`] },
   { title: "State", kind: "tight", cell: row => stateBadge(row.state) },
   { title: "Accepted", kind: "tight", cell: row => ago(row.message.accepted_at) },
   { title: "Next attempt", kind: "tight", cell: row => ago(row.next_attempt) },
-  { title: "From", kind: "sender", cell: row => sender(row.message.from) },
+  mailColumn(rows, row => row.message),
   { title: "Last reply", kind: "text", cell: row => replyCell(row.last_reply) }];
 
 /** @param {{ages: string[], sites: any[]}} summary */
@@ -66,6 +70,33 @@ function rulesCard(rules, then) {
   ], rules));
 }
 
+/**
+ * The table of messages, with a button that appends the next page.
+ * @param {any} first @param {(after: string) => Promise<any>} ask @param {string} nothing
+ */
+function pages(first, ask, nothing) {
+  const [place, status] = [h("div"), h("p.quiet", { role: "status", tabindex: -1 })];
+  /** @type {any[]} */
+  const messages = [];
+  let after = "";
+  const more = button("Show more", async () => draw(await ask(after)));
+  /** @param {any} page */
+  function draw(page) {
+    const total = messages.length + page.total;
+    messages.push(...page.messages);
+    after = page.next;
+    const rows = messages.flatMap(message => message.deliveries.map((/** @type {any} */ delivery) =>
+      ({ ...delivery, message, more: delivery === message.deliveries.at(-1) ? message.more_recipients : 0 })));
+    fill(place, table(columns(rows), rows,
+      { empty: nothing, href: row => url(["messages", row.message.id], { to: row.recipients[0] }) }));
+    fill(status, first.next && `${count(messages.length)} of ${count(total)} are shown.`);
+    if (!after && document.activeElement === more) status.focus();
+    more.hidden = !after;
+  }
+  draw(first);
+  return [place, h("div.row.foot", status, more)];
+}
+
 /** @param {View} view */
 export async function showQueue(view) {
   const filter = pick(view.query, ["id", "to", "from", "domain", "account", "tag", "state", "older_ms"]);
@@ -95,21 +126,19 @@ export async function showQueue(view) {
   fill(view.root, top("Queue", filter), card("", filters), unlisted, news, rules, sites, list);
 
   async function listMail() {
-    const { messages, total, stale } = await view.get("/v1/queue",
-      { ...filter, limit: MESSAGES_MAX, recipients_limit: RECIPIENTS_MAX });
-    const rows = messages.flatMap((/** @type {any} */ message) =>
-      message.deliveries.map((/** @type {any} */ delivery) =>
-        ({ ...delivery, message, more: delivery === message.deliveries.at(-1) ? message.more_recipients : 0 })));
-    fill(list, card({ id: "queued", title: counted(total, "message"),
-      hint: [total > messages.length && `The oldest ${messages.length} are shown; a filter finds the others. `, "As of ", time(new Date(nodeTime()).toISOString())],
-      actions: [button("Refresh", load, "small"), total > 0 && verbButtons(ALL_VERBS, selection, done => {
-        fill(news, done);
-        return load();
-      })] },
-    stale && notice("warn", "This node has no quorum, and shows the queue as it last knew it."),
-    table(COLUMNS, rows, { empty: isFiltered ? "No queued mail matches." : "No mail waits.",
-      href: row => url(["messages", row.message.id],
-        { to: row.recipients[0] }) })));
+    const query = { ...filter, limit: MESSAGES_MAX, recipients_limit: RECIPIENTS_MAX };
+    const first = await view.get("/v1/queue", query);
+    fill(list, card({ id: "queued", title: counted(first.total, "message"),
+      hint: ["The oldest first, as of ", time(new Date(nodeTime()).toISOString())],
+      actions: [button("Refresh", load, "small"), first.total > 0 && [
+        exportButton(view, "queue.csv", "/v1/queue", { ...filter, limit: EXPORT_MAX }),
+        verbButtons(ALL_VERBS, selection, done => {
+          fill(news, done);
+          return load();
+        })]] },
+    first.stale && notice("warn", "This node has no quorum, and shows the queue as it last knew it."),
+    pages(first, after => view.get("/v1/queue", { ...query, after }),
+      isFiltered ? "No queued mail matches." : "No mail waits.")));
   }
 
   /**

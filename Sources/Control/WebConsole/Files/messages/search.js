@@ -5,18 +5,20 @@ import { fill, h, update } from "../core/dom.js";
 import { counted, sentence, time } from "../core/format.js";
 import { button, card, empty, field, form, link, notice, stateBadge, table } from "../core/parts.js";
 import { go, url } from "../core/view.js";
-import { commonFields, gapNotice, including, pick, sender, top, words } from "./shared.js";
+import { exportButton } from "./export.js";
+import { commonFields, gapNotice, including, mailColumn, pick, top, words } from "./shared.js";
 
 /** @typedef {import("./shared.js").Filter} Filter */
 
 /** The pause of a search that follows is this many times as long as the search, within these ends. */
 const FOLLOW = { factor: 30, minMs: 3000, maxMs: 60000 };
-const FILTERS = ["from", "domain", "account", "tag", "outcome", "since", "until"];
+const FILTERS = ["subject", "meta", "from", "domain", "account", "tag", "outcome", "since", "until"];
 /** @type {[string, string][]} */
-const OUTCOMES = [["", "Any"], ["failed,bounced,suppressed,dropped,waiting", "Not arrived"],
+const OUTCOMES = [["", "Any"], ["failed,bounced,suppressed,dropped,refused,waiting", "Not arrived"],
   ["delivered", "Delivered"], ["waiting", "Waiting"], ["returned,bounced,expired", "Failed"],
   ["bounced", "Late bounce"], ["complained", "Complained"],
-  ["unsubscribed", "Unsubscribed"], ["suppressed", "Suppressed"], ["dropped", "Dropped"]];
+  ["unsubscribed", "Unsubscribed"], ["suppressed", "Suppressed"], ["dropped", "Dropped"],
+  ["refused", "Refused"]];
 /** @type {[string, string][]} */
 const PERIODS = [["", "Any time"], ["1h", "Last hour"], ["1d", "Last day"], ["7d", "Last 7 days"],
   ["between", "Between…"]];
@@ -27,14 +29,13 @@ const PERIODS = [["", "Any time"], ["1h", "Last hour"], ["1d", "Last day"], ["7d
  */
 let left;
 
-const COLUMNS = [
-  { title: "To", cell: (/** @type {any} */ { event }) => event.to ?? event.id },
+/** @param {any[]} rows */
+const columns = rows => [
+  { title: "To", cell: (/** @type {any} */ { event }) => event.to ?? (event.event === "refused" ? "(none named)" : event.id) },
   { title: "Outcome", kind: "tight",
     cell: (/** @type {any} */ row) => stateBadge(row.waiting?.state ?? row.event.event) },
   { title: "Time", kind: "tight", cell: (/** @type {any} */ { event }) => time(event.time) },
-  { title: "From", kind: "sender", cell: (/** @type {any} */ { event }) =>
-    [sender(event.from), event.tags && Object.keys(event.tags).length > 0 && h("small.quiet.clipped",
-      Object.entries(event.tags).map(pair => pair.filter(Boolean).join("=")).join(", "))] },
+  mailColumn(rows, row => row.event),
   { title: "Reply or reason", kind: "text", cell: (/** @type {any} */ { event, waiting }) => {
     const text = waiting?.state === "held" && event.reason || words(event) || waiting?.last_reply;
     return text && h(event.event === "delivered" ? "span.clipped.quiet" : "span.clipped", text);
@@ -70,10 +71,12 @@ function searchForm(filter) {
       ? { ...rest, since: utc(since, filter.since), until: utc(until, filter.until) }
       : { ...rest, since: chosen }));
   }, { role: "search", "aria-label": "History" },
-  field("Address, its start, @domain, queue id or Message-ID", "q",
-    { type: "search", value: filter.q, wide: true }),
+  field(`Address, @domain, id, or words of ${may("read_content") ? "subject, " : ""}tags and meta`, "q",
+    { type: "search", value: filter.q, wide: true, placeholder: "dana@example.org invoice" }),
   h("button.main", "Search"),
-  h("details.filters", { open: isOpen }, h("summary", "Filters"), h("div.fields", commonFields(filter),
+  h("details.filters", { open: isOpen }, h("summary", "Filters"), h("div.fields",
+    may("read_content") && field("Subject", "subject", { value: filter.subject }), commonFields(filter),
+    filter.meta && field("Meta", "meta", { value: filter.meta }),
     field("Outcome", "outcome", { value: filter.outcome, options: including(OUTCOMES, filter.outcome) }),
     field("Time", "period", { value: period, options: including(PERIODS, period),
       onchange: (/** @type {any} */ { target }) => reveal(target.value) }), ends)));
@@ -82,15 +85,17 @@ function searchForm(filter) {
 
 /**
  * What an empty answer means.
- * @param {Filter} filter @param {string | null} oldest
+ * @param {Filter} filter @param {{oldest: string | null, subjects: boolean}} found
  */
-function nothing(filter, oldest) {
+function nothing(filter, { oldest, subjects }) {
   if (!Object.keys(filter).length) return empty("No mail has been sent yet.");
   return h("div.empty.stack", h("b", "No mail matches."),
-    /^[^@=]+=/.test(filter.q ?? "")
-      && h("p", link(url(["messages"], { ...filter, q: null, tag: filter.q }), "Search for this tag")),
+    !subjects && Boolean(filter.subject || /(^| )[^@ ]+( |$)/.test(filter.q ?? "")) && h("p",
+      !may("read_content") ? "Your role cannot search subjects."
+        : session.caller.account ? "Subjects are not recorded for this account."
+          : ["Subjects are recorded only with the setting ", h("code", "history.subjects"), "."]),
     h("p", oldest && ["The history begins at ", time(oldest), ". "],
-      "Mail that Posthouse has refused is not in it",
+      "Mail that was refused before its client had authenticated is not in it",
       may("read_cluster") ? ": look in the log of the node that refused it." : "."),
     filter.q && Object.keys(filter).length > 1
       && h("p", link(url(["messages"], { q: filter.q }), "Search without the filters")));
@@ -104,8 +109,9 @@ export async function showSearch(view) {
   const more = button("Search further back", page);
   more.hidden = true;
   const follows = view.query.follow === "on";
-  const actions = !filter.until && button(follows ? "Stop following" : "Follow",
-    () => go(view.urlWith({ follow: follows ? null : "on" })), "small");
+  const actions = [exportButton(view, "history.csv", "/v1/search", { ...filter, limit: 200 }),
+    !filter.until && button(follows ? "Stop following" : "Follow",
+      () => go(view.urlWith({ follow: follows ? null : "on" })), "small")];
   fill(view.root, top("History", filter), card("", searchForm(filter)), notes,
     card({ id: "found", title: "Recipients", actions,
       hint: follows ? "New mail appears by itself" : "The newest first" }, list, h("div.row.foot", status, more)));
@@ -131,13 +137,13 @@ export async function showSearch(view) {
     if (follows) rows.length = 0;
     rows.push(...found.rows);
     after = found.next ?? undefined;
-    const isGuess = found.by_start && /^[^@]+@[^*]+$/.test(filter.q);
+    const isGuess = found.by_start && /^[^@ ]+@[^* ]+$/.test(filter.q);
     fill(notes, gapNotice(found.gaps), isGuess && Boolean(rows.length || after) && notice("info",
       "No mail matches the whole address ", h("b", filter.q), ". This is a search for addresses that begin so."));
     update(list, rows.length
-      ? table(COLUMNS, rows, { href: ({ event }) =>
+      ? table(columns(rows), rows, { href: ({ event }) =>
         url(["messages", event.id], { recipient: event.recipients === 1 ? null : event.recipient }) })
-      : after ? empty("Nothing so far.") : nothing(filter, found.oldest));
+      : after ? empty("Nothing so far.") : nothing(filter, found));
     if (follows) return;
     fill(status, rows.length > 0 && `${counted(rows.length, "result")}. `,
       after ? found.reached && ["Searched back to ", time(found.reached), "."]

@@ -42,6 +42,21 @@ export const including = (known, value) =>
 export const sender = from => from === "" ? h("span.quiet", "<> (a report)") : from;
 
 /**
+ * A list's column for what a message is: its subject, the From that its reader sees, and its tags.
+ * @param {any[]} rows
+ * @param {(row: any) => any} mail gives an event, or a message of the queue
+ */
+export const mailColumn = (rows, mail) => ({
+  title: rows.some(row => mail(row).subject) ? "Message" : "From", kind: "sender",
+  cell: (/** @type {any} */ row) => {
+    const { subject, header_from: author, from, tags } = mail(row);
+    const labels = Object.entries(tags ?? {}).map(pair => pair.filter(Boolean).join("=")).join(", ");
+    return [subject && h("span.clipped.subject", { dir: "auto" }, subject),
+      h(subject ? "small.quiet.clipped.from" : "span.from", sender(author ?? from)),
+      labels && h("small.quiet.clipped", labels)];
+  } });
+
+/**
  * The reply or the reason of an event.
  * @param {any} event @returns {string}
  */

@@ -42,6 +42,8 @@ const ENDS = {
   delivered: ["Delivered: the next hop accepted the message.",
     "If the reader cannot find it, have them look in the spam folder, or give this reply to their administrator."],
   returned: ["Hard bounce: the message was refused for good."],
+  refused: ["Posthouse refused the message, so it was never queued.",
+    "If the client has sent it again since, that is another message."],
   expired: ["The message could not be delivered in time."],
   dropped: ["The message was deleted before it was delivered."],
   suppressed: ["The message was not sent: the address is on a suppression list."],
@@ -49,15 +51,27 @@ const ENDS = {
   complained: ["The message arrived, and its reader marked it as spam."],
   unsubscribed: ["The message arrived, and its reader unsubscribed."],
 };
-/** @type {Record<string, string>} */
+/**
+ * The causes of Docs/Reference/Events.md#why-mail-waits, and what ends each.
+ * @type {Record<string, [string, string?]>}
+ */
 const WAITS = {
-  queued: "The message waits for its turn.", leased: "The message is being delivered now.",
-  deferred: "The message waits for another attempt.", held: "The message is held until somebody releases it.",
-  scheduled: "The message waits for the time that its sender has set.",
+  turn: ["The message waits for its turn."], sending: ["The message is being delivered now."],
+  retry: ["The message waits for another attempt."], held: ["The message is held until somebody releases it."],
+  scheduled: ["The message waits for the time that its sender has set."],
+  account_paused: ["The message waits because its account is paused.", "It goes when the account is resumed."],
+  account_rate: ["The message waits for its turn.", "Its account may send only at a limited rate."],
+  throttled: ["The message waits for its turn.", "Mail to this provider is throttled."],
+  unreachable: ["The message waits for another attempt.", "The next hop takes no mail now, so all mail for it waits."],
+  provider_paused: ["The message waits because mail to its provider is paused."],
+  no_source: ["The message waits because no node can send it.", "The operator must check the nodes and the IP pool."],
 };
 
 /** @param {any[]} events @param {(event: any) => boolean} test */
 const newest = (events, test) => events.filter(test).pop();
+
+/** @param {any} event */
+const isArrival = ({ event }) => event === "accepted" || event === "refused";
 
 /** @param {string} text */
 const quote = text => text && h("code.reply", text);
@@ -76,12 +90,14 @@ function suppressionLink({ account, to, reason }) {
  */
 export function verdict(events, waiting) {
   if (waiting) {
-    const isHeld = waiting.state === "held";
+    const isHeld = waiting.cause === "held";
+    const isPaused = waiting.cause === "account_paused";
+    const [title, why] = WAITS[waiting.cause] ?? ["The message waits."];
     const last = newest(events, event => event.event === (isHeld ? "held" : "deferred")) ?? {};
-    return notice(stateTone(waiting.state), h("h2", WAITS[waiting.state] ?? "The message waits."),
-      h("p", !isHeld && CLASSES[last.class], last.actor && `Held by ${last.actor}.`,
-        waiting.next_attempt && [" The next attempt is ", ago(waiting.next_attempt), "."]),
-      quote(isHeld ? last.reason : waiting.last_reply ?? words(last)));
+    return notice(stateTone(waiting.state), h("h2", title),
+      h("p", why ?? (!isHeld && CLASSES[last.class]), last.actor && `Held by ${last.actor}.`,
+        !isPaused && waiting.next_attempt && [" The next attempt is ", ago(waiting.next_attempt), "."]),
+      quote(isHeld ? last.reason ?? waiting.last_reply : waiting.last_reply ?? words(last)));
   }
   // A report or a duplicate may follow, and a late bounce may precede the final event.
   const last = newest(events, event => event.event in ENDS && !event.final) ?? newest(events, event => event.final);
@@ -91,6 +107,7 @@ export function verdict(events, waiting) {
   return notice(stateTone(last.event),
     h("h2", last.event === "returned" && last.actor ? "The message was returned to its sender by hand." : title),
     h("p", isSuppressed ? SUPPRESSIONS[last.reason] : CLASSES[last.class], last.actor && ` By ${last.actor}.`,
+      last.event === "refused" && last.reason && `${last.reason}.`,
       last.test && " This is test mail: nothing has left Posthouse."),
     isSuppressed ? suppressionLink(last) : quote(words(last)), advice && !last.test && h("p.quiet", advice));
 }
@@ -99,7 +116,7 @@ export function verdict(events, waiting) {
 function details(event) {
   const { client, mx, source, tls } = event;
   const who = client.user ?? client.local_user;
-  const arrival = event.event !== "accepted" ? [] : [client.way_in && `by ${client.way_in.replace(/smtp|http/,
+  const arrival = !isArrival(event) ? [] : [client.way_in && `by ${client.way_in.replace(/smtp|http/,
     (/** @type {string} */ name) => name.toUpperCase())}`, client.ip && `from ${client.ip}`, who && `as ${who}`];
   return [...arrival, event.actor && `by ${event.actor}`, event.attempt && `attempt ${event.attempt}`,
     event.node && `on node ${event.node}`, source.ip && `from ${source.ip}`,
@@ -114,7 +131,7 @@ function step(event, start) {
   const seconds = (Date.parse(event.time) - start) / 1000;
   return h(`li.${stateTone(event.event)}`,
     h("div.row", stateBadge(event.event), time(event.time),
-      event.event !== "accepted" && h("small.quiet", `+${seconds < 10 ? `${Math.max(0, seconds).toFixed(1)}s` : span(seconds)}`)),
+      !isArrival(event) && h("small.quiet", `+${seconds < 10 ? `${Math.max(0, seconds).toFixed(1)}s` : span(seconds)}`)),
     h("p.quiet", details(event).map((part, at) => [at > 0 && " · ", h("span", part)])),
     !event.report_id && quote(words(event)));
 }

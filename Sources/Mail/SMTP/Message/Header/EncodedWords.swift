@@ -210,7 +210,7 @@ extension EncodedWords {
         return text.map { ($0, charset) }
     }
 
-    private static func decodedQ(_ letters: ArraySlice<UInt8>) -> [UInt8]? {
+    static func decodedQ(_ letters: ArraySlice<UInt8>) -> [UInt8]? {
         var text: [UInt8] = []
         var rest = letters
         while let letter = rest.popFirst() {

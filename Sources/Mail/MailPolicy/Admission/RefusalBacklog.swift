@@ -1,0 +1,98 @@
+// RefusalBacklog.swift - chooses the refusals that go into the history, and holds them until then.
+//
+// Rule      each client has an allowance that refills, and so has each account, which can make any
+//           number of keys. The second half of the backlog is for clients that are seldom refused.
+// Unit      one recipient. Long tags or `meta` make it count several times.
+
+package import Primitives
+package import SMTP
+
+package struct RefusalBacklog: Sendable {
+    package enum Limit {
+        /// A client's allowance. One unit comes back each second.
+        package static let client = 1000
+        /// An account has the allowance of so many clients.
+        package static let accountFactor = 4
+        package static let waiting = 20_000
+        /// A client is seldom refused while it has used no more than this.
+        package static let seldom = 10
+        /// A batch ends with the message that reaches this.
+        package static let batch = 200
+        static let unitBytes = 512
+        /// Clients and accounts in each of two generations. An older one begins anew.
+        static let known = 20_000
+    }
+
+    private struct Allowance {
+        var used = 0.0
+        var at = Instant.zero
+        /// Recipients that were left out since the last one that was recorded.
+        var missed = 0
+    }
+
+    /// Never iterated.
+    private var known: (new: [String: Allowance], old: [String: Allowance]) = ([:], [:])
+    private var waiting: [(mail: RefusedMail, units: Int)] = []
+    private var waitingUnits = 0
+
+    package init() {}
+
+    package var isEmpty: Bool { self.waiting.isEmpty }
+
+    /// - Parameter client: its name, or else its network.
+    package mutating func add(_ given: RefusedMail, of client: String, at now: Instant) {
+        let facts = given.envelope.facts
+        let name = facts.account.name
+        var own = self.allowance(of: "\(name) \(client)", factor: 1, at: now)
+        var account = self.allowance(of: name, factor: Limit.accountFactor, at: now)
+        var bytes = 0
+        for fact in [MessageFact.meta, .tags] { facts.withBytes(of: fact) { bytes += $0.count } }
+        let weight = 1 + bytes / Limit.unitBytes
+        let used = Int(own.used.rounded(.up))
+        let free = Limit.waiting - self.waitingUnits
+        let room = min(
+            Limit.client - used,
+            Limit.accountFactor * Limit.client - Int(account.used.rounded(.up)),
+            free, max(free - Limit.waiting / 2, Limit.seldom - used))
+        let count = max(0, min(given.replies.count, room / weight))
+        own.missed += given.replies.count - count
+        if count > 0 {
+            var mail = given
+            mail.envelope.recipients = Array(given.envelope.recipients.prefix(count))
+            mail.replies = Array(given.replies.prefix(count))
+            if own.missed > 0 {
+                mail.note = "Refusals of this client that are not recorded: \(own.missed)"
+            } else if room / weight == count {
+                mail.note = "Further refusals of this client may not be recorded"
+            }
+            self.waiting.append((mail, count * weight))
+            self.waitingUnits += count * weight
+            own.missed = 0
+            own.used += Double(count * weight)
+            account.used += Double(count * weight)
+        }
+        if self.known.new.count >= Limit.known { self.known = ([:], self.known.new) }
+        self.known.new["\(name) \(client)"] = own
+        if !name.isEmpty { self.known.new[name] = account }
+    }
+
+    private func allowance(of key: String, factor: Int, at now: Instant) -> Allowance {
+        var allowance = self.known.new[key] ?? self.known.old[key] ?? Allowance(at: now)
+        allowance.used = max(0, allowance.used - (now - allowance.at).inSeconds * Double(factor))
+        allowance.at = now
+        return allowance
+    }
+
+    /// The oldest, for one log entry.
+    package mutating func takeBatch() -> [RefusedMail] {
+        var batch: [RefusedMail] = []
+        var units = 0
+        while batch.count < self.waiting.count, units < Limit.batch {
+            units += self.waiting[batch.count].units
+            batch.append(self.waiting[batch.count].mail)
+        }
+        self.waiting.removeFirst(batch.count)
+        self.waitingUnits -= units
+        return batch
+    }
+}

@@ -1,0 +1,37 @@
+// Charset+Text.swift - text in any charset, as a mail program would show it.
+//
+// Never     runs inside `apply`: the tables are those of this machine's C library.
+
+import CText
+
+extension Charset {
+    /// Names that senders give to a larger charset, or that the C library spells differently.
+    private static let meant = [
+        "iso-8859-1": "cp1252", "latin1": "cp1252", "gb2312": "gb18030", "gbk": "gb18030",
+        "euc-kr": "cp949", "ks_c_5601-1987": "cp949", "shift_jis": "cp932", "x-sjis": "cp932",
+        "iso-2022-jp": "iso-2022-jp-3", "iso-8859-8-i": "iso-8859-8", "tis-620": "cp874",
+        "unicode-1-1-utf-7": "utf-7",
+    ]
+
+    /// What is not valid becomes U+FFFD. An unknown charset counts as UTF-8, or as Windows-1252 if
+    /// the bytes cannot be UTF-8.
+    package static func text(_ bytes: [UInt8], from name: String) -> String {
+        let name = name.lowercased()
+        if name == "utf-8" || name == "utf8" { return String(decoding: bytes, as: UTF8.self) }
+        let isName =
+            !name.isEmpty && name != "us-ascii"
+            && name.utf8.allSatisfy { Syntax.isAlphanumeric($0) || "-_.".utf8.contains($0) }
+        if isName, let text = Self.convert(bytes, from: Self.meant[name] ?? name) { return text }
+        return String(validating: bytes, as: UTF8.self) ?? Self.convert(bytes, from: "cp1252")
+            ?? String(decoding: bytes, as: UTF8.self)
+    }
+
+    private static func convert(_ bytes: [UInt8], from name: String) -> String? {
+        var written = 0
+        let text = String(unsafeUninitializedCapacity: 3 * bytes.count + 16) { out in
+            written = posthouse_to_utf8(name, bytes, bytes.count, out.baseAddress, out.count)
+            return max(0, written)
+        }
+        return written < 0 ? nil : text
+    }
+}

@@ -1,0 +1,168 @@
+// SearchedTexts.swift - the texts of one event that a search compares, and the words that it seeks.
+//
+// Cost      runs for every event that a search reads. Only words beyond ASCII allocate.
+
+import API
+import MailQueue
+import Primitives
+import SMTP
+
+/// Where the parts of a `MessageDetails` lie. One that is absent is empty.
+struct DetailSpans {
+    var account = 0..<0, meta = 0..<0, tags = 0..<0
+    var author = 0..<0, givenSender = 0..<0, subject = 0..<0
+    var managedAccount: UInt64?
+    var isTest = false
+
+    init() {}
+
+    init(_ bytes: [UInt8], _ range: Range<Int>) {
+        var reader = ByteReader(bytes, range: range)
+        let end = range.upperBound
+        do {
+            for _ in 0..<3 { _ = try reader.varint() }
+            try reader.skip(1)
+            for _ in 0..<2 { _ = try reader.span(end: end) }
+            self.account = try reader.span(end: end)
+            _ = try reader.span(end: end)
+            self.meta = try reader.span(end: end)
+            guard reader.remaining > 0 else { return }
+            let length = try reader.count(atMost: reader.remaining)
+            let rest = reader.remaining - length
+            while reader.remaining > rest {
+                let tag = try reader.u8()
+                try self.take(tag, try reader.span(end: end), of: bytes)
+            }
+        } catch {
+            return  // as in `Facts`, a damaged field ends the search
+        }
+    }
+
+    private mutating func take(_ tag: UInt8, _ span: Range<Int>, of bytes: [UInt8])
+        throws(CodecError)
+    {
+        switch tag {
+        case MessageFact.author.rawValue: self.author = span
+        case MessageFact.subject.rawValue: self.subject = span
+        case MessageFact.tags.rawValue: self.tags = span
+        case MessageFact.givenSender.rawValue: self.givenSender = span
+        case MessageFact.managedAccount.rawValue:
+            var number = ByteReader(bytes, range: span)
+            self.managedAccount = try number.varint()
+        case MessageFact.simulation.rawValue:
+            self.isTest = bytes[span].first == UInt8(Simulation.all.rawValue)
+        case _: break
+        }
+    }
+}
+
+struct SearchedTexts {
+    private(set) var bytes: [UInt8] = []
+    private(set) var address = 0..<0, original = 0..<0, sender = 0..<0
+    private(set) var details = DetailSpans()
+
+    /// A subject that the reader may not see is left out here already. Otherwise the time that a
+    /// search takes, or the place where it pauses, could tell of it.
+    init(_ records: borrowing RecordReader, for filter: borrowing EventFilter) {
+        self.bytes = records.bytes
+        self.address = records.address
+        self.original = records.original
+        self.sender = records.sender
+        self.details = records.detailSpans
+        guard !self.details.subject.isEmpty else { return }
+        if !filter.subjects.includes(isTest: self.details.isTest)
+            || filter.isConfined && filter.account?.createdIndex != self.details.managedAccount
+        {
+            self.details.subject = 0..<0
+        }
+    }
+
+    /// - Parameter event: as the reader sees it.
+    init(_ event: Event) {
+        self.address = self.append(event.address)
+        self.original = self.append(event.original)
+        self.sender = self.append(event.sender)
+        self.details.author = self.append(event.message.author ?? "")
+        self.details.givenSender = self.append(event.message.givenSender ?? "")
+        self.details.subject = self.append(event.message.subject ?? "")
+        self.details.tags = self.append(event.message.tags.text)
+        self.details.meta = self.append(event.message.meta)
+    }
+
+    private mutating func append(_ text: String) -> Range<Int> {
+        self.bytes += text.utf8
+        return self.bytes.count - text.utf8.count..<self.bytes.count
+    }
+
+    func hasSender(where test: (Range<Int>) -> Bool) -> Bool {
+        test(self.sender) || test(self.details.author) || test(self.details.givenSender)
+    }
+
+    func hasAddress(where test: (Range<Int>) -> Bool) -> Bool {
+        test(self.address) || test(self.original) || self.hasSender(where: test)
+    }
+}
+
+/// Neither its case nor its Unicode form counts.
+struct SearchWord: Hashable {
+    private let wanted: [UInt8]
+    private let isASCII: Bool
+    /// How `meta` would write `name=value`.
+    private var members: [SearchWord] = []
+
+    init(_ text: some StringProtocol) {
+        self.wanted = Self.folded(String(text))
+        self.isASCII = text.utf8.allSatisfy { $0 < 0x80 }
+        let pair = text.split(separator: "=")
+        guard pair.count == 2, text.count(where: { $0 == "=" }) == 1 else { return }
+        self.members = ["\"", ""].map { SearchWord("\"\(pair[0])\":\($0)\(pair[1])") }
+    }
+
+    /// Quotes around words are left out.
+    static func all(in text: some StringProtocol) -> [SearchWord] {
+        text.split { $0.isWhitespace || $0 == "\"" }.map { SearchWord($0) }
+    }
+
+    /// Upper case, in which a final sigma is like any other.
+    private static func folded(_ text: String) -> [UInt8] {
+        let upper = text.uppercased()
+        return Array((Normalization.nfc(upper) ?? upper).utf8)
+    }
+
+    /// In an address it must begin a word, so that `dana` does not find `jordana@`.
+    func occurs(in texts: borrowing SearchedTexts) -> Bool {
+        let (bytes, details) = (texts.bytes, texts.details)
+        return self.occurs(in: bytes, details.subject) || self.occurs(in: bytes, details.tags)
+            || self.occurs(in: bytes, details.meta)
+            || self.members.contains { $0.occurs(in: bytes, details.meta) }
+            || texts.hasAddress { self.occurs(in: bytes, $0, beginsWord: true) }
+    }
+
+    func occurs(in bytes: [UInt8], _ span: Range<Int>, beginsWord: Bool = false) -> Bool {
+        guard !self.isASCII, bytes[span].contains(where: { $0 >= 0x80 }) else {
+            return bytes.withUnsafeBytes { self.occurs(in: $0.part(span), beginsWord) }
+        }
+        return Self.folded(String(decoding: bytes[span], as: UTF8.self)).withUnsafeBytes {
+            self.occurs(in: $0, beginsWord)
+        }
+    }
+
+    private func occurs(in text: UnsafeRawBufferPointer, _ beginsWord: Bool) -> Bool {
+        func upper(_ byte: UInt8) -> UInt8 { byte &- 0x61 < 26 ? byte & ~0x20 : byte }
+        let count = self.wanted.count
+        guard count > 0 else { return true }
+        var start = 0
+        while start + count <= text.count {
+            var same = 0
+            while same < count, upper(text[start + same]) == self.wanted[same] { same += 1 }
+            if same == count,
+                !beginsWord || start == 0 || !Syntax.isAlphanumeric(text[start - 1])
+                    || !Syntax.isAlphanumeric(text[start])
+            {
+                return true
+            }
+            start += 1
+        }
+        return false
+    }
+}

@@ -1,0 +1,130 @@
+// RefusalRecorder.swift - brings the refusals of clients that may relay into the history.
+//
+// Durable   nothing: no client waits for it, and a node that fails loses its backlog.
+// Limits    RefusalBacklog; one log entry at a time, with `pause` after each.
+// See       Docs/Internals/History.md#refusals.
+
+import MailPolicy
+import NIOCore
+import Networking
+import NodeAPI
+import Primitives
+package import SMTP
+import Synchronization
+
+package final class RefusalRecorder: Sendable {
+    package typealias Commit = @Sendable ([RefusedMail]) async throws -> Void
+
+    private static let pause = Duration.milliseconds(100)
+
+    private struct State {
+        var backlog = RefusalBacklog()
+        var commit: Commit?
+        var isRunning = false
+    }
+    private let state = Mutex(State())
+
+    /// Nothing is recorded before this.
+    package func attach(_ commit: @escaping Commit) { self.state.withLock { $0.commit = commit } }
+
+    fileprivate func add(_ mail: RefusedMail, of client: String) {
+        let starting: Commit? = self.state.withLock { state in
+            guard state.commit != nil else { return nil }
+            state.backlog.add(mail, of: client, at: SystemClock.bootTime())
+            guard !state.isRunning, !state.backlog.isEmpty else { return nil }
+            state.isRunning = true
+            return state.commit
+        }
+        guard let starting else { return }
+        Task {
+            while let batch = self.takeBatch() {
+                // It is not repeated, since it may still take effect. The node's log has its lines.
+                try? await starting(batch)
+                try? await Task.sleep(for: Self.pause)  // nothing cancels this task
+            }
+        }
+    }
+
+    private func takeBatch() -> [RefusedMail]? {
+        self.state.withLock { state in
+            state.isRunning = !state.backlog.isEmpty
+            return state.isRunning ? state.backlog.takeBatch() : nil
+        }
+    }
+}
+
+extension AdmissionService {
+    private static let textBytesMax = 320
+    /// The first ones say that the log is in trouble, and must get no further work. With the last
+    /// one, an SMTP client is only asked for another transaction.
+    private static let unrecorded =
+        [IntakeRefusal.full, .overQuota, .unavailable, .timedOut, .stopping].map(\.reply)
+        + [ServerReply.tooManyRecipients.reply]
+
+    /// - Parameter content: the message, unless `given` has the facts of its header.
+    func record(
+        _ refused: [(address: String, reply: Reply)], of given: Envelope, by principal: Principal,
+        content: ByteBuffer? = nil
+    ) {
+        let refused = refused.filter { !Self.unrecorded.contains($0.reply) }
+        let policy = self.rules.policy
+        guard !refused.isEmpty, !principal.isRelay, policy.keepsHistory, self.intake.obstacle == nil
+        else { return }
+        var principal = principal
+        policy.confineToTests(&principal)
+        let managed = principal.keyAccount.flatMap { self.accounts?.account(named: $0) }
+        policy.identify(&principal, managed: managed)
+        var envelope = Envelope(
+            sender: Self.cut(given.sender),
+            recipients: refused.map { Recipient(address: Self.cut($0.address)) }, user: given.user)
+        for fact in [MessageFact.messageID, .author, .subject, .tags, .meta, .list, .stream] {
+            envelope.facts[bytes: fact] = given.facts[bytes: fact]
+        }
+        policy.annotate(&envelope, of: principal, limit: nil)
+        if principal.isTest { envelope.simulation = .all }
+        content?.withUnsafeReadableBytes { all in
+            let start = all.part(0..<min(all.count, WholeAdmission.Limit.pieceBytes))
+            var scanner = HeaderScanner()
+            scanner.scan(start)
+            guard !scanner.isHeaderless else { return }
+            envelope.facts[text: .messageID] = scanner.messageID
+            var fields = RecordedFields()
+            fields.begin(keepingSubject: policy.keepsSubjects(of: principal))
+            fields.scan(start)
+            fields.put(into: &envelope.facts, sender: given.sender)
+        }
+        let replies = refused.map { _, reply in
+            Reply(reply.code, reply.enhanced, Self.cut(reply.lines.joined(separator: " ")))
+        }
+        self.recorder.add(
+            RefusedMail(envelope, replies: replies, client: principal.origin.text),
+            of: principal.name ?? principal.address?.clientNetwork.description ?? "")
+    }
+
+    /// If nothing is queued, all recipients are refused: also those that were not at fault.
+    func record(_ outcome: AdmissionOutcome, of message: WholeMessage, by principal: Principal) {
+        var common: Reply?
+        if case .failure(let refusal) = outcome.result {
+            // The file stays in the drop folder, and is tried again.
+            if message.file != nil, refusal.isTemporary { return }
+            common = refusal.reply
+            if Self.unrecorded.contains(refusal.reply) { return }
+            if outcome.refusedRecipients.contains(where: { $0.refusal == refusal }) {
+                common?.enhanced = nil
+                common?.lines = ["Another recipient was refused, so nothing was queued"]
+            }
+        }
+        guard common != nil || !outcome.refusedRecipients.isEmpty else { return }
+        var replies = message.envelope.recipients.map { _ in common }
+        for one in outcome.refusedRecipients { replies[one.index] = one.refusal.reply }
+        let refused = zip(message.envelope.recipients, replies).compactMap { recipient, reply in
+            reply.map { (address: recipient.address, reply: $0) }
+        }
+        self.record(refused, of: message.envelope, by: principal, content: message.content)
+    }
+
+    private static func cut(_ text: String) -> String {
+        guard text.utf8.count > Self.textBytesMax else { return text }
+        return String(decoding: text.utf8.prefix(Self.textBytesMax), as: UTF8.self) + "…"
+    }
+}

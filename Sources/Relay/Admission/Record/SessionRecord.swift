@@ -1,0 +1,63 @@
+// SessionRecord.swift - what an `AdmissionSession` notes of a message for the history.
+//
+// See       RecordedFields; RefusalRecorder.
+
+package import MailPolicy
+import NIOCore
+import Primitives
+package import SMTP
+
+extension AdmissionSession {
+    /// Adds the Message-ID, From and the subject to the message's facts.
+    func noteHeader(
+        of client: any AdmissionClient, _ trace: ClientTrace, in message: inout ReceivedMessage
+    ) {
+        if !client.putMessageID(into: &self.messageFacts) { self.messageFacts.removeAll() }
+        let sender = message.envelope.sender
+        // Without a header, all that was read is body.
+        if message.added.contains(.emptyLine) { self.recorded.begin(keepingSubject: false) }
+        let added =
+            message.added.contains(.from)
+            ? trace.fields.author(sender: message.author?.from ?? sender) : nil
+        if message.envelope.facts.isEmpty {
+            self.noteFields(in: &self.messageFacts, sender: sender, addedFrom: added)
+            message.envelope.facts = self.messageFacts
+            return
+        }
+        self.messageFacts.withBytes(of: .messageID) {
+            if !$0.isEmpty { message.envelope.facts.set(.messageID, bytes: $0) }
+        }
+        self.noteFields(in: &message.envelope.facts, sender: sender, addedFrom: added)
+    }
+
+    /// The same for the header that the filters have left.
+    func noteHeader(_ header: ByteBuffer, in envelope: inout Envelope) {
+        self.recorded.begin(keepingSubject: self.policy.keepsSubjects(of: self.principal))
+        header.withUnsafeReadableBytes { self.recorded.scan($0) }
+        self.noteFields(in: &envelope.facts, sender: envelope.sender, addedFrom: nil)
+    }
+
+    private func noteFields(in facts: inout Facts<MessageFact>, sender: String, addedFrom: String?)
+    {
+        if var addedFrom {
+            addedFrom.withUTF8 { self.recorded.supply(from: UnsafeRawBufferPointer($0)) }
+        }
+        self.recorded.put(into: &facts, sender: sender)
+        if self.givenSender != sender, !self.givenSender.isEmpty {
+            facts[text: .givenSender] = self.givenSender
+        }
+    }
+
+    /// An SMTP client was refused, by admission or by the protocol.
+    package func record(_ refusal: RefusalRecord, of principal: Principal) {
+        guard principal.mayRelay, let reply = Reply(summary: refusal.reply) else { return }
+        var envelope = Envelope(sender: refusal.sender, recipients: [], user: principal.user)
+        var addresses = [refusal.recipient ?? ""]
+        if refusal.subject == .message {
+            addresses = refusal.recipients.map(\.address)
+            envelope.facts[text: .messageID] = refusal.messageID
+            self.recorded.put(into: &envelope.facts, sender: refusal.sender)
+        }
+        self.service.record(addresses.map { ($0, reply) }, of: envelope, by: principal)
+    }
+}

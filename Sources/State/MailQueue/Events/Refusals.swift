@@ -1,0 +1,62 @@
+// Refusals.swift - the command `refusals`: events of mail that never entered the queue.
+//
+// State     none changes. The log only brings the events to every node, in one order.
+// Ids       the entry's index takes the place of a session. A session's id is the index of the
+//           entry that opened it, so no queued message can have the same id.
+
+import Primitives
+import SMTP
+
+extension MailQueue {
+    mutating func recordRefusals(_ all: [RefusedMail]) -> CommandResult {
+        guard self.events.isOn else { return .done }
+        for (number, mail) in all.enumerated() {
+            let id = QueueID(session: SessionID(raw: self.applied), sequence: UInt64(number + 1))
+            let facts = mail.envelope.facts
+            var copy = SentCopy(id: id, recipient: 0, reference: 0)
+            copy.sender = mail.envelope.sender
+            copy.messageID = facts[text: .messageID] ?? ""
+            copy.message.recipients = mail.replies.count
+            copy.message.user = mail.envelope.user ?? ""
+            copy.message.client = mail.client
+            copy.message.account = facts.account
+            copy.message.meta = facts[text: .meta] ?? ""
+            copy.message.read(facts)
+            copy.message.timing = nil
+            var details = EventDetails(reason: mail.note)
+            details.sequence = 1
+            for (recipient, reply) in zip(mail.envelope.recipients, mail.replies) {
+                copy.address = recipient.address
+                details.verdict = Verdict(reply.isTransient ? .deferred : .failed, reply)
+                self.events.add(.refused, details, of: copy)
+                details.recipient += 1
+            }
+        }
+        return .done
+    }
+}
+
+extension RefusedMail {
+    static func encode(_ all: [Self], into writer: inout ByteWriter) {
+        writer.varint(all.count)
+        for mail in all {
+            invariant(mail.replies.count == mail.envelope.recipients.count, "each has its reply")
+            mail.envelope.encode(into: &writer)
+            for reply in mail.replies { reply.encode(into: &writer) }
+            writer.string(mail.client)
+            writer.string(mail.note)
+        }
+    }
+
+    static func list(from reader: inout ByteReader) throws(CodecError) -> [Self] {
+        var all: [Self] = []
+        for _ in 0..<(try reader.count(atMost: Command.idsMax)) {
+            var mail = Self(try Envelope(from: &reader), replies: [], client: "")
+            for _ in mail.envelope.recipients { mail.replies.append(try Reply(from: &reader)) }
+            mail.client = try reader.string()
+            mail.note = try reader.string()
+            all.append(mail)
+        }
+        return all
+    }
+}
