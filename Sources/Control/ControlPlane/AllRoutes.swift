@@ -12,6 +12,7 @@ extension RouteList<Services> {
         routes.include(.health) { $0.status }
         routes.include(.messages) { $0.messages }
         routes.include(.schedules) { $0.messages }
+        routes.include(.content) { $0.content }
         routes.include(.history) { $0.history }
         routes.include(.search) { $0.history }
         routes.include(.stats) { $0.stats }

@@ -32,6 +32,7 @@ package final class Services: Sendable {
     package let webhooks: WebhookService
     package let suppression: SuppressionService
     package let messages: MessageService
+    package let content: ContentService
     package let feedback: FeedbackService
     package let reports: ReportService
     package let ses: SESService
@@ -72,6 +73,7 @@ package final class Services: Sendable {
         self.messages = MessageService(
             node, settings, admission: admission, accounts: accounts, keys: keys,
             history: self.history)
+        self.content = ContentService(node, settings, messages: self.messages)
         self.feedback = FeedbackService(node, tokens: self.tokens, history: self.history)
         self.reports = ReportService(node, accounts: accounts, feedback: self.feedback)
         self.ses = SESService(
@@ -103,6 +105,7 @@ package final class Services: Sendable {
 
     /// Begins the periodic work. Call once, before the node starts.
     package func monitor() {
+        self.node.lookAfterKeptContent()
         self.status.monitor(whileLeading: self.accounts.finishRemovals)
     }
 
@@ -111,6 +114,7 @@ package final class Services: Sendable {
         self.accounts.use(settings)
         self.queue.use(settings)
         self.history.use(settings)
+        self.content.use(settings)
         self.users.use(settings)
         self.sites.use(settings)
         self.status.use(settings)

@@ -258,6 +258,11 @@ package enum MetricCatalogue {
             "queue_memory_used_ratio", .gauge,
             "Fraction of the smallest node's memory budget that the queue and the tables need. "
                 + "At 1, new mail is refused.", alert: "> 0.8"),
+        entry("kept_messages", .gauge, "Messages whose content the cluster keeps."),
+        entry(
+            "kept_lacking_copies", .gauge,
+            "Those of which this node's last count found fewer than `cluster.copies` copies."),
+        entry("kept_bytes", .gauge, "The size of kept content, as `history.content_size` counts it."),
         entry(
             "memory_limit_bytes", .gauge,
             "This node's memory: node.memory, else its cgroup's limit, else the machine's."),

@@ -51,6 +51,8 @@ package enum MessageFact: UInt8, Sendable {
     case reportsOnClient = 30
     /// Bytes: `RecipientRoles`. Only if the envelope `isScreened`.
     case recipientRoles = 31
+    /// Number, 1: the message becomes a `KeptMessage` when it leaves the queue.
+    case keepsContent = 36
 
     /// Text: the `MailList` that the message belongs to.
     case list = 55

@@ -157,6 +157,13 @@ package final class Storage: Sendable {
     /// Below this much free space, `level` is low.
     package var lowWaterBytes: Int { self.core.pool.lowWaterBytes }
 
+    package var keptSpace: KeptSpace { self.core.keptSpace.withLock { $0 } }
+
+    /// Without kept bodies, a disk that is short of space does not search for them.
+    package func expectKeptBodies(_ areThere: Bool) {
+        self.core.hasKeptBodies.store(areThere, ordering: .relaxed)
+    }
+
     /// Rows that no checkpoint has saved must fit into the reserve. Nil: it has its full size.
     package var unsavedBytesMax: Int? { self.core.pool.options.segmentRange?.upperBound }
 

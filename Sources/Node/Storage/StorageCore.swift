@@ -50,6 +50,8 @@ final class StorageCore: @unchecked Sendable {
     private let levelRaw = Atomic<UInt8>(0)
     /// See `Storage.takesChunks`.
     let isNearlyFull = Atomic<Bool>(false)
+    let hasKeptBodies = Atomic<Bool>(false)
+    let keptSpace = Mutex(KeptSpace())
     private let checkpointedIndex: Atomic<UInt64>
 
     init(

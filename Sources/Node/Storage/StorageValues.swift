@@ -185,6 +185,8 @@ package struct GarbageAnswer: Sendable {
     package var mayDelete: [Bool]
     /// Bodies that the queue counts as live here.
     package var live: Int
+    /// Kept bodies: `mayDelete` is false for them, but they may go if the disk is short of space.
+    package var kept: [QueueID] = []
     package init(mayDelete: [Bool], live: Int) {
         self.mayDelete = mayDelete
         self.live = live

@@ -24,7 +24,9 @@ package enum CommandTree {
                     AccountCommand.self, PlatformCommand.self, KeyCommand.self, LoginCommand.self,
                     LogoutCommand.self, AuditCommand.self,
                 ]),
-            CommandGroup(name: "Sending", subcommands: [SendCommand.self, SendmailCommand.self]),
+            CommandGroup(
+                name: "Sending",
+                subcommands: [SendCommand.self, SendmailCommand.self, MessageCommand.self]),
             CommandGroup(
                 name: "Queue and delivery",
                 subcommands: [

@@ -80,6 +80,8 @@ package enum FeatureLevel {
     package static let sharedReplies: UInt8 = 5
     /// The cluster knows how much memory each node has.
     package static let memoryBudget: UInt8 = 5
+    /// Bodies and envelopes can stay after their messages have left the queue.
+    package static let keptContent: UInt8 = 5
     /// Messages have their From and their subject, and refusals are events.
     package static let messageRecord: UInt8 = 5
     /// Events name a recipient's original address.

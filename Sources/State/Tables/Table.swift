@@ -37,6 +37,16 @@ package struct Table: Equatable, Sendable {
         }
     }
 
+    /// The rows of one group in a table that `isWeighed`.
+    package struct GroupSum: Equatable, Sendable {
+        /// The low bits of a row's first summary word are its weight, and the others its group.
+        package static let weightBits: UInt64 = 24
+        package static let weightMax: UInt64 = 1 << weightBits - 1
+
+        package var rows = 0
+        package var weight = 0
+    }
+
     /// Stored in the log, in checkpoints and in backups, so it never changes.
     package let id: UInt8
     /// For messages to operators, in the plural.
@@ -50,11 +60,14 @@ package struct Table: Equatable, Sendable {
     package let expires: Bool
     package let backup: Backup
     package let share: Share?
+    /// Whether memory has a `GroupSum` for each group of rows.
+    package let isWeighed: Bool
 
     package init(
         id: UInt8, name: String, level: UInt8, rowsMax: Int, kind: Kind, expires: Bool = false,
-        backup: Backup, share: Share? = nil
+        backup: Backup, share: Share? = nil, isWeighed: Bool = false
     ) {
+        self.isWeighed = isWeighed
         self.share = share
         (self.id, self.name, self.level, self.rowsMax) = (id, name, level, rowsMax)
         (self.kind, self.expires, self.backup) = (kind, expires, backup)

@@ -49,6 +49,17 @@ package struct TableSet: Sendable {
             ? 0 : self.states[index].ownerCounts[RowKey(owner)] ?? 0
     }
 
+    /// See `Table.isWeighed`.
+    package func groups(of table: Table) -> [UInt64: Table.GroupSum] {
+        self.states[self.stateIndex(of: table)].groups
+    }
+
+    package func weight(of table: Table) -> Int { self.states[self.stateIndex(of: table)].weight }
+
+    package func memoryBytes(of table: Table) -> Int {
+        self.states[self.stateIndex(of: table)].memoryBytes
+    }
+
     /// Memory that a large table's index takes.
     package func indexBytes(of table: Table) -> Int {
         self.states[self.stateIndex(of: table)].index.byteCount

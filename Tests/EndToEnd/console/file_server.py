@@ -17,8 +17,9 @@ OWN_FIELDS = {"connection", "content-length", "transfer-encoding", "date", "serv
 @contextlib.contextmanager
 def file_server(node: str, admin: str, port: int = 0) -> Iterator[str]:
     """Gives its address. Files get the header fields of the page at the address `admin`."""
-    policy = [(name, value) for name, value in request(admin, "/").headers.items()
-              if name.lower() != "content-type"]
+    policies = {page: [(name, value) for name, value in request(admin, page).headers.items()
+                       if name.lower() != "content-type"]
+                for page in ("/", "/messages/sandbox.html")}
 
     class Handler(http.server.BaseHTTPRequestHandler):
         def answer(self, status: int, fields: list[tuple[str, str]], body: bytes) -> None:
@@ -36,6 +37,7 @@ def file_server(node: str, admin: str, port: int = 0) -> Iterator[str]:
             with contextlib.suppress(OSError, http.client.HTTPException):
                 if file.is_relative_to(FILES) and file.is_file():
                     kind = ("Content-Type", f"{mimetypes.guess_type(file)[0]}; charset=utf-8")
+                    policy = policies.get(self.path, policies["/"])
                     self.answer(200, [*policy, kind], file.read_bytes())
                 else:
                     self.pass_on()

@@ -144,8 +144,8 @@ def as_account(rig: ConsoleRig, invoice: str, foreign: str) -> None:
     page.value("performance.clearResourceTimings()")
     page.choose(FULL)
     page.choose("Show the content")
-    page.shows("#content", f"Rechnung für {HOSTILE_SHOWN}", "<b>Grüße</b>", "4711.pdf", "256 KB")
-    page.choose("Source")
+    page.shows("#content", f"Rechnung für {HOSTILE_SHOWN}", "4711.pdf", "300 KB")
+    page.choose("Header")
     page.shows("#content pre", "MIME-Version")
     rig.open("messages/queue", "manage", ACCOUNT, rig.api_url).shows("#sites", DOMAIN)
     page.choose("Hold…")
@@ -196,8 +196,9 @@ def verbs(rig: ConsoleRig, invoice: str) -> None:
     rig.open(f"messages/{invoice}", "admin")
     page.shows("#timeline", "held", "released", "more deferrals")
     page.choose("Show the content")
-    page.shows("#content", "Grüße")
-    rig.equal("the text", page.text("#content pre").strip(), f"<b>Grüße</b> {HOSTILE_SHOWN}")
+    wait_for("the HTML", lambda: page.value(
+        "document.querySelector('#content iframe')?.contentDocument.querySelector('b')?.innerText"
+    ) == "Grüße")
     page.check_looks("message-waiting")
     page.choose("Drop…")
     page.use("dialog input", "sent by post", Keys.ENTER)

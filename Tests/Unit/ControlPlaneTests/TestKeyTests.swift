@@ -16,6 +16,7 @@ extension AdminServerTests {
     ]
     private static let forTestData: Set<String> = [
         "cancelMessage", "getMessageContent", "createKey", "revokeKey",
+        "listKeptMessages", "showContent", "getRawMessage", "getMessagePart", "resendMessage",
     ]
     private static let forDryRuns: Set<String> = [
         "retryMail", "holdMail", "releaseMail", "bounceMail", "dropMail",

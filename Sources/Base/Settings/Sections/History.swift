@@ -10,6 +10,7 @@ extension Settings {
         package var subjects = false
         /// Zero: content is not kept.
         package var keepContent = Duration.zero
+        package var contentBytes = 10_000_000_000
         package init() {}
     }
 
@@ -86,6 +87,11 @@ extension Catalogue {
                 "keep_content", .duration(.zero ... .seconds(3650 * 86_400)), \.keepContent,
                 of: initial, effect: .reload,
                 "How long a message's content is kept after it has left the queue; 0s: not at all."),
+            Key(
+                "content_size", .size(10_000...100_000_000_000_000), \.contentBytes, of: initial,
+                effect: .reload,
+                "The size of all kept content, compressed and counted once. Beyond it, the "
+                    + "accounts that keep most lose their oldest."),
         ]
     }
 

@@ -1,7 +1,7 @@
 // MessageEndpoints.swift - the endpoints that take messages.
 
 extension API {
-    private static let messageHeaders = [
+    static let messageHeaders = [
         Declaration.Header(
             "Idempotency-Key",
             """
@@ -11,7 +11,7 @@ extension API {
         Declaration.Header("Posthouse-Meta", "`meta`, for a request whose body is not JSON."),
     ]
 
-    private static let messageErrors: [ErrorCode] =
+    static let messageErrors: [ErrorCode] =
         [
             .senderNotAllowed, .suppressed, .rejected, .deferred, .keyReused, .tooManyKeys, .quota,
             .noCopies, .withheld, .accountQuota, .noSuchAccount,

@@ -49,12 +49,19 @@ extension PageFile {
     private static let contentPolicy =
         "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; "
         + "connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; "
-        + "require-trusted-types-for 'script'"
+        + "frame-src 'self'; require-trusted-types-for 'script'"
+
+    /// The empty page into which the console puts a message's HTML.
+    private static let sandboxPath = "/messages/sandbox.html"
+    private static let sandboxPolicy =
+        "default-src 'none'; style-src 'unsafe-inline'; img-src data:; base-uri 'none'; "
+        + "form-action 'none'; frame-ancestors 'self'; sandbox allow-same-origin"
 
     fileprivate var response: Response {
         let body = ResponseBody(byteBuffer: ByteBuffer(bytes: self.bytes))
         var response = Response(.ok, type: self.type, body)
-        response.headers[.contentSecurityPolicy] = Self.contentPolicy
+        response.headers[.contentSecurityPolicy] =
+            self.path == Self.sandboxPath ? Self.sandboxPolicy : Self.contentPolicy
         response.headers[.xContentTypeOptions] = "nosniff"
         response.headers[named: "Referrer-Policy"] = "no-referrer"
         return response

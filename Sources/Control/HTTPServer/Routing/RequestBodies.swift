@@ -84,6 +84,14 @@ extension Call {
         return body
     }
 
+    /// For a message that the request holds in memory without having brought it.
+    package func countAsUpload(_ bytes: Int) throws(APIError) {
+        guard self.port.clients.upload(bytes, on: self.context.channel, by: self.caller.share)
+        else {
+            throw APIError(.busy, "too many large messages are arriving; try again")
+        }
+    }
+
     /// Other values pass, since some clients name their character set in this field.
     private func refuseCompression() throws(APIError) {
         let codings = (self.headers[.contentEncoding] ?? "").lowercased()

@@ -59,7 +59,9 @@ extension RouteList<any QueueServing> {
                     // Test keys lie in CI systems, and real mail holds sign-in links.
                     try call.checkAccess(isTestData: message.isTest)
                 }
-                return ResponseBody(contentsOf: try await service.body(input.parameters.id).parts)
+                let body = try await service.body(input.parameters.id)
+                await call.audit("content read", ["id": "\(input.parameters.id.text)"])
+                return ResponseBody(contentsOf: body.parts)
             })
         routes.add(API.queueSummary) { service, call, _ in
             guard let account = call.account else { return try await service.summary() }

@@ -27,6 +27,8 @@ package struct Injection: Equatable, Sendable {
     package var expiresIn: Duration?
     /// A suppressed recipient costs only itself.
     package var skipsSuppressed = false
+    /// The facts of the message that this one sends again.
+    var original: Facts<MessageFact>?
 
     package var key: String?
     /// The account whose key it is; nil for an operator's.
@@ -76,6 +78,13 @@ package struct Injection: Equatable, Sendable {
         if self.hasTopic { envelope.facts[number: .hasTopic] = 1 }
         envelope.setTiming(sendAt: self.sendAt, expiresIn: self.expiresIn)
         if self.hasStatedReturnPath { envelope.facts[number: .statedReturnPath] = 1 }
+        if let original {
+            for tag in [
+                MessageFact.meta, .tags, .list, .hasTopic, .stream, .expiresIn, .statedReturnPath,
+            ] {
+                envelope.facts[bytes: tag] = original[bytes: tag]
+            }
+        }
         var message = WholeMessage(envelope, content: self.content)
         message.skipsSuppressed = self.skipsSuppressed
         return message

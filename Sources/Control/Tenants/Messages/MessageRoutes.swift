@@ -105,7 +105,7 @@ extension Call {
     /// JSON's escapes make a text longer than it is in the message.
     var jsonMessageBytes: Int { max(Injection.Limit.jsonBytesMin, 2 * self.rules.messageBytes) }
 
-    fileprivate var principal: Principal {
+    var principal: Principal {
         get async {
             var user: LocalUser?
             if self.caller.credential == .localUser, let id = await self.caller.user {
@@ -140,7 +140,7 @@ struct Receipt: Sendable {
     let skipped: [Int]
     let isReplayed: Bool
 
-    fileprivate init(_ result: InjectionResult, of mail: Injection) throws(APIError) {
+    init(_ result: InjectionResult, of mail: Injection) throws(APIError) {
         switch result {
         case .accepted(let id, let skipped):
             (self.id, self.skipped, self.isReplayed) = (id, skipped, false)

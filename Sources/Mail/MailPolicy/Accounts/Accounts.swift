@@ -54,6 +54,7 @@ package struct Accounts: Sendable {
 
     package func account(of principal: Principal) -> Account? {
         guard !self.all.isEmpty else { return nil }
+        if let id = principal.resendsFor { return self.all.first { $0.id == id } }
         let (localUser, address) = (principal.localUser?.name, principal.address)
         let index =
             switch principal.wayIn {

@@ -33,6 +33,7 @@ package final class AdmissionPolicy: Sendable {
     private let hidesClients: Bool
     private let keepsSubjects: Bool
     package let keepsHistory: Bool
+    private let keepContent: Duration
     /// An SMTP session applies these itself, while it reads.
     package let limits: ServerLimits
     /// Whether any route verifies recipients for all clients.
@@ -55,6 +56,7 @@ package final class AdmissionPolicy: Sendable {
         self.hidesClients = relay.hidesClient
         self.keepsSubjects = settings.history.subjects
         self.keepsHistory = settings.history.enabled
+        self.keepContent = settings.history.keepContent
         self.limits = ServerLimits(
             messageBytes: UInt64(relay.maxMessageBytes), recipients: relay.maxRecipients,
             messages: relay.maxMessagesPerSession, errors: relay.maxErrors,
@@ -114,6 +116,9 @@ package final class AdmissionPolicy: Sendable {
         _ address: String, of principal: Principal
     ) -> Result<String, AdmissionRefusal> {
         if principal.keyAccount != nil, principal.account == nil, !principal.isRelay {
+            return .failure(.queue(.accountGone))
+        }
+        if let original = principal.resendsFor, original != principal.account?.id ?? .noAccount {
             return .failure(.queue(.accountGone))
         }
         if let reply = self.accounts.refusal(ofUnknown: principal) {
@@ -211,6 +216,9 @@ package final class AdmissionPolicy: Sendable {
         if let key = principal.key, !principal.isRelay { envelope.user = key }
         if let account = principal.account { self.annotate(&envelope, for: account) }
         limit?.annotate(&envelope)
+        if principal.account?.options.keepContent ?? self.keepContent > .zero, !principal.isRelay {
+            envelope.facts[number: .keepsContent] = 1
+        }
     }
 
     package func annotate(_ envelope: inout Envelope, for account: Account) {

@@ -23,11 +23,14 @@ struct ClientRewriting: Sendable {
     }
 
     private let others: Choice
+    /// For a message that is sent again, which was rewritten the first time.
+    private let unchanged: AddressRewriting
     /// The narrowest first.
     private var named: [(range: AddressRange, choice: Choice)] = []
 
     init(_ settings: Settings, local: LocalAddresses) {
         self.others = Choice(settings.rewrites.filter(\.clients.isEmpty), settings, local)
+        self.unchanged = AddressRewriting(local: local)
         var known: [[Settings.Rewrite]: Choice] = [:]
         var seen: Set<AddressRange> = []
         let ranges = settings.rewrites.flatMap(\.clients).filter { seen.insert($0).inserted }
@@ -45,6 +48,7 @@ struct ClientRewriting: Sendable {
     }
 
     func rewriting(for principal: Principal) -> AddressRewriting {
+        guard principal.resendsFor == nil else { return self.unchanged }
         var choice = self.others
         if !self.named.isEmpty, let address = principal.address {
             choice = self.named.first { $0.range.contains(address) }?.choice ?? choice

@@ -47,6 +47,8 @@ package struct Principal: Sendable {
     package var keyStream: StreamMark?
     /// The message is the relay's own report. It must not be refused in its turn.
     package private(set) var isRelay = false
+    /// It sends a message of this account again.
+    private(set) var resendsFor: AccountID?
     package internal(set) var account: Account?
 
     private init(_ wayIn: SubmissionMethod, _ caller: Caller?) {
@@ -77,6 +79,14 @@ package struct Principal: Sendable {
     /// The client has proved a key of this account.
     package mutating func bind(to account: String, isTest: Bool) {
         (self.keyAccount, self.isTest) = (account, isTest)
+    }
+
+    /// The new message belongs where the original did, whoever asks for it.
+    package mutating func resend(for account: AccountID, isTest: Bool) {
+        self.resendsFor = account
+        self.keyAccount = account.managedName
+        self.isTest = isTest
+        self.keyStream = nil
     }
 
     /// The account whose domains bind it. Test mail never leaves, so it may be from any domain.

@@ -158,7 +158,7 @@ package struct NodeAccess: Sendable {
         return try result.get()
     }
 
-    private func answer<T: Sendable>(
+    func answer<T: Sendable>(
         _ start:
             @escaping @Sendable (Node, @escaping @Sendable (Result<T, BodyReadError>) -> Void) ->
             Void

@@ -21,9 +21,7 @@ final class BodyCopy {
     /// The queue id for the `replicaAdded` command; nil until the whole body has arrived.
     private(set) var queueID: QueueID?
     private var fetch: BodyFetch?
-    private var trailer: BodyTrailer?
-    private var stream: BodyStream?
-    private var blockCount = 0
+    private var writer: FetchedBodyWriter
     /// Pieces to request once the journal has room.
     private var owed: UInt32 = 0
 
@@ -31,6 +29,7 @@ final class BodyCopy {
         self.owner = owner
         self.context = context
         self.copy = copy
+        self.writer = FetchedBodyWriter(context.storage)
     }
 
     /// Starts the fetch. Returns false if the request cannot be sent.
@@ -47,12 +46,7 @@ final class BodyCopy {
     func end() {
         self.fetch?.end()
         self.fetch = nil
-        self.drop()
-    }
-
-    private func drop() {
-        if let stream { self.context.storage.abandon(stream) }
-        self.stream = nil
+        self.writer.drop()
     }
 
     /// Requests more pieces if the journal has room.
@@ -64,55 +58,66 @@ final class BodyCopy {
 
     private func took(_ news: BodyFetch.News) {
         switch news {
-        case .head(let trailer): self.trailer = trailer
+        case .head(let trailer): self.writer.trailer = trailer
         case .failed:
             self.fetch = nil
-            self.drop()
+            self.writer.drop()
             self.owner.copyFailed(self)
         case .piece(let piece): self.came(piece)
         }
     }
 
     private func came(_ piece: FetchedPiece) {
-        guard let trailer else { unreachable("a piece comes behind its head") }
-        self.blockCount += Int(piece.blockCount)
-        guard !piece.isLast else { return self.cameWhole(piece, trailer) }
-        self.append(piece)
-        self.owed += 1
-        self.resume()
-    }
-
-    private func append(_ piece: FetchedPiece) {
-        let stream = self.stream ?? self.context.storage.openStream()
-        self.stream = stream
-        guard piece.blockCount > 0 else { return }
-        self.context.storage.appendChunk(stream, blocks: Array(buffer: piece.blocks))
-    }
-
-    private func cameWhole(_ piece: FetchedPiece, _ trailer: BodyTrailer) {
+        guard piece.isLast else {
+            self.writer.append(piece)
+            self.owed += 1
+            return self.resume()
+        }
         self.fetch = nil
-        guard let queueID = self.owner.queueID(for: self) else { return self.drop() }
+        guard let queueID = self.owner.queueID(for: self) else { return self.writer.drop() }
         self.queueID = queueID
-        let position: UInt64
-        if self.stream == nil {
-            position = piece.blocks.withUnsafeReadableBytes { blocks in
+        self.owner.copyAppended(self, at: self.writer.finish(piece, as: queueID))
+    }
+}
+
+/// Appends the pieces of a fetched body to the journal, as they are.
+struct FetchedBodyWriter {
+    private let storage: Storage
+    var trailer: BodyTrailer?
+    private var stream: BodyStream?
+    private var blockCount = 0
+
+    init(_ storage: Storage) { self.storage = storage }
+
+    mutating func append(_ piece: FetchedPiece) {
+        let stream = self.stream ?? self.storage.openStream()
+        self.stream = stream
+        self.blockCount += Int(piece.blockCount)
+        guard piece.blockCount > 0 else { return }
+        self.storage.appendChunk(stream, blocks: Array(buffer: piece.blocks))
+    }
+
+    /// Returns the position in the journal at which the body is complete.
+    mutating func finish(_ last: FetchedPiece, as queueID: QueueID) -> UInt64 {
+        guard let trailer else { unreachable("a piece comes behind its head") }
+        guard let stream else {
+            return last.blocks.withUnsafeReadableBytes { blocks in
                 trailer.head.withUnsafeBytes { head in
-                    self.context.storage.appendBody(
-                        queueID: queueID, head: head, blocks: blocks, blockCount: self.blockCount,
-                        contentBytes: trailer.contentBytes, digest: trailer.digest)
+                    self.storage.appendBody(
+                        queueID: queueID, head: head, blocks: blocks,
+                        blockCount: Int(last.blockCount), contentBytes: trailer.contentBytes,
+                        digest: trailer.digest)
                 }
             }
-        } else {
-            self.append(piece)
-            position = self.end(as: queueID, trailer)
         }
-        self.owner.copyAppended(self, at: position)
-    }
-
-    private func end(as queueID: QueueID, _ trailer: BodyTrailer) -> UInt64 {
-        guard let stream = self.stream.take() else { unreachable("a stream ends once") }
-        return self.context.storage.endStream(
+        self.append(last)
+        self.stream = nil
+        return self.storage.endStream(
             stream, queueID: queueID, head: trailer.head, blockCount: self.blockCount,
             contentBytes: trailer.contentBytes, digest: trailer.digest)
+    }
+
+    mutating func drop() {
+        if let stream = self.stream.take() { self.storage.abandon(stream) }
     }
 }

@@ -33,10 +33,12 @@ final class BodyFetches {
 
     /// Asks a holder for the body of a message. `report` is never called synchronously.
     ///
-    /// - Parameter pieces: how many pieces the holder may send right away.
+    /// - Parameters:
+    ///   - keptAs: the id under which the holder has the body of a kept message.
+    ///   - pieces: how many pieces the holder may send right away.
     /// - Returns: nil if the request cannot be sent; a metric counts the failure.
     func fetch(
-        _ message: QueueID, of holder: Holder, pieces: UInt32,
+        _ message: QueueID, of holder: Holder, keptAs: QueueID? = nil, pieces: UInt32,
         report: @escaping (BodyFetch.News) -> Void
     ) -> BodyFetch? {
         guard self.fetches.count < Self.fetchesMax else {
@@ -44,7 +46,7 @@ final class BodyFetches {
             return nil
         }
         self.nextFetch += 1
-        guard let queueID = self.context.machine.queue.bodyID(of: message, on: holder),
+        guard let queueID = keptAs ?? self.context.machine.queue.bodyID(of: message, on: holder),
             let mesh = self.context.mesh,
             self.context.directory[holder.node]?.holder == holder,
             mesh.send(

@@ -64,6 +64,11 @@ final class BodyRepairs: @unchecked Sendable {
             isDraining: self.context.phase != .ready, peers: self.context.directory.bodyPeers)
     }
 
+    /// Members that have been away for so long that their copies are replaced.
+    var absentMembers: [Holder] {
+        self.repairs.planner.absent(self.bodyMembers, now: SystemClock.bootTime())
+    }
+
     /// Once a second, and soon after anything that may have changed the plan.
     func planSoon() {
         guard self.context.mesh != nil, !self.isPlanned else { return }

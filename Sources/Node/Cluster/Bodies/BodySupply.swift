@@ -43,6 +43,8 @@ final class BodySupply {
     /// The caller keeps all pieces, so a local copy is read in one step.
     private let isWhole: Bool
     private var search: BodySearch
+    /// For a kept message, the copies that have not been tried. `search` knows none of them.
+    var keptCopies: ArraySlice<KeptLocation>?
     private var source = Source.none
     private var waiter = Waiter.nobody
     /// Pieces that came before they were asked for.
@@ -106,14 +108,21 @@ final class BodySupply {
         self.toSkip = self.given
         while true {
             let peers = self.context.bodyHolders(SystemClock.bootTime())
-            switch self.search.next(self.context.machine, peers: peers) {
+            let kept = self.keptCopies?.popFirst()
+            let step: BodySearch.Step
+            if let kept {
+                step = kept.holder == self.context.ownHolder ? .own(kept.id) : .ask(kept.holder)
+            } else {
+                step = self.search.next(self.context.machine, peers: peers)
+            }
+            switch step {
             case .over: return self.finish(.gone)
             case .nobody: return self.finish(.unavailable)
             case .own(let queueID):
                 return self.isWhole ? self.readWhole(queueID) : self.openOwn(queueID)
             case .ask(let holder):
                 let fetch = self.repairs.fetches.fetch(
-                    self.message, of: holder, pieces: Self.window
+                    self.message, of: holder, keptAs: kept?.id, pieces: Self.window
                 ) { news in
                     self.took(news)
                 }

@@ -73,6 +73,9 @@ final class NodeHistory: @unchecked Sendable {
         self.use(self.settings)
     }
 
+    /// Nil until they are known to be the cluster's.
+    var knownSettings: Settings.History? { self.knowsLimits ? self.settings : nil }
+
     private var limits: HistoryLimits {
         // Above the mark at which mail is refused, so that history goes first.
         var limits = HistoryLimits(

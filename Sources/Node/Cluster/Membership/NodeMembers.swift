@@ -191,8 +191,14 @@ extension NodeContext {
             peer.levelSince = line.levelSince
             return peer
         }
-        return MemberPeers(
+        var peers = MemberPeers(
             own: self.ownHolder, lines, startedAt: self.startedAt, now: SystemClock.bootTime())
+        if let done = self.handedOverContent, self.machine.queue.keptUsage.messages > 0 {
+            peers.handingOverContent = self.machine.queue.leavingHolders.filter {
+                !done.contains($0)
+            }
+        }
+        return peers
     }
 
     /// Nil on a single node, or before the bootstrap record is known.

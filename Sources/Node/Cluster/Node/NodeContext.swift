@@ -75,6 +75,8 @@ final class NodeContext: @unchecked Sendable {
     /// Kept by NodeZones.
     var zones = ZoneMap()
     var placement = LeasePlacement()
+    /// Leaving members that need not wait for `KeptCensus`; nil if that does not run.
+    var handedOverContent: [Holder]?
     /// Unset until the cluster is bootstrapped.
     var cluster: ClusterID
     /// How the cluster was bootstrapped; nil until this node learns it.

@@ -244,12 +244,19 @@ extension Node {
     /// are checked too, and are kept while their late commands are pending.
     private func prove(_ queueIDs: [QueueID]) -> GarbageAnswer {
         let holder = self.ownHolder
-        return GarbageAnswer(
+        var answer = GarbageAnswer(
             mayDelete: queueIDs.map {
                 self.context.machine.queue.bodyState($0, on: holder) == .garbage
                     && !self.context.machine.isLateCommandPending($0)
             },
             live: self.context.machine.queue.liveBodies(on: holder))
+        guard self.context.machine.queue.keptUsage.messages > 0 else { return answer }
+        for (index, queueID) in queueIDs.enumerated()
+        where answer.mayDelete[index] && self.context.machine.queue.keepsBody(queueID) {
+            answer.mayDelete[index] = false
+            answer.kept.append(queueID)
+        }
+        return answer
     }
 
     private func spaceChanged(to level: SpaceLevel) {

@@ -12,7 +12,7 @@ import Storage
 import Synchronization
 
 extension Node {
-    /// While mail is queued or a site is paced, the leader writes queue time at least this often.
+    /// While mail is queued or kept, or a site is paced, the leader writes queue time this often.
     private static let tickInterval = Duration.seconds(30)
 
     func startTimers() {
@@ -97,6 +97,7 @@ extension Node {
         let waiting =
             self.context.machine.queue.counts.messages > 0
             || !self.context.machine.queue.pace.isEmpty
+            || self.context.machine.queue.keptUsage.messages > 0
         let stamped = self.context.machine.queue.time
         if self.phase == .ready, waiting, self.waiters.isEmpty, self.context.machine.isReadyLeader,
             self.context.machine.queueTime(at: now) - stamped >= Self.tickInterval

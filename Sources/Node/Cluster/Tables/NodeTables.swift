@@ -56,6 +56,10 @@ final class NodeTables: @unchecked Sendable {
         guard case .change(let batch) = action else { return }
         let applied = self.context.machine.applied.index
         for index in self.unapplied.indices { self.unapplied[index].forget(upTo: applied) }
+        for change in batch.changes
+        where change.table == KeptMessage.table.id || change.table == KeptCopy.table.id {
+            self.context.storage.hintEnded(KeptMessage.id(of: change.key))
+        }
         self.recent.applied(batch, at: applied)
         self.keepUp()
     }

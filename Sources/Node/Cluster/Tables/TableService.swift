@@ -176,7 +176,7 @@ package struct TableService: Sendable {
         return found.rows.first?.info.expiry.map { max($0 - now, .seconds(1)) }
     }
 
-    private func scan(_ scan: RowScan) async throws(NodeError) -> ScannedRows {
+    func scan(_ scan: RowScan) async throws(NodeError) -> ScannedRows {
         let result = await withCheckedContinuation { continuation in
             self.access.node.storage.scan(scan) { continuation.resume(returning: $0) }
         }

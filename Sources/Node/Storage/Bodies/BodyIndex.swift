@@ -13,6 +13,8 @@ struct BodyIndex: ~Copyable {
     /// Sentinel file id: the body is corrupt.
     static let damaged = RecordFileID(raw: 0xFFFF_FFFE)
     private static let slotBytes = 28
+    /// A smaller table keeps its slots, since each segment would fill them again.
+    private static let shrinksAbove = 1 << 18
 
     private var base: UnsafeMutableRawPointer
     private var capacity: Int
@@ -41,7 +43,9 @@ struct BodyIndex: ~Copyable {
     /// Inserts or replaces an entry, and returns the previous value.
     @discardableResult
     mutating func set(_ queueID: QueueID, _ extent: RecordExtent) -> RecordExtent? {
-        if (self.count + 1) * 100 > self.capacity * 85 { self.grow() }
+        if (self.count + 1) * 100 > self.capacity * 85 {
+            self.resize(to: self.capacity + self.capacity / 3 + 1)
+        }
         let slot = self.find(queueID)
         let previous = self.isFree(slot) ? nil : self.extent(slot)
         if previous == nil { self.count += 1 }
@@ -68,12 +72,15 @@ struct BodyIndex: ~Copyable {
             next = self.after(next)
         }
         memset(self.slot(hole), 0, Self.slotBytes)
+        if self.capacity > Self.shrinksAbove, self.count < self.capacity / 8 {
+            self.resize(to: self.capacity / 4)
+        }
         return removed
     }
 
-    private mutating func grow() {
+    private mutating func resize(to capacity: Int) {
         let (old, oldCapacity) = (self.base, self.capacity)
-        self.capacity = oldCapacity + oldCapacity / 3 + 1
+        self.capacity = capacity
         self.base = Self.allocate(self.capacity)
         for i in 0..<oldCapacity {
             let from = old + i * Self.slotBytes

@@ -34,6 +34,7 @@ final class JournalCompactor: @unchecked Sendable {
     private let files: any FileSystem
     private let old: OldFiles
     private let wake = Monitor(Wake())
+    private var shedding: KeptShedding
     private var askedFor: UInt64 = 0
     private var isFull = false
     private var alarmed = false
@@ -49,6 +50,7 @@ final class JournalCompactor: @unchecked Sendable {
         self.pool = core.pool
         self.files = core.pool.files
         self.old = old
+        self.shedding = KeptShedding(core)
         self.roundsLeft = core.pool.options.rescanRounds
     }
 
@@ -117,6 +119,9 @@ final class JournalCompactor: @unchecked Sendable {
     // MARK: Space.
 
     private func lookAfterSpace() throws(FileFault) {
+        for _ in 0..<KeptShedding.filesPerStep {
+            guard let file = try self.shedding.nextFile(), try self.collect(file) else { break }
+        }
         try self.pool.resize()
         self.core.appendBuffer.fit(segmentBytes: self.pool.segmentBytes)
         var isShort = false
@@ -257,22 +262,28 @@ final class JournalCompactor: @unchecked Sendable {
         var seen: Set<RecordFileID> = []
         while !self.isClosing, let file = self.nextOldFile(&mayLookAtUnseen, but: seen) {
             seen.insert(file.id)
-            if self.old.current == file.id { self.old.closeCurrent() }
-            var damage: [Damage] = []
-            var contents = SegmentContents(number: file.id.number)
-            for entry in try self.old.sidecar(file, &damage).entries {
-                switch entry.owner {
-                case .queueID(let queueID): contents.queueIDs.append(queueID)
-                case .chunk(let stream, _): contents.streams.insert(stream)
-                }
-            }
-            guard try self.compact(file, contents) == .done else { return }
-            let live = self.core.bodies.withState { s -> Int in
-                s.files[file.id]?.hintedBytes = 0
-                return s.files[file.id]?.liveBytes ?? 0
-            }
-            if live == 0 { try self.old.remove(file) }
+            guard try self.collect(file) else { return }
         }
+    }
+
+    /// Frees what it can of an old file. Returns false if that is not possible now.
+    private func collect(_ file: DataFile) throws(FileFault) -> Bool {
+        if self.old.current == file.id { self.old.closeCurrent() }
+        var damage: [Damage] = []
+        var contents = SegmentContents(number: file.id.number)
+        for entry in try self.old.sidecar(file, &damage).entries {
+            switch entry.owner {
+            case .queueID(let queueID): contents.queueIDs.append(queueID)
+            case .chunk(let stream, _): contents.streams.insert(stream)
+            }
+        }
+        guard try self.compact(file, contents) == .done else { return false }
+        let live = self.core.bodies.withState { s -> Int in
+            s.files[file.id]?.hintedBytes = 0
+            return s.files[file.id]?.liveBytes ?? 0
+        }
+        if live == 0 { try self.old.remove(file) }
+        return true
     }
 
     /// A file that seems less than half live, or one that is due for a rescan.
@@ -311,6 +322,7 @@ final class JournalCompactor: @unchecked Sendable {
         let queueIDs = self.owners(contents)
         guard let answer = self.ask(queueIDs) else { return .closing }
         var deletable = zip(queueIDs, answer.mayDelete).filter(\.1).map(\.0)
+        deletable += self.shedding.victims(among: answer.kept)
         deletable.sort()
         let freeing = Set(deletable).count
         let indexed = self.core.bodies.count
@@ -456,6 +468,7 @@ final class JournalCompactor: @unchecked Sendable {
             guard let answer else { return nil }
             invariant(answer.mayDelete.count == part.count, "an answer for each queue id")
             all.mayDelete += answer.mayDelete
+            all.kept += answer.kept
             all.live = answer.live
             start += part.count
         }

@@ -63,6 +63,9 @@ final class SegmentPool: Sendable {
     /// Below this much free space no new bodies are taken.
     var lowWaterBytes: Int { self.options.lowWaterBytes(checkpoint: self.checkpointBytes) }
 
+    /// Kept content leaves this much free: more than the history does, and room for a snapshot.
+    var keptWaterBytes: Int { 2 * self.lowWaterBytes + self.checkpointBytes }
+
     /// What the reserve should have, with segments and checkpoint of the present size.
     var fullReserveBytes: Int {
         self.options.reserveBytes(forSegments: self.segmentBytes, checkpoint: self.checkpointBytes)

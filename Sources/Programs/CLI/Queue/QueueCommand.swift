@@ -137,7 +137,7 @@ struct QueueCat: APICommand {
 }
 
 extension MessagePath {
-    fileprivate init(argument: String) throws(CommandFailure) {
+    init(argument: String) throws(CommandFailure) {
         guard let id = QueueID(text: String(argument.trimmingPrefix("id="))) else {
             throw CommandFailure(.noSuchThing, "\(argument.debugDescription) is not a queue id")
         }

@@ -145,6 +145,11 @@ extension Envelope {
             envelope.facts[number: .hasTopic] = nil
             return envelope.reduced(to: level) ?? envelope
         }
+        if level < FeatureLevel.keptContent, self.facts.has(.keepsContent) {
+            var envelope = self
+            envelope.facts[number: .keepsContent] = nil
+            return envelope.reduced(to: level) ?? envelope
+        }
         let losesTrust = self.isTrusted && level < FeatureLevel.signing
         let losesWaiver = self.waivesTLSPolicy && level < FeatureLevel.tlsPolicies
         let losesFacts = !self.facts.isEmpty && level < FeatureLevel.facts

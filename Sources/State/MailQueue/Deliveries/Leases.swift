@@ -228,6 +228,7 @@ extension MailQueue {
             self.rowHashes &-= self.messages[slot].hash
         }
         if self.messages[slot].flags.contains(.stored) { self.deleted.append(queueID) }
+        if self.messages[slot].factTags.has(.keepsContent) { self.keepContent(of: slot) }
         self.forgetTimes(of: slot)
         self.holderSets.unlink(slot, &self.messages)
         if !self.copyRows.isEmpty, let rows = self.copyRows.removeValue(forKey: slot) {

@@ -37,6 +37,8 @@ extension MailQueue {
         static let group = 256
         static let report = 160
         static let copy = 200
+        static let body = 44
+        static let storedBytesPerByte = 256
         /// A recipient in an attempt.
         static let attempt = 64
         /// A recipient's own reply, below `FeatureLevel.sharedReplies`.
@@ -69,7 +71,20 @@ extension MailQueue {
     }
 
     /// Bytes for the tables. It visits each table.
-    package var memoryForTables: Int { Self.copiesInMemory * self.tables.memoryBytes }
+    package var memoryForTables: Int {
+        Self.copiesInMemory * self.tables.memoryBytes + self.memoryForKeptBodies
+    }
+
+    /// The part of `memoryForTables` that would go with all kept content.
+    package var memoryForKept: Int {
+        Self.copiesInMemory * self.tables.memoryBytes(of: KeptMessage.table)
+            + self.memoryForKeptBodies
+    }
+
+    /// Storage has an entry for each body, and one for each chunk of a large body.
+    private var memoryForKeptBodies: Int {
+        self.keptUsage.messages * Cost.body + self.keptUsage.bytes / Cost.storedBytesPerByte
+    }
 
     var roomForReports: ReportRoom {
         var room = ReportRoom()

@@ -131,6 +131,7 @@ extension MailQueue {
             self.endPending(slot, .cancelled, &none, &effects)
         }
         self.finishIfDone(message, &effects)
+        if late == 0 { self.dropKept(queueID) }
         // Without a record of the Enqueue, an earlier Cancel has already counted these.
         return self.countLate(enqueued == nil ? 0 : late, &effects)
     }

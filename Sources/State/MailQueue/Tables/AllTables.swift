@@ -52,6 +52,8 @@ extension MailQueue {
         MemberMemory.self,  // 70
         Platform.self,  // 76
         KeyUse.self,  // 77
+        KeptMessage.self,  // 110
+        KeptCopy.self,  // 111
         ProviderPeriod.self,  // 120
         ProviderOutages.self,  // 121
         PendingSuppression.self,  // 122

@@ -36,6 +36,9 @@ struct TableState: Sendable {
     var saving = SortedMap<UnsavedRow>()
     /// Empty unless the table has a `share`. Never iterated.
     private(set) var ownerCounts: [RowKey: Int] = [:]
+    /// Empty unless the table `isWeighed`.
+    private(set) var groups: [UInt64: Table.GroupSum] = [:]
+    private(set) var weight = 0
     /// Rows in each part of the file.
     private var partCounts = [0]
     /// New rows go there until it is full.
@@ -122,6 +125,15 @@ struct TableState: Sendable {
             let owner = key.owner
             let count = self.ownerCounts[owner, default: 0] + sign
             self.ownerCounts[owner] = count == 0 ? nil : count
+        }
+        if self.table.isWeighed, let word = row.info.summary.first {
+            let group = word >> Table.GroupSum.weightBits
+            let weight = sign * Int(word & Table.GroupSum.weightMax)
+            var sum = self.groups[group] ?? Table.GroupSum()
+            sum.rows += sign
+            sum.weight += weight
+            self.groups[group] = sum.rows == 0 ? nil : sum
+            self.weight += weight
         }
         self.count += sign
         self.byteCount += sign * row.byteCount

@@ -23,7 +23,7 @@ final class Rig {
     /// The effects of the last command.
     var effects: [Effect] = []
     var sequences: [SessionID: UInt64] = [:]
-    private var store = Store()
+    var store = Store()
 
     /// Commands are written at the queue's level, as a node writes them.
     private let lowersCommands: Bool

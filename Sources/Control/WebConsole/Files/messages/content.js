@@ -1,112 +1,104 @@
-// A queued message's content, always as text. It is fetched only when somebody asks for it.
+// The content of a queued or kept message, its downloads, and Resend.
 
-import { path, request } from "../core/api.js";
+import { may, path, post, request, session } from "../core/api.js";
+import { dialog } from "../core/dialog.js";
 import { fill, h, lines } from "../core/dom.js";
-import { bytes } from "../core/format.js";
-import { button, card, choice, facts } from "../core/parts.js";
+import { bytes, count, sentence, shellWord, time } from "../core/format.js";
+import { button, card, choice, empty, facts, field, link, notice } from "../core/parts.js";
+import { url } from "../core/view.js";
+import { outsideLink, sandbox } from "./sandbox.js";
 
-const BYTES_MAX = 256000;
-const DEPTH_MAX = 8;
+const DOWNLOAD_MS = 600000;
+const LINKS_MAX = 200;
+const VALUE_MAX = 300;
 
-/** @typedef {{name: string, type: string, text: string | null}} Part */
-
-/**
- * The first bytes, one in each character.
- * @param {Response} response
- */
-async function start(response) {
-  const reader = /** @type {ReadableStream<Uint8Array>} */ (response.body).getReader();
-  let all = "";
-  while (all.length <= BYTES_MAX) {
-    const { done, value } = await reader.read();
-    if (done) return all;
-    all += Array.from(value.subarray(0, BYTES_MAX + 1), byte => String.fromCharCode(byte)).join("");
-  }
-  await reader.cancel();
-  return all;
+/** @param {string} target @param {string} name */
+async function download(target, name) {
+  const content = await request("GET", target, { patience: DOWNLOAD_MS, read: response => response.blob() });
+  // A blob has our origin, so its type must be one that no browser shows.
+  const href = URL.createObjectURL(new Blob([content], { type: "application/octet-stream" }));
+  h("a", { href, download: name }).click();
+  setTimeout(() => URL.revokeObjectURL(href), 60000);
 }
 
-/** @param {string} raw @param {string} [charset] */
-function decoded(raw, charset = "utf-8") {
-  const all = Uint8Array.from(raw, one => one.charCodeAt(0));
-  try {
-    return new TextDecoder(charset).decode(all);
-  } catch {
-    return new TextDecoder().decode(all);
-  }
+/** @param {any} content @param {string | undefined} to the recipient that is shown @param {Element} news */
+async function resend(content, to, news) {
+  const all = content.resend_to;
+  const chosen = (/** @type {Record<string, string>} */ given) => to && !given.all ? [to] : undefined;
+  const answer = await dialog({ title: "Send this message again?", verb: "Resend",
+    body: [h("p", "A new message with the same content goes to ", h("b", to ?? `all ${count(all.length)} recipients`), "."),
+      to && all.length > 1 && field(`Send it to all ${count(all.length)} recipients`, "all", { type: "checkbox" })],
+    command: given => `posthouse message resend ${content.id}${chosen(given) ? ` --to=${shellWord(to ?? "")}` : ""}`,
+    act: given => post(path`/v1/messages/${content.id}/resend`, { to: chosen(given) }) });
+  if (!answer) return;
+  const { id } = answer.messages[0];
+  fill(news, notice("good", "Queued again as ", link(url(["messages", id]), id), "."));
 }
 
-/**
- * RFC 2045 §6.
- * @param {string} raw @param {string} encoding
- */
-function unpacked(raw, encoding) {
-  if (/^q/i.test(encoding)) {
-    return raw.replace(/=\r?\n/g, "").replace(/=([\da-f]{2})/gi, (_, hex) => String.fromCharCode(parseInt(hex, 16)));
-  }
-  if (!/^b(ase64)?$/i.test(encoding)) return raw;
-  const digits = raw.replace(/[^A-Za-z\d+/]/g, "");
-  return atob(digits.length % 4 === 1 ? digits.slice(0, -1) : digits);
-}
+/** @param {string} text */
+const linked = text => text.split(/(https?:\/\/[!#-;=?-~]*[\w/=-])/)
+  .map((part, at) => at % 2 && at < 2 * LINKS_MAX ? outsideLink(part) : lines(part));
 
-/**
- * RFC 2047.
- * @param {string} value
- */
-const readable = value => decoded(value).replace(/\?=\s+=\?/g, "?==?").replace(/=\?([\w-]+)\?([bq])\?([^?]*)\?=/gi,
-  (_, charset, encoding, text) => decoded(unpacked(text.replace(/_/g, " "), encoding), charset));
+/** @param {any} content @param {string} name */
+const cutNotice = (content, name) => content.cut.includes(name)
+  && notice("warn", "This is only the beginning. The .eml file has all of it.");
 
-/** @param {string} raw a message, or one of its parts */
-function split(raw) {
-  const end = /(^|\n)\r?\n/.exec(raw);
-  const head = raw.slice(0, end?.index).replace(/\r?\n[ \t]+/g, " ").split(/\r?\n/);
-  /** @param {string} name in lower case */
-  const header = name => head.find(line => line.toLowerCase().startsWith(`${name}:`))?.slice(name.length + 1).trim() ?? "";
-  return { header, body: end ? raw.slice(end.index + end[0].length) : "" };
-}
-
-/** @param {string} value @param {string} name */
-const parameter = (value, name) =>
-  new RegExp(`;\\s{0,8}${name}\\*?=(?:"([^"]*)"|([^;\\s]*))`, "i").exec(value)?.slice(1).join("");
-
-/** @param {string} raw @returns {Part[]} */
-function parts(raw, depth = 0) {
-  const { header, body } = split(raw);
-  const stated = header("content-type") || "text/plain";
-  const [type, boundary] = [stated.split(";")[0].trim().toLowerCase(), parameter(stated, "boundary")];
-  if (type.startsWith("multipart/") && boundary && depth < DEPTH_MAX) {
-    return `\n${body}`.split(`\n--${boundary}`).slice(1).filter(part => !part.startsWith("--"))
-      .flatMap(part => parts(part.slice(part.indexOf("\n") + 1).replace(/\r$/, ""), depth + 1));
-  }
-  const name = readable(parameter(header("content-disposition"), "filename") ?? parameter(stated, "name") ?? "");
-  return [{ name, type, text: name || !type.startsWith("text/") ? null
-    : decoded(unpacked(body, header("content-transfer-encoding")), parameter(stated, "charset")) }];
-}
-
-/** @param {string} raw */
-function asText(raw) {
-  const [{ header }, all] = [split(raw), parts(raw)];
-  const shown = all.find(part => part.type === "text/plain" && part.text !== null) ?? all.find(part => part.text !== null);
-  const others = all.filter(part => part !== shown);
-  return [facts([["Subject", readable(header("subject"))], ["From", readable(header("from"))],
-    ["To", readable(header("to"))],
-    ["Other parts", others.length > 0 && others.map(part => h("div", part.name || part.type))]]),
-  shown && h("pre", { tabindex: 0 }, lines(shown.text ?? ""))];
-}
-
-/** @param {import("../core/view.js").View} view @param {string} id */
-export function contentCard(view, id) {
+/** @param {any} content */
+function forms(content) {
+  /** @type {[string, string][]} */
+  const titles = [["html", "HTML"], ["text", "Text"], ["header", "Header"]];
+  const offered = titles.filter(([name]) => content[name] !== null);
   const place = h("div.stack");
-  /** @param {string} raw @param {string} form */
-  function draw(raw, form) {
-    const first = raw.slice(0, BYTES_MAX);
-    fill(place, h("div", choice("Form", [["text", "Text"], ["source", "Source"]], form, next => draw(raw, next))),
-      form === "text" ? asText(first) : h("pre", { tabindex: 0 }, lines(decoded(first))),
-      raw.length > BYTES_MAX && h("p.quiet", `These are the first ${bytes(BYTES_MAX)}. `,
-        h("code", `posthouse queue cat ${id}`), " gives all."));
-    /** @type {HTMLElement} */ (place.querySelector("[aria-pressed=true]")).focus();
+  /** @param {string} form */
+  const shown = form => form === "html" ? sandbox(content.html, content.attachments)
+    : form === "text" ? content.text.trim() ? h("pre", { tabindex: 0 }, linked(content.text)) : empty("The text is empty.")
+      : h("pre", { tabindex: 0 }, content.header.map((/** @type {any} */ one) => h("div", h("b", `${one.name}: `), one.value)));
+  /** @param {string} form @returns {HTMLElement} */
+  const draw = form => fill(place, h("div", choice("Form", offered, form, next =>
+    /** @type {HTMLElement} */ (draw(next).querySelector("[aria-pressed=true]")).focus())),
+  cutNotice(content, form), shown(form));
+  return draw(offered[0][0]);
+}
+
+/** @param {any} content */
+const attachments = content => content.attachments.length > 0 && h("div.stack",
+  h("ul.attachments", { "aria-label": "Attachments" }, content.attachments.map((/** @type {any} */ one) => h("li",
+    button([h("span", one.name ?? one.file), h("small.quiet", bytes(one.size))],
+      () => download(path`/v1/messages/${content.id}/parts/${one.part}`, one.file))))),
+  cutNotice(content, "attachments"));
+
+/** @param {any} content @param {any} about @param {boolean} waits */
+function loaded(content, about, waits) {
+  const news = h("div.news", { role: "status" });
+  const all = content.resend_to;
+  const to = [about.to, about.original_to].find(one => all.includes(one)) ?? (all.length === 1 ? all[0] : undefined);
+  /** @param {string} name @returns {[string, import("../core/dom.js").Child]} */
+  function pair(name) {
+    const value = content.header.find((/** @type {any} */ one) => one.name.toLowerCase() === name.toLowerCase())?.value;
+    return [name, value && h("bdi", value.length > VALUE_MAX ? `${value.slice(0, VALUE_MAX)}…` : value)];
   }
-  fill(place, h("div", button("Show the content", async () =>
-    draw(await request("GET", path`/v1/queue/${id}/body`, { signal: view.signal, read: start }), "text"))));
-  return card({ id: "content", title: "Content", hint: "Kept only while the message waits. HTML is shown as text." }, place);
+  return card({ id: "content", title: "Content", hint: content.kept_until && ["Kept until ", time(content.kept_until), "."],
+    actions: [button("Download .eml", () => download(path`/v1/messages/${content.id}/raw`, `${content.id}.eml`)),
+      may("resend") && !waits && all.length > 0 && button("Resend…", () => resend(content, to, news), "main")] },
+  news, facts(["Subject", "From", "Reply-To", "To", "Cc"].map(pair)), attachments(content), forms(content));
+}
+
+/**
+ * Each read is audited. Who opens a waiting message may only want to know why it waits, so its
+ * content needs a click.
+ * @param {import("../core/view.js").View} view @param {any} about an event, or a message of the queue
+ * @param {boolean} waits
+ */
+export function contentCard(view, about, waits) {
+  const place = h("div");
+  const show = async () => fill(place, loaded(await view.get(path`/v1/messages/${about.id}/content`), about, waits));
+  /** @param {string} hint */
+  const offer = hint => fill(place, card({ id: "content", title: "Content", hint,
+    actions: button("Show the content", async () => (await show()).querySelector("button")?.focus()) }));
+  if (session.caller.test && !about.test) return place;
+  if (waits && !about.test) return offer("The audit log records who reads it.");
+  show().catch(error => error.status === 404
+    ? fill(place, h("p.quiet", { id: "unkept" }, "The content of this message is not kept."))
+    : offer(sentence(error.message)));
+  return place;
 }

@@ -114,8 +114,8 @@ export async function showMessage(view, id) {
   const chosen = named[0] ?? [...rows].reverse().find(row => row.event.event !== "delivered") ?? rows.at(-1);
   const recipient = view.query.recipient ?? chosen?.event.recipient ?? 0;
   const [head, news] = [h("div.stack"), h("div.stack", { role: "status", id: "news" })];
-  const [left, right, content] = [h("div.stack"), h("div.stack"), h("div")];
-  fill(view.root, head, news, h("div.message", left, right), content);
+  const [left, right, content] = [h("div.stack"), h("div.stack"), h("div.news")];
+  fill(view.root, head, news, content, h("div.message", left, right));
   let [mayChange, isFirst] = [true, true];
 
   await view.every(POLL_MS, async () => {
@@ -141,8 +141,9 @@ export async function showMessage(view, id) {
         }) }), h("div", { id: "verdict" }, verdict(events, waiting)), gapNotice(gaps));
     const steps = card({ title: "Timeline", id: "timeline" }, timeline(events, waiting));
     update(right, recipientsCard(rows, about, waiting), factsCard(about));
-    if (!waiting) fill(content);
-    else if (may("read_content") && !content.hasChildNodes()) fill(content, contentCard(view, about.id));
+    if (may("read_content") && about.event !== "refused" && (!waiting || !content.hasChildNodes())) {
+      fill(content, contentCard(view, about, Boolean(waiting)));
+    }
     // `why` asks all nodes, and may be slow.
     if (!left.hasChildNodes()) update(left, steps);
     update(left, await whyCard(view, way), steps);

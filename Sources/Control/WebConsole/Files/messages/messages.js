@@ -1,5 +1,6 @@
-// The section Messages: #/messages, #/messages/queue and #/messages/ID.
+// The section Messages: #/messages, #/messages/queue, #/messages/inbox and #/messages/ID.
 
+import { showInbox } from "./inbox.js";
 import { showMessage } from "./message.js";
 import { showQueue } from "./queue.js";
 import { showSearch } from "./search.js";
@@ -9,5 +10,6 @@ export const style = "messages/messages.css";
 /** @param {import("../core/view.js").View} view */
 export function show(view) {
   const [page] = view.path;
+  if (page === "inbox") return showInbox(view);
   return !page ? showSearch(view) : page === "queue" ? showQueue(view) : showMessage(view, page);
 }

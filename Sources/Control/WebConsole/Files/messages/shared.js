@@ -18,7 +18,8 @@ export const pick = (query, names) =>
  */
 export function top(current, query) {
   const common = pick(query, ["from", "domain", "account", "tag"]);
-  return [heading("Messages"), tabs([["History", url(["messages"], common)],
+  const hasInbox = Boolean(session.caller.dev) || current === "Inbox";
+  return [heading("Messages"), tabs([hasInbox && ["Inbox", url(["messages", "inbox"])], ["History", url(["messages"], common)],
     ["Queue", url(["messages", "queue"], common)]], current)];
 }
 

@@ -1,0 +1,118 @@
+// KeptListing.swift - lists the kept messages, the newest first, and deletes them all.
+//
+// Order     the table has each node session's messages in that order, so a listing merges sessions.
+// Format    a cursor has the last id that was looked at in each session, with dots between them.
+
+import API
+import Cluster
+import HTTPServer
+import MailQueue
+import Primitives
+import SMTP
+import Tables
+
+extension ContentService {
+    private static let examinedMax = 10_000
+    private static let pageRows = 128
+    private static let listedRecipientsMax = 100
+
+    /// What is left of one session's messages.
+    private struct Run {
+        let prefix: RowKey
+        var rows: ArraySlice<KeptMessage> = []
+        /// Where its next page begins; nil at its end.
+        var after: RowKey?
+        var first: ReadableMessage?
+        var examined: QueueID?
+    }
+
+    func list(_ query: KeptQuery, for call: Call) async throws -> KeptListDocument {
+        let account = try call.account(named: query.account)?.lowercased()
+        let cursor = try (query.after ?? "").split(separator: ".").map { text in
+            guard let id = QueueID(text: String(text)) else {
+                throw APIError.invalid("after is not the next of a page")
+            }
+            return id
+        }
+        if self.node.isClustered { _ = await self.node.tryReadBarrier() }
+        let now = try await self.node.read { _, now in now }
+        var runs = try await self.runs(after: cursor)
+        var list = KeptListDocument()
+        for _ in 0..<Self.examinedMax where list.messages.count < query.limit ?? 50 {
+            let heads = runs.enumerated().compactMap { index, run in run.first.map { (index, $0) } }
+            guard let (index, message) = heads.max(by: { $0.1.acceptedAt < $1.1.acceptedAt }) else {
+                break
+            }
+            runs[index].examined = message.row.id
+            try await self.advance(&runs[index])
+            guard self.belongs(message, to: call), message.isTest || !call.reachesOnlyTestData,
+                account == nil || account == message.account.name.lowercased(),
+                now < self.end(of: message), case var mail = message.document, query.matches(mail)
+            else { continue }
+            mail.to = Array(mail.to.prefix(Self.listedRecipientsMax))
+            list.messages.append(mail)
+        }
+        try call.checkKey()
+        if runs.contains(where: { $0.first != nil }) {
+            list.next = runs.compactMap { $0.examined?.text }.joined(separator: ".")
+        }
+        return list
+    }
+
+    private func runs(after cursor: [QueueID]) async throws -> [Run] {
+        var runs: [Run] = []
+        var after: RowKey?
+        repeat {
+            let page = try await self.node.tables.page(
+                KeptMessage.self, after: after, limit: Self.pageRows)
+            after = page.next
+            guard let session = page.rows.first?.row.id.session else { continue }
+            var run = Run(prefix: RowKey(number: ~session.raw))
+            run.examined = cursor.first { $0.session == session }
+            run.after = KeptMessage.key(run.examined ?? QueueID(session: session, sequence: .max))
+            try await self.advance(&run, reading: 1)
+            runs.append(run)
+            after = KeptMessage.key(QueueID(session: session, sequence: 0))
+        } while after != nil
+        return runs
+    }
+
+    /// - Parameter limit: most sessions never get their turn, so they hold only one row.
+    private func advance(_ run: inout Run, reading limit: Int = .max) async throws {
+        while run.rows.isEmpty, let after = run.after {
+            let page = try await self.node.tables.page(
+                KeptMessage.self, prefix: run.prefix, after: after, limit: Self.pageRows)
+            run.rows = page.rows.prefix(limit).map(\.row)[...]
+            run.after = page.rows.count > limit ? run.rows.last?.key : page.next
+        }
+        run.first = run.rows.popFirst().map { ReadableMessage($0) }
+    }
+
+    /// Returns how many messages it has deleted.
+    func clear() async throws -> Int {
+        try await self.node.awaitQuorum()
+        try await self.node.readBarrier()
+        var count = 0
+        var after: RowKey?
+        repeat {
+            let page = try await self.node.tables.page(KeptMessage.self, after: after, limit: 1000)
+            var batch = TableBatch()
+            for kept in page.rows { batch.delete(KeptMessage.self, kept.row.key) }
+            if !batch.isEmpty { count += try await self.node.tables.commit(batch) }
+            after = page.next
+        } while after != nil
+        return count
+    }
+}
+
+extension KeptQuery {
+    fileprivate func matches(_ mail: KeptMail) -> Bool {
+        if let to = self.to.map(ReadableMessage.comparable),
+            !mail.to.contains(where: { ReadableMessage.comparable($0) == to })
+        {
+            return false
+        }
+        guard let words = self.subject?.lowercased(), !words.isEmpty else { return true }
+        return mail.subject?.lowercased().firstRange(of: words) != nil
+    }
+}

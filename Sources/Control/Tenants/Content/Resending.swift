@@ -1,0 +1,110 @@
+// Resending.swift - makes a new message of a kept one, and hands it to admission.
+//
+// Never     to anybody whom the sender has not named, so it cannot carry content elsewhere.
+// See       Docs/Reference/Applications.md#kept-content.
+
+import API
+import HTTPServer
+import HTTPTypes
+import Logging
+import MailPolicy
+import MailQueue
+import NIOCore
+import Primitives
+import SMTP
+
+extension ReadableMessage {
+    static func comparable(_ address: String) -> String {
+        (Path.address(address)?.address ?? address).lowercased()
+    }
+
+    var obstacleToResending: String? {
+        // It would be signed as ours, whatever its From says.
+        guard self.envelope.isTrusted else { return "it came from a client that may not relay" }
+        return self.envelope.facts.has(.keepsContent) ? nil : "its content is not to be kept"
+    }
+
+    /// One that still waits would get the message twice, or in spite of a hold.
+    var finishedRecipients: [String] {
+        let waiting = Set(zip(self.named, self.waits ?? []).compactMap { $1 ? $0 : nil })
+        return self.recipients.filter { !waiting.contains($0) }
+    }
+
+    fileprivate func recipients(among asked: [String]?) throws(APIError) -> [String] {
+        let finished = self.finishedRecipients
+        let waits = APIError(.conflict, "the message still waits in the queue; retry or release it")
+        guard let asked else {
+            if finished.isEmpty { throw waits }
+            return finished
+        }
+        let wanted = Set(asked.map(Self.comparable))
+        guard !wanted.isEmpty, wanted.isSubset(of: self.recipients.map(Self.comparable)) else {
+            throw .invalid("to takes one or more recipients of the original message, and no others")
+        }
+        guard wanted.isSubset(of: finished.map(Self.comparable)) else { throw waits }
+        return finished.filter { wanted.contains(Self.comparable($0)) }
+    }
+}
+
+extension ContentService {
+    func resend(_ id: QueueID, to asked: [String]?, for call: Call) async throws -> AcceptedDocument
+    {
+        let original = try await self.find(id, for: call)
+        if let obstacle = original.obstacleToResending {
+            throw APIError(.conflict, "\(id.text) cannot be sent again: \(obstacle)")
+        }
+        var mail = Injection(
+            sender: original.envelope.sender, recipients: try original.recipients(among: asked),
+            content: Self.renewed(try await self.wholeBody(of: original, for: call)))
+        mail.original = original.envelope.facts
+        // No header field has a line end, so this cannot use up a key of the account's programs.
+        mail.key = try call.headers[named: "Idempotency-Key"].map { try Injection.key($0) + "\n" }
+        mail.keyOwner = original.account.managedName
+        var principal = await call.principal
+        principal.resend(for: original.account, isTest: original.isTest)
+        // Reading a large message takes time. Meanwhile it may have been erased.
+        _ = try await self.find(id, for: call)
+        let receipt = try Receipt(
+            try await self.messages.inject([mail], of: principal)[0], of: mail)
+        if receipt.isReplayed {
+            call.changedNothing()
+        } else {
+            let facts: Logger.Metadata = [
+                "id": "\(id.text)", "new_id": "\(receipt.id.text)",
+                "recipients": "\(mail.recipients.count)",
+            ]
+            await call.audit("message sent again", facts)
+        }
+        return receipt.document(of: mail)
+    }
+
+    private func wholeBody(of message: ReadableMessage, for call: Call) async throws -> ByteBuffer {
+        try call.refuseIfCrowded()
+        var pieces = try await self.open(message)
+        try call.countAsUpload(pieces.byteCount)
+        var body = ByteBuffer()
+        body.reserveCapacity(pieces.byteCount)
+        while let piece = try await pieces.next() { body.writeImmutableBuffer(piece) }
+        return body
+    }
+
+    /// Removes what admission adds anew. Mailboxes hide a second message with the same Message-ID.
+    /// But that is better than a broken signature of the sender's own.
+    private static func renewed(_ body: consuming ByteBuffer) -> ByteBuffer {
+        let start = Array(body.readableBytesView.prefix(MessageOutline.Limit.headerBytes))
+        let fields = HeaderFields(start, start.indices).fields
+        let isSigned = fields.contains { $0.name == "dkim-signature" }
+        let trace = fields.firstIndex { $0.name == "received" }
+        var header = start
+        for (index, field) in fields.enumerated().reversed()
+        where index == trace || !isSigned && ["date", "message-id"].contains(field.name) {
+            // A field that the limit has cut stays.
+            guard field.range.upperBound < MessageOutline.Limit.headerBytes else { continue }
+            header.removeSubrange(field.range)
+        }
+        var message = body
+        message.moveReaderIndex(forwardBy: start.count - header.count)
+        message.setBytes(header, at: message.readerIndex)
+        return message
+    }
+}

@@ -1,0 +1,45 @@
+// The kept messages, the newest first, as they come.
+
+import { may, request } from "../core/api.js";
+import { dialog } from "../core/dialog.js";
+import { fill, h, update } from "../core/dom.js";
+import { bytes, count, counted, time } from "../core/format.js";
+import { button, card, field, form, link, table, toast } from "../core/parts.js";
+import { url } from "../core/view.js";
+import { pick, sender, top } from "./shared.js";
+
+const POLL_MS = 1000;
+
+/** @type {Parameters<typeof table<any>>[0]} */
+const COLUMNS = [
+  { title: "Subject", kind: "text", cell: mail => h("bdi.clipped", mail.subject || "(no subject)") },
+  { title: "To", cell: mail => [mail.to[0], mail.recipients > 1 && h("span.quiet", ` +${count(mail.recipients - 1)}`)] },
+  { title: "From", kind: "optional", cell: mail => sender(mail.header_from ?? mail.from) },
+  { title: "Size", kind: "number optional", cell: mail => bytes(mail.size) },
+  { title: "Accepted", kind: "tight", cell: mail => time(mail.accepted_at) }];
+
+/** @param {import("../core/view.js").View} view */
+async function clear(view) {
+  const answer = await dialog({ title: "Delete all kept content?", verb: "Delete all", danger: true,
+    body: h("p", "That of all accounts goes, whatever this list shows. Queued mail and the history stay."),
+    command: "posthouse message clear", act: () => request("DELETE", "/v1/messages") });
+  if (!answer) return;
+  toast(`Deleted ${counted(answer.messages, "message")}`);
+  await view.refresh();
+}
+
+/** @param {import("../core/view.js").View} view */
+export async function showInbox(view) {
+  const filter = pick(view.query, ["to", "subject"]);
+  const list = h("div.stack", { id: "inbox" });
+  fill(view.root, top("Inbox", {}), card("", form(given => location.assign(url(["messages", "inbox"], given)),
+    field("To", "to", { value: filter.to, placeholder: "dana@example.org" }),
+    field("Subject", "subject", { value: filter.subject }), h("button.main", "Filter"),
+    may("administer") && button("Delete all…", () => clear(view), "danger")), list));
+  await view.every(POLL_MS, async () => {
+    const { messages, next } = await view.get("/v1/messages", { ...filter, after: view.query.after });
+    update(list, table(COLUMNS, messages, { href: mail => url(["messages", mail.id]),
+      empty: Object.keys(filter).length > 0 ? "No mail matches." : "No mail yet. It appears here as it comes." }),
+    next && h("p", link(url(["messages", "inbox"], { ...filter, after: next }), "Older mail")));
+  });
+}

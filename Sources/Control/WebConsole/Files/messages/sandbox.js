@@ -1,0 +1,74 @@
+// A message's HTML, in a frame that runs no script and loads nothing.
+//
+// The frame's sandbox and its own content policy see to that. This code removes what they leave
+// open: hints to connect ahead, and links. Never add `allow-scripts`: the frame has our origin.
+
+import { fill, h } from "../core/dom.js";
+import { counted } from "../core/format.js";
+
+const REMOVED = "script, link, meta, base, iframe, frame, frameset, object, embed, template, source, track, set, animate";
+const ADDRESSES = ["href", "xlink:href", "src", "srcset", "background", "poster", "action", "formaction", "ping", "autofocus"];
+const LINKS_MAX = 200;
+const HEIGHT = { least: 120, most: 1200 };
+
+/**
+ * @param {Document} parsed @param {any[]} attachments
+ * @returns {{links: Map<string, string>, blocked: number}} each link has its text
+ */
+function disarm(parsed, attachments) {
+  const pictures = new Map(attachments.filter(one => one.content && /^image\/[\w.+-]+$/.test(one.content_type))
+    .map(one => [`cid:${one.content_id}`, `data:${one.content_type};base64,${one.content}`]));
+  // Named elements hide the members of their form and their document, so we take the prototypes'.
+  const all = (/** @type {string} */ selector) => Document.prototype.querySelectorAll.call(parsed, selector);
+  const { getAttributeNames, removeAttribute } = Element.prototype;
+  const links = new Map();
+  let blocked = 0;
+  for (const one of all(REMOVED)) one.remove();
+  for (const one of all("a[href], area[href]")) {
+    const target = one.getAttribute("href")?.trim() ?? "";
+    one.setAttribute("title", target);
+    if (/^https?:\/\//i.test(target) && !links.get(target)) links.set(target, one.textContent?.trim().slice(0, 100));
+  }
+  const sources = [...all("img")].map(one => ({ one, source: one.getAttribute("src")?.trim() ?? "" }));
+  for (const one of all("*")) {
+    for (const name of getAttributeNames.call(one)) {
+      if (name.startsWith("on") || ADDRESSES.includes(name)) removeAttribute.call(one, name);
+    }
+  }
+  for (const { one, source } of sources) {
+    const own = /^data:image\//i.test(source) ? source : pictures.get(source.replace(/%40/g, "@"));
+    if (own) one.setAttribute("src", own);
+    else blocked += 1;
+  }
+  return { links, blocked };
+}
+
+/** @param {string} target */
+export const outsideLink = target => h("a", { href: target, target: "_blank", rel: "noopener noreferrer" }, target);
+
+/** @param {string} html @param {any[]} attachments */
+export function sandbox(html, attachments) {
+  const notes = h("div.stack");
+  const frame = /** @type {HTMLIFrameElement} */ (h("iframe",
+    { sandbox: "allow-same-origin", src: "messages/sandbox.html", title: "The message's HTML" }));
+  frame.addEventListener("load", () => {
+    const page = frame.contentDocument;
+    if (!page?.defaultView) return void fill(notes, h("p.quiet", "The browser has refused the frame for the HTML."));
+    const { documentElement: root, head, body } = page;
+    // The nodes are moved as they are. Written out and read again, they might become others.
+    const parsed = new page.defaultView.DOMParser().parseFromString(html, "text/html");
+    const { links, blocked } = disarm(parsed, attachments);
+    const part = (/** @type {string} */ name) => Document.prototype.querySelector.call(parsed, name);
+    head.append(...part("head")?.children ?? []);
+    body.replaceWith(part("body") ?? "");
+    const fit = () => frame.height = String(Math.min(HEIGHT.most, Math.max(HEIGHT.least, root.scrollHeight + 2)));
+    fit();
+    Promise.allSettled([...root.querySelectorAll("img")].map(one => one.decode())).then(fit);
+    fill(notes, blocked > 0 && h("p.quiet", `${counted(blocked, "picture")} not loaded.`),
+      links.size > 0 && h("details.links", { open: links.size <= 3 }, h("summary", counted(links.size, "link")),
+        h("ul", [...links].slice(0, LINKS_MAX).map(([target, text]) =>
+          h("li", text && text !== target && h("span", `${text}: `), outsideLink(target))),
+        links.size > LINKS_MAX && h("li", "…"))));
+  }, { once: true });
+  return [frame, notes];
+}

@@ -1,0 +1,177 @@
+// KeptCensus.swift - counts the copies of kept bodies, and makes those that this node should have.
+//
+// Takes     the table of kept messages, page by page, and the members' answers about each page.
+// Gives     copies; the removal of rows that have no body left; consent to a member's departure.
+// Order     repairs of queued mail go first. A pass begins when members come, go or stay away, when
+//           this disk has given up bodies, and every `interval`.
+// Durable   nothing but the copies: a start begins a new pass.
+// See       KeptPlacement; Docs/Internals/Storage.md#kept-content.
+
+import MailQueue
+import Metrics
+import Networking
+import Primitives
+import Replication
+import Spool
+import Storage
+import Tables
+
+/// Confined to one task.
+final class KeptCensus {
+    private static let interval = Duration.seconds(3600)
+    /// A leaving member waits at most this long for its kept bodies to be copied.
+    private static let handoverMax = Duration.seconds(600)
+    private static let pageRows = 512
+    private static let lackingLabel = "posthouse_kept_lacking_copies"
+
+    private struct Members: Equatable, Sendable {
+        var own: Holder
+        var all: [Holder]
+        /// Away for so long that their copies are replaced.
+        var absent: [Holder]
+        var placement: KeptPlacement
+    }
+
+    private let access: NodeAccess
+    private var members: Members?
+    private var changedAt = Instant.zero
+    private var dueAt = Instant.zero
+    /// The earliest time for a pass that no change of members has caused.
+    private var restsUntil = Instant.zero
+    private var retryWait = Duration.seconds(1)
+    private var shedBodies = 0
+    /// Messages with too few copies that the current pass has met.
+    private var lacking = 0
+
+    init(_ access: NodeAccess) { self.access = access }
+
+    func run() async throws {
+        while true {
+            try await Task.sleep(for: .seconds(1))
+            do {
+                try await self.passIfDue()
+            } catch NodeError.stopping {
+                return
+            } catch {
+                // The node reports its own faults. The pass is still due.
+                self.restsUntil = SystemClock.bootTime() + .seconds(2)
+            }
+        }
+    }
+
+    /// Nil if nothing is kept.
+    private func look() async throws -> Members? {
+        let members = try await self.access.whenReady { node -> Members? in
+            let copies = node.context.machine.queue.tables.count(of: KeptCopy.table)
+            guard node.context.machine.queue.keptUsage.messages + copies > 0 else { return nil }
+            return Members(
+                own: node.ownHolder, all: node.context.machine.queue.members,
+                absent: node.bodies.repairs.absentMembers,
+                placement: KeptPlacement(
+                    copies: node.copies, zones: node.context.machine.queue.zones,
+                    leaving: node.context.machine.queue.leavingHolders))
+        }
+        let now = SystemClock.bootTime()
+        let leaving = members?.placement.leaving ?? []
+        if members != self.members {
+            self.members = members
+            self.changedAt = now
+            self.dueAt = now
+            self.restsUntil = now
+            self.retryWait = .seconds(1)
+            self.access.node.onLoop {
+                $0.context.handedOverContent?.removeAll { !leaving.contains($0) }
+            }
+        }
+        if now - self.changedAt >= Self.handoverMax { self.letGo(leaving) }
+        return members
+    }
+
+    private func letGo(_ leaving: [Holder]) {
+        if !leaving.isEmpty { self.access.node.onLoop { $0.context.handedOverContent = leaving } }
+    }
+
+    private func passIfDue() async throws {
+        guard let members = try await self.look() else {
+            if self.lacking > 0 { Gauge(label: Self.lackingLabel).record(0) }
+            self.lacking = 0
+            return
+        }
+        let start = SystemClock.bootTime()
+        let shed = self.access.node.storage.keptSpace.shedBodies
+        guard start >= self.restsUntil, start >= self.dueAt || shed != self.shedBodies else {
+            return
+        }
+        var isComplete = true
+        self.lacking = 0
+        var after: RowKey?
+        repeat {
+            guard try await self.look() == members else { return }
+            let page = try await self.access.tables.page(
+                KeptMessage.self, after: after, limit: Self.pageRows)
+            if try await !self.check(page.rows.map(\.row), members) { isComplete = false }
+            after = page.next
+            try await Task.sleep(for: .milliseconds(20))
+        } while after != nil
+        try await self.forgetUnusedCopies()
+        guard self.members == members else { return }
+        Gauge(label: Self.lackingLabel).record(self.lacking)
+        if isComplete { self.letGo(members.placement.leaving) }
+        let end = SystemClock.bootTime()
+        self.shedBodies = shed
+        self.restsUntil = end + min(end - start, .seconds(60))
+        // Mail that lacks a copy may leave the queue behind a pass, so the second comes sooner.
+        let wait = start - self.changedAt < .seconds(60) ? .seconds(60) : Self.interval
+        self.dueAt = end + (isComplete ? wait : self.retryWait)
+        self.retryWait = isComplete ? .seconds(1) : min(self.retryWait * 2, wait)
+    }
+
+    /// Returns whether no member has anything to do for these messages.
+    private func check(_ messages: [KeptMessage], _ members: Members) async throws -> Bool {
+        let present = members.all.filter { !members.absent.contains($0) }
+        let found = await self.access.inventory(of: messages, among: present)
+        self.lacking += found.locations.count { $0.count < members.placement.copies }
+        // A member that is down has lost nothing. But a departure must not wait for its return.
+        guard found.silent.isEmpty || !members.placement.leaving.isEmpty else { return false }
+        var isComplete = !found.silent.contains(where: members.placement.leaving.contains)
+        var lost = TableBatch()
+        for (message, locations) in zip(messages, found.locations) {
+            if locations.isEmpty { lost.delete(KeptMessage.self, message.key) }
+            let takers = members.placement.takers(
+                of: message.id, holders: locations.map(\.holder), roomy: found.roomy)
+            if !takers.isEmpty { isComplete = false }
+            guard takers.contains(members.own) else { continue }
+            while try await self.access.whenReady({
+                $0.bodies.repairs.isCopying || !$0.storage.mayTakeBytes
+            }) {
+                try await self.access.pause()
+            }
+            await self.access.copyKept(message.id, from: locations)
+        }
+        if !lost.isEmpty, found.silent.isEmpty, members.absent.isEmpty {
+            isComplete = false
+            // A member that this node has not heard of yet may have them.
+            try await self.access.readBarrier()
+            if try await self.look() == members { try await self.access.tables.commit(lost) }
+        }
+        return isComplete
+    }
+
+    private func forgetUnusedCopies() async throws {
+        guard await self.access.state().leadingTerm != nil else { return }
+        var after: RowKey?
+        repeat {
+            let page = try await self.access.tables.page(
+                KeptCopy.self, after: after, limit: Self.pageRows)
+            let batch = try await self.access.read { queue, _ in
+                var batch = TableBatch()
+                for copy in page.rows where !queue.isKept(copy.row.message) {
+                    batch.delete(KeptCopy.self, copy.row.key)
+                }
+                return batch
+            }
+            if !batch.isEmpty { try await self.access.tables.commit(batch) }
+            after = page.next
+        } while after != nil
+    }
+}

@@ -1,0 +1,153 @@
+// MessageCommand.swift - posthouse message: lists, shows and resends messages with their content.
+
+import API
+package import ArgumentParser
+import CommandIO
+import Primitives
+
+package struct MessageCommand: ParsableCommand, CommandWithExamples {
+    package static let configuration = CommandConfiguration(
+        commandName: "message", abstract: "Read a queued or kept message, or send it again.",
+        subcommands: [
+            MessageList.self, MessageShow.self, MessageCat.self, MessageResend.self,
+            MessageClear.self,
+        ])
+    package static let examples = [
+        CommandExample("List what is kept for a reader.", "message list --to dana@example.org"),
+        CommandExample("Read a message.", "message show 1D-4KZ"),
+        CommandExample("Print an attachment.", "message cat 1D-4KZ --part 2"),
+        CommandExample("Send it again.", "message resend 1D-4KZ --to dana@example.org"),
+        CommandExample("Delete all kept content.", "message clear"),
+    ]
+
+    package init() {}
+}
+
+struct MessageList: APICommand {
+    static let configuration = CommandConfiguration(
+        commandName: "list", abstract: "List the kept messages, the newest first.")
+    @OptionGroup var server: AdminOptions
+    @Option(help: "Only those to this address.") var to: String?
+    @Option(help: "Only those whose recorded subject has this text.") var subject: String?
+    @Option(help: "Only this account's.") var account: String?
+    @Option(help: "The most that are listed.") var limit = 50
+
+    func validate() throws {
+        if self.limit < 1 { throw ValidationError("--limit must be at least 1") }
+    }
+
+    func perform(_ api: APISession) throws(CommandFailure) {
+        var query = KeptQuery()
+        query.to = self.to
+        query.subject = self.subject
+        query.account = self.account
+        var all = KeptListDocument()
+        repeat {
+            query.limit = min(self.limit - all.messages.count, 1000)
+            query.after = all.next
+            let page = try api.client.call(API.listKept, query: query).value
+            all.messages += page.messages
+            all.next = page.next
+        } while all.next != nil && all.messages.count < self.limit
+        api.show(document: all) { all in
+            guard !all.messages.isEmpty else {
+                return "no kept message matches; history.keep_content says what is kept\n"
+            }
+            var table = TextTable(["ID", "ACCEPTED", "FROM", "TO", "SUBJECT"].map { ($0, .left) })
+            table.rows = all.messages.map { mail in
+                let others = mail.recipients > 1 ? " +\(mail.recipients - 1)" : ""
+                let to = (mail.to.first ?? "-") + others
+                let from = mail.headerFrom ?? mail.from
+                let cells = [mail.id, mail.acceptedAt, from, to, mail.subject ?? "-"]
+                return cells.map { Human.safe($0, limit: 60) }
+            }
+            return table.text
+        }
+    }
+}
+
+struct MessageShow: APICommand {
+    static let configuration = CommandConfiguration(
+        commandName: "show", abstract: "Print a message's text, and list its attachments.")
+    @OptionGroup var server: AdminOptions
+    @Argument(help: "Its queue id.") var id: String
+
+    func perform(_ api: APISession) throws(CommandFailure) {
+        try api.callAndShow(API.showContent, MessagePath(argument: self.id), text: Self.text)
+    }
+
+    private static func text(of content: ContentDocument) -> String {
+        let shown = ["date", "from", "reply-to", "to", "cc", "subject"]
+        var lines = content.header.filter { shown.contains($0.name.lowercased()) }
+            .map { "\($0.name): \($0.value)" }
+        lines.append("")
+        lines += (content.text ?? content.html ?? "")
+            .split(omittingEmptySubsequences: false, whereSeparator: \.isNewline)
+            .map { line in String(line.map { $0 == "\t" ? " " : $0 }) }
+        lines += content.attachments.map {
+            let size = Human.bytes(UInt64(clamping: $0.size))
+            return "[part \($0.part): \($0.name ?? $0.file), \($0.type), \(size)]"
+        }
+        lines += content.cut.map { "[\($0): cut; posthouse message cat prints all]" }
+        return lines.map { Human.safe($0) + "\n" }.joined()
+    }
+}
+
+struct MessageCat: APICommand {
+    static let configuration = CommandConfiguration(
+        commandName: "cat", abstract: "Print a message as an .eml file, or one attachment.")
+    @OptionGroup var server: AdminOptions
+    @Argument(help: "Its queue id.") var id: String
+    @Option(help: "The number that `message show` gives an attachment.") var part: Int?
+
+    func perform(_ api: APISession) throws(CommandFailure) {
+        let message = try MessagePath(argument: self.id)
+        guard let part else {
+            return api.terminal.writeBytes(try api.client.bytes(API.rawMessage, message))
+        }
+        var path = PartPath()
+        path.id = message.id
+        path.part = part
+        api.terminal.writeBytes(try api.client.bytes(API.messagePart, path))
+    }
+}
+
+struct MessageResend: APICommand {
+    static let configuration = CommandConfiguration(
+        commandName: "resend", abstract: "Send a kept message again, and print the new queue id.")
+    @OptionGroup var server: AdminOptions
+    @Argument(help: "Its queue id.") var id: String
+    @Option(help: "One of its recipients; may be repeated. Default: all.") var to: [String] = []
+    @Flag(help: "Do not ask before sending to all recipients.") var yes = false
+
+    func perform(_ api: APISession) throws(CommandFailure) {
+        let path = try MessagePath(argument: self.id)
+        if self.to.isEmpty, !self.yes,
+            case let count = try api.client.call(API.showContent, path).value.resendTo.count,
+            count > 1
+        {
+            try api.terminal.confirm(
+                "Send it again to all \(count) recipients?",
+                declined: "nothing is sent; add --to ADDRESS, or --yes for all \(count) recipients")
+        }
+        var request = ResendRequest()
+        request.to = self.to.isEmpty ? nil : self.to
+        try api.callAndShow(API.resendMessage, path, body: request) {
+            Human.safe($0.messages.first?.id ?? "") + "\n"
+        }
+    }
+}
+
+struct MessageClear: APICommand {
+    static let configuration = CommandConfiguration(
+        commandName: "clear", abstract: "Delete all kept content. Queued mail stays.")
+    @OptionGroup var server: AdminOptions
+    @Flag(help: "Do not ask.") var yes = false
+
+    func perform(_ api: APISession) throws(CommandFailure) {
+        if !self.yes {
+            try api.terminal.confirm("Delete the kept content of all accounts?", hint: "add --yes")
+        }
+        try api.callAndShow(API.clearKept) { "deleted \(Human.plural($0.messages, "message"))\n" }
+    }
+}

@@ -1,0 +1,128 @@
+// ContentSweep.swift - chooses the kept messages that must go, by age and by size.
+//
+// Takes     each owner's usage, the limits as they are now, and rows from the checkpoint file.
+// Gives     scans of that file, and batches that delete an owner's oldest rows.
+// Rule      above a common limit, the owners that keep most are cut to the same amount. So a
+//           newsletter does not push out another account's invoices.
+// See       Cluster's KeptSweeper (the driver); Docs/Internals/Storage.md#kept-content.
+
+package import Primitives
+import SMTP
+package import Tables
+
+package struct ContentSweep: Sendable {
+    package typealias Policies = (AccountID) -> ContentPolicy
+
+    private static let pageRows = 512
+
+    private struct Owner {
+        var usage: KeptUsage
+        /// Nil until one of its rows has been read.
+        var account: AccountID?
+        /// None of its rows is older.
+        var oldest = QueueTime.zero
+        /// Nil: the file has no more of its rows.
+        var position: RowScan.Position?
+    }
+
+    /// Never iterated in its own order.
+    private var owners: [UInt64: Owner] = [:]
+    private var due: [UInt64] = []
+    private var share = KeptUsage(messages: .max, bytes: .max)
+    private var checkpoint: UInt64 = 0
+    private var now = QueueTime.zero
+    /// Rows may be above a limit, but the file does not have them yet.
+    package private(set) var needsCheckpoint = false
+
+    package init() {}
+
+    /// Begins a round. After a batch that may not have been applied, take a new sweep instead.
+    ///
+    /// - Parameter checkpoint: the index of the file.
+    package mutating func begin(
+        _ usage: [UInt64: KeptUsage], limit: KeptUsage, checkpoint: UInt64, now: QueueTime
+    ) {
+        self.share = KeptUsage(
+            messages: Self.share(of: limit.messages, among: usage.values.map(\.messages)),
+            bytes: Self.share(of: limit.bytes, among: usage.values.map(\.bytes)))
+        self.due = usage.keys.sorted()
+        let known = self.owners
+        self.owners = [:]
+        for (number, used) in usage {
+            var owner = known[number] ?? Owner(usage: used)
+            owner.usage = used
+            if known[number] == nil || checkpoint != self.checkpoint {
+                owner.position = RowScan.Position(KeptMessage.order(of: number, at: owner.oldest))
+            }
+            self.owners[number] = owner
+        }
+        self.checkpoint = checkpoint
+        self.now = now
+        self.needsCheckpoint = false
+    }
+
+    /// The most that each may have, so that all together have at most `total`.
+    static func share(of total: Int, among amounts: [Int]) -> Int {
+        var left = total
+        for (index, amount) in amounts.sorted().enumerated() {
+            let equal = left / (amounts.count - index)
+            if amount > equal { return equal }
+            left -= amount
+        }
+        return .max
+    }
+
+    /// Nil ends the round. Otherwise call `removals` next.
+    package mutating func nextScan(_ policies: Policies) -> RowScan? {
+        while let number = self.due.last, let owner = self.owners[number] {
+            let policy = owner.account.map(policies)
+            let isLarge = policy.map { self.isTooLarge(owner, $0) } ?? true
+            let isOld = policy.map { self.now - owner.oldest >= $0.time } ?? false
+            if let position = owner.position, isLarge || isOld {
+                return RowScan(KeptMessage.table, .eviction(after: position), limit: Self.pageRows)
+            }
+            if isLarge { self.needsCheckpoint = true }
+            self.due.removeLast()
+        }
+        return nil
+    }
+
+    private func isTooLarge(_ owner: Owner, _ policy: ContentPolicy) -> Bool {
+        owner.usage.exceeds(self.share) || owner.usage.bytes > policy.bytes
+    }
+
+    /// - Parameter exists: for each row, whether the table still has it. The file lags.
+    package mutating func removals(
+        _ found: ScannedRows, exists: [Bool], _ policies: Policies
+    ) throws(CodecError) -> TableBatch {
+        var batch = TableBatch()
+        guard let number = self.due.last, var owner = self.owners[number] else { return batch }
+        defer { self.owners[number] = owner }
+        let first = KeptMessage.order(of: number, at: .zero)
+        let last = KeptMessage.order(of: number, at: QueueTime(milliseconds: .max))
+        var policy = owner.account.map(policies)
+        for (row, exists) in zip(found.rows, exists) {
+            guard let order = row.evictionOrder, order <= last, let word = row.info.summary.first
+            else {
+                owner.position = nil
+                return batch
+            }
+            if exists, word >> Table.GroupSum.weightBits == number {
+                if owner.account == nil {
+                    owner.account = try row.decoded(as: KeptMessage.self).row.envelope.facts.account
+                    policy = owner.account.map(policies)
+                }
+                owner.oldest = QueueTime(milliseconds: order.milliseconds - first.milliseconds)
+                guard let policy,
+                    self.now - owner.oldest >= policy.time || self.isTooLarge(owner, policy)
+                else { return batch }
+                batch.delete(KeptMessage.self, row.key)
+                owner.usage.messages -= 1
+                owner.usage.bytes -= Int(word & Table.GroupSum.weightMax) * KeptMessage.weightBytes
+            }
+            owner.position = RowScan.Position(order, fileKey: row.fileKey)
+        }
+        if found.isLast { owner.position = nil }
+        return batch
+    }
+}

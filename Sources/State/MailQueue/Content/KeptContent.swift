@@ -1,0 +1,111 @@
+// KeptContent.swift - a message that leaves the queue becomes a kept one, in the same entry.
+//
+// Never     changes whether a body is live: it only adds a reason not to delete one that is not.
+// See       KeptMessage; Docs/Internals/Storage.md#kept-content.
+
+package import Primitives
+import SMTP
+import Spool
+import Tables
+
+/// An amount of kept content.
+package struct KeptUsage: Equatable, Sendable {
+    package var messages: Int
+    package var bytes: Int
+
+    package init(messages: Int, bytes: Int) {
+        self.messages = messages
+        self.bytes = bytes
+    }
+
+    func exceeds(_ limit: Self) -> Bool {
+        self.messages > limit.messages || self.bytes > limit.bytes
+    }
+}
+
+/// How long, and how much of it, one account's content is kept.
+package struct ContentPolicy: Equatable, Sendable {
+    package var time: Duration
+    package var bytes: Int
+
+    package init(time: Duration, bytes: Int = .max) {
+        self.time = time
+        self.bytes = bytes
+    }
+}
+
+extension MailQueue {
+    /// Call just before the message is removed. A full table keeps nothing.
+    mutating func keepContent(of slot: UInt32) {
+        guard self.level >= FeatureLevel.keptContent,
+            !self.holderSets[self.messages[slot].holders].isEmpty
+        else { return }
+        let copies = self.copyRows[slot]?.map(\.queueID).sorted() ?? []
+        let kept = KeptMessage(self.messages[slot], copies: copies, at: self.time)
+        guard self.tables.put(kept) else { return }
+        for copy in copies { self.tables.put(KeptCopy(copy, of: kept.id)) }
+    }
+
+    mutating func dropKept(_ id: QueueID) {
+        self.tables.delete(from: KeptMessage.table, KeptMessage.key(id))
+    }
+
+    package func isKept(_ id: QueueID) -> Bool {
+        self.tables.info(in: KeptMessage.table, KeptMessage.key(id), at: .zero) != nil
+    }
+
+    /// Whether the body that is stored under this id belongs to a kept message.
+    package func keepsBody(_ id: QueueID) -> Bool {
+        if self.isKept(id) { return true }
+        guard
+            let words = self.tables.info(in: KeptCopy.table, KeptMessage.key(id), at: .zero)?
+                .summary
+        else { return false }
+        return self.isKept(QueueID(session: SessionID(raw: words[0]), sequence: words[1]))
+    }
+
+    /// A queued message as it would be kept, and whether each of its recipients still waits.
+    package func unfinished(_ id: QueueID) -> (message: KeptMessage, waits: [Bool])? {
+        let slot = self.queueIDs.find(id, in: self.messages)
+        guard slot != Slot.none else { return nil }
+        let row = self.messages[slot]
+        let waits = (0..<row.recipientCount).map { row.status($0) == .pending }
+        return (KeptMessage(row, copies: [], at: self.time), waits)
+    }
+
+    package var keptUsage: KeptUsage {
+        KeptUsage(
+            messages: self.tables.count(of: KeptMessage.table),
+            bytes: self.tables.weight(of: KeptMessage.table) * KeptMessage.weightBytes)
+    }
+
+    /// By `KeptMessage.owner`.
+    package var keptByOwner: [UInt64: KeptUsage] {
+        self.tables.groups(of: KeptMessage.table).mapValues {
+            KeptUsage(messages: $0.rows, bytes: $0.weight * KeptMessage.weightBytes)
+        }
+    }
+
+    /// The messages that may be kept. With them, the state needs at most half of its budget, so
+    /// they are gone long before mail is refused.
+    package func keptMessagesMax(memoryBudget: Int) -> Int {
+        let own = self.memoryForKept
+        let room = memoryBudget / 2 - (self.memoryForMail + self.memoryForTables - own)
+        let each = max(1, own / max(1, self.keptUsage.messages))
+        return min(max(0, room) / each, KeptMessage.table.rowsMax / 5 * 4)
+    }
+}
+
+extension ContentPolicy {
+    /// Nothing is kept of an account that is deleted.
+    ///
+    /// - Parameters:
+    ///   - row: the managed account that has this name now.
+    ///   - usual: `history.keep_content`.
+    package init(of account: AccountID, row: ManagedAccount?, usual: Duration) {
+        self.init(time: account.isManaged ? .zero : usual)
+        guard let row, row.life == .active, row.id == account else { return }
+        self.time = row.options.keepContent ?? usual
+        self.bytes = Int(clamping: row.options.keepContentBytes ?? .max)
+    }
+}

@@ -1,0 +1,104 @@
+import Primitives
+import SMTP
+import Spool
+import Tables
+import Testing
+
+@testable import MailQueue
+
+extension Rig {
+    fileprivate func enqueueToKeep(_ session: SessionID, account: String = "") -> QueueID {
+        var message = Rig.message()
+        message.envelope.isTrusted = true
+        message.envelope.facts.account = AccountID(name: account, createdIndex: nil)
+        message.envelope.facts[number: .keepsContent] = 1
+        let origin = self.origin(session)
+        self.apply(Command(origin, .enqueue(message)))
+        return QueueID(session: session, sequence: origin.sequence)
+    }
+
+    /// A second apart.
+    fileprivate func keep(_ count: Int, _ session: SessionID, of account: String) -> [QueueID] {
+        (0..<count).map { _ in
+            self.wait(.seconds(1))
+            let queueID = self.enqueueToKeep(session, account: account)
+            _ = self.settle(session, queueID, .delivered)
+            return queueID
+        }
+    }
+
+    fileprivate func kept(_ ids: [QueueID]) -> [QueueID] { ids.filter { self.queue.keepsBody($0) } }
+
+    /// One round, over a file that gives two rows at a time.
+    fileprivate func sweepContent(
+        messages: Int = .max, _ policies: ContentSweep.Policies
+    ) throws {
+        self.store.take(self.queue.takeDirty())
+        let rows = try self.store.rows.filter { SavedRow.isOfTable($0.key) }
+            .map { try SavedRow(fileKey: $0.key, bytes: $0.value) }
+            .filter { $0.table == KeptMessage.table.id }
+            .sorted { $0.evictionOrder! < $1.evictionOrder! }
+        var sweep = ContentSweep()
+        let limit = KeptUsage(messages: messages, bytes: .max)
+        sweep.begin(self.queue.keptByOwner, limit: limit, checkpoint: 1, now: self.time)
+        while case .eviction(let after)? = sweep.nextScan(policies)?.order {
+            let rest = rows.filter { $0.evictionOrder! > after.time }
+            let found = ScannedRows(rows: Array(rest.prefix(2)), isLast: rest.count <= 2)
+            let batch = try sweep.removals(found, exists: [true, true], policies)
+            if !batch.isEmpty { self.apply(Command(.change(batch))) }
+        }
+    }
+}
+
+@Suite struct KeptContentTests {
+    @Test(arguments: [UInt8(4), 5])
+    func `only a marked message is kept, from its level on`(level: UInt8) throws {
+        let rig = Rig(level: level)
+        let session = rig.open("a")
+        let ids = [rig.enqueueToKeep(session), rig.enqueue(session)]
+        #expect(rig.kept(ids).isEmpty)
+        for queueID in ids { _ = rig.settle(session, queueID, .delivered) }
+        #expect(rig.kept(ids) == (level == 5 ? [ids[0]] : []))
+        let (before, after) = (rig.queue.keptByOwner, try rig.afterRestart().keptByOwner)
+        #expect(before == after)
+    }
+
+    @Test func `a message whose client was refused is not kept`() {
+        let rig = Rig()
+        let session = rig.open("a")
+        let queueID = rig.enqueueToKeep(session)
+        #expect(rig.send(session, .cancel(queueID)) == .cancelled)
+        #expect(rig.kept([queueID]).isEmpty)
+    }
+
+    @Test func `a repaired copy is kept as long as its message`() throws {
+        let rig = Rig()
+        let (first, second) = (rig.open("a"), rig.open("b", incarnation: 2))
+        let queueID = rig.enqueueToKeep(first)
+        let origin = rig.origin(second)
+        let holder = Holder(node: "b", incarnation: Incarnation(raw: 2))
+        #expect(rig.apply(Command(origin, .replicaAdded(queueID, holder))) == .done)
+        let ids = [queueID, QueueID(session: second, sequence: origin.sequence)]
+        _ = rig.settle(first, queueID, .delivered)
+        #expect(rig.kept(ids) == ids)
+        #expect(try rig.saved(KeptMessage.self).map(\.bodyIDs) == [ids])
+        rig.queue.dropKept(queueID)
+        #expect(rig.kept(ids).isEmpty)
+    }
+
+    @Test func `each limit takes the oldest of the accounts that are above it`() throws {
+        let rig = Rig()
+        let session = rig.open("a")
+        let (shop, news) = (rig.keep(3, session, of: "shop"), rig.keep(9, session, of: "news"))
+        let long = ContentPolicy(time: .seconds(100))
+        try rig.sweepContent(messages: 12) { _ in long }
+        #expect(rig.kept(shop + news).count == 12)
+        try rig.sweepContent(messages: 7) { _ in long }
+        #expect(rig.kept(shop) == shop && rig.kept(news) == Array(news[5...]))
+        try rig.sweepContent { $0.name == "news" ? ContentPolicy(time: .seconds(2)) : long }
+        #expect(rig.kept(shop) == shop && rig.kept(news) == Array(news[7...]))
+        let small = ContentPolicy(time: long.time, bytes: rig.queue.keptUsage.bytes / 5)
+        try rig.sweepContent { $0.name == "shop" ? small : long }
+        #expect(rig.kept(shop + news) == [shop[2], news[7], news[8]])
+    }
+}
