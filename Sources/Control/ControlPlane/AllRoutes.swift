@@ -27,6 +27,7 @@ extension RouteList<Services> {
         routes.include(.suppressions) { $0.suppression }
         routes.include(.reports) { $0.reports }
         routes.include(.feedbackSecret) { $0.feedback }
+        routes.include(.addresses) { $0.addresses }
         routes.include(.domains) { $0.domains }
         routes.include(.users) { $0.users }
         routes.include(.clusterStatus) { $0.status }

@@ -45,6 +45,7 @@ package final class Services: Sendable {
     package let recovery: RecoveryService
     package let seal: SealKeyService
     package let audit: AuditService
+    package let addresses: AddressService
     package let doctor: DoctorService
 
     /// Call before the node starts.
@@ -91,6 +92,8 @@ package final class Services: Sendable {
         self.config = ConfigService(node)
         self.recovery = RecoveryService(
             node, settings, queue: self.queue, formerDeliveries: self.history.formerDeliveries)
+        self.addresses = AddressService(
+            node, accounts: accounts, history: self.history, reports: self.reports)
         self.seal = SealKeyService(node)
         self.audit = AuditService(node)
         self.doctor = DoctorService(
@@ -106,7 +109,10 @@ package final class Services: Sendable {
     /// Begins the periodic work. Call once, before the node starts.
     package func monitor() {
         self.node.lookAfterKeptContent()
-        self.status.monitor(whileLeading: self.accounts.finishRemovals)
+        self.status.monitor { [accounts, addresses] in
+            accounts.finishRemovals()
+            addresses.finishErasures()
+        }
     }
 
     package func reload(_ settings: Settings) {
@@ -134,9 +140,10 @@ extension Services: AdminNode {
     package func auditRow(
         action: String, summary: String, by: String, keyID: String, client: String,
         facts: [String: String]
-    ) -> AuditRow {
+    ) async -> AuditRow {
         self.node.auditRow(
-            action: action, summary: summary, by: by, keyID: keyID, client: client, facts: facts)
+            action: action, summary: summary, by: by, keyID: keyID, client: client,
+            facts: await self.node.hashingAddresses(in: facts))
     }
 
     package func record(_ row: AuditRow) async { await self.node.record(row) }

@@ -13,7 +13,7 @@ package protocol AdminNode: AnyObject, Sendable {
     func auditRow(
         action: String, summary: String, by: String, keyID: String, client: String,
         facts: [String: String]
-    ) -> AuditRow
+    ) async -> AuditRow
     func record(_ row: AuditRow) async
     var hasKeys: Bool { get }
     /// Nil unless it is active.

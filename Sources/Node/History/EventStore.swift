@@ -52,7 +52,8 @@ package final class EventStore {
     private static let openMax = 2
 
     package var limits: HistoryLimits
-    private let folder: SegmentFolder
+    let folder: SegmentFolder
+    var erasure = ErasureProgress()
     /// Ascending by `last`. Those of other clusters are from before a recovery.
     private(set) var segments: [Segment] = []
     private var open: [Segment] = []
@@ -149,25 +150,43 @@ package final class EventStore {
 
     private func use(_ cluster: ClusterID) {
         self.cluster = cluster
-        self.end = self.own.last?.last ?? 0
-        self.floor = 0
+        self.floor = self.readIndex("floor")
+        self.end = max(self.floor, self.own.last?.last ?? 0)
+        self.erasure.done = self.readIndex("erased")
+        self.erasure.pass = nil
+    }
+
+    /// 0 if the file is missing or damaged. The work that it has noted is then done once more.
+    private func readIndex(_ suffix: String) -> UInt64 {
         do {
-            let path = "\(self.folder.path)/\(hex(cluster.raw)).floor"
-            guard let bytes = try self.folder.files.contents(path, limit: 12) else { return }
+            let path = "\(self.folder.path)/\(hex(self.cluster.raw)).\(suffix)"
+            guard let bytes = try self.folder.files.contents(path, limit: 12) else { return 0 }
             var reader = ByteReader(bytes)
-            let floor = try reader.u64()
-            guard try reader.u32() == CRC32C.checksum(Array(bytes[..<8])) else { return }
-            (self.floor, self.end) = (floor, max(floor, self.end))
+            let index = try reader.u64()
+            return try reader.u32() == CRC32C.checksum(Array(bytes[..<8])) ? index : 0
         } catch {
-            self.note(error)  // without it, old events are fetched and deleted once more
+            self.note(error)
+            return 0
         }
     }
 
+    func write(_ index: UInt64, as suffix: String) throws(FileFault) {
+        var writer = ByteWriter()
+        writer.u64(index)
+        writer.u32(CRC32C.checksum(writer.bytes))
+        try self.folder.files.replace(
+            self.folder.path, "\(hex(self.cluster.raw)).\(suffix)", with: writer.bytes)
+    }
+
     private func insert(
-        _ range: IndexRange, of cluster: ClusterID, _ bytes: [UInt8], _ span: Range<Int>?
+        _ range: IndexRange, of cluster: ClusterID, _ bytes: [UInt8], _ span: Range<Int>?,
+        isErased: Bool = false
     ) throws {
         guard !self.status.isOutOfSpace else { return }
         for part in self.missing(range, of: cluster) {
+            if !isErased {
+                try self.reopenErasures(after: cluster == self.cluster ? part.after : 0)
+            }
             var entries = EntryReader(bytes, range: span)
             var segment = try self.segment(after: part.after, of: cluster)
             defer { self.sort() }
@@ -313,12 +332,7 @@ package final class EventStore {
         while self.status.isOutOfSpace, let file = self.setAside.popLast() {
             try self.folder.remove(file.path)
         }
-        guard self.floor > floor else { return }
-        var writer = ByteWriter()
-        writer.u64(self.floor)
-        writer.u32(CRC32C.checksum(writer.bytes))
-        try self.folder.files.replace(
-            self.folder.path, "\(hex(self.cluster.raw)).floor", with: writer.bytes)
+        if self.floor > floor { try self.write(self.floor, as: "floor") }
     }
 
     // MARK: Failures.
@@ -336,7 +350,7 @@ package final class EventStore {
 
     /// Returns whether `body` ran to its end. A failure leaves the open files in an unknown state.
     @discardableResult
-    private func attempt(_ body: () throws -> Void) -> Bool {
+    func attempt(_ body: () throws -> Void) -> Bool {
         guard self.now >= self.restsUntil else { return false }
         do {
             if !self.isLoaded { try self.load() }
@@ -361,6 +375,14 @@ package final class EventStore {
         self.attempt { try self.salvage() }
     }
 
+    /// Replaces a synced segment as `repair` does, with other entries in its blocks.
+    func rewrite(_ segment: Segment, _ entries: @escaping (Block) throws -> [UInt8]) throws {
+        let wasSealed = segment.openSince == nil
+        try self.putAside(segment)
+        try self.salvage(erasing: entries)
+        if wasSealed, let new = self.open.last { try self.seal(new) }
+    }
+
     private func forget(_ segment: Segment) {
         segment.abandon()
         self.segments.removeAll { $0 === segment }
@@ -382,7 +404,7 @@ package final class EventStore {
     }
 
     /// Adds what is set aside or held. A file is removed only when its blocks are durable again.
-    private func salvage() throws {
+    private func salvage(erasing: ((Block) throws -> [UInt8])? = nil) throws {
         while self.isLoaded, !self.status.isOutOfSpace, let (path, cluster) = self.setAside.first {
             var bytes: [UInt8] = []
             do {
@@ -393,7 +415,8 @@ package final class EventStore {
             }
             try Block.forEach(in: bytes) { block in
                 guard block.isWellFormed(thoroughly: self.isSuspicious) else { return }
-                try self.insert(block.range, of: cluster, block.entries, nil)
+                let entries = try erasing?(block) ?? block.entries
+                try self.insert(block.range, of: cluster, entries, nil, isErased: erasing != nil)
             }
             for segment in self.open { try segment.sync() }
             try self.folder.remove(path)

@@ -139,8 +139,10 @@ package final class HistoryThread: Sendable {
 
     /// Returns false after the last round.
     private func work(_ store: EventStore, _ spare: inout ByteWriter) -> Bool {
+        let isErasing = store.continueErasing()
         _ = self.inbox.wait(timeout: Self.upkeepInterval) { inbox in
-            inbox.isClosed || !inbox.jobs.isEmpty || inbox.entries.count >= Self.batchBytes
+            isErasing || inbox.isClosed || !inbox.jobs.isEmpty
+                || inbox.entries.count >= Self.batchBytes
                 ? true : nil
         }
         let (runs, jobs, isClosed) = self.inbox.withLock { inbox in

@@ -52,6 +52,8 @@ final class StorageCore: @unchecked Sendable {
     let isNearlyFull = Atomic<Bool>(false)
     let hasKeptBodies = Atomic<Bool>(false)
     let keptSpace = Mutex(KeptSpace())
+    /// The compactor takes it in its next round.
+    let wantedScrub = Monitor<Scrub?>(nil)
     private let checkpointedIndex: Atomic<UInt64>
 
     init(
@@ -201,6 +203,13 @@ final class StorageCore: @unchecked Sendable {
                 Replaced(file: old, appliedIndex: base.position.index, position: position))
         }
         return position
+    }
+
+    /// Once the returned position is durable, the segment that is open now has been sealed.
+    func beginSegment() -> UInt64 {
+        self.writer.wantsSegment.store(true, ordering: .releasing)
+        self.appendBuffer.probe()
+        return self.appendBuffer.lastPosition
     }
 
     /// Takes the checkpoint files whose replacement is recorded in the journal up to `durable`.

@@ -22,7 +22,7 @@ package enum CommandTree {
                 name: "Access",
                 subcommands: [
                     AccountCommand.self, PlatformCommand.self, KeyCommand.self, LoginCommand.self,
-                    LogoutCommand.self, AuditCommand.self,
+                    LogoutCommand.self, AuditCommand.self, AddressCommand.self,
                 ]),
             CommandGroup(
                 name: "Sending",

@@ -118,6 +118,8 @@ package enum FeatureLevel {
     package static let pacing: UInt8 = 3
     /// The cluster keeps its authority, its members' keys and join tokens; a Hello may have a pass.
     package static let sharedAuthority: UInt8 = 4
+    /// The command `erase`; suppression lists and the audit log have hashes of addresses.
+    package static let erasure: UInt8 = 5
     /// A checkpoint's metadata has a checksum.
     package static let metaChecksum: UInt8 = 5
     /// Nodes send each other their vitals.

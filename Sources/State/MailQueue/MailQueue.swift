@@ -185,6 +185,7 @@ package struct MailQueue: ~Copyable {
             return self.report(report, message, queueID: queueID, &effects)
         case .waiveReport(let report): return self.waive(report, by: session, &effects)
         case .admin(let admin): return self.administer(admin, from: session, &effects)
+        case .erase(let step): return self.erase(step, &effects)
         case .change(let batch): return .tables(self.change(batch, &effects))
         case .setRule, .cancelRule, .suppress, .moveWebhook, .storePolicy:
             return self.performLegacy(command.action)

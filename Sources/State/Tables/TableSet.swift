@@ -60,6 +60,13 @@ package struct TableSet: Sendable {
         self.states[self.stateIndex(of: table)].memoryBytes
     }
 
+    /// The owners that have rows in a table with a `share`, ascending.
+    package func owners(in table: Table) -> [String] {
+        self.states[self.stateIndex(of: table)].ownerCounts.keys.sorted().map {
+            String(decoding: $0.bytes.dropLast(), as: UTF8.self)
+        }
+    }
+
     /// Memory that a large table's index takes.
     package func indexBytes(of table: Table) -> Int {
         self.states[self.stateIndex(of: table)].index.byteCount

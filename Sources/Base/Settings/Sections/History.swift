@@ -5,6 +5,7 @@ package import Primitives
 extension Settings {
     package struct History: Hashable, Sendable {
         package var enabled = true
+        package var scrubWithin = Duration.seconds(86_400)
         package var keep = Duration.seconds(7 * 86_400)
         package var bytes = 10_000_000_000
         package var subjects = false
@@ -76,6 +77,11 @@ extension Catalogue {
             Key(
                 "keep", .duration(.seconds(1) ... .seconds(3650 * 86_400)), \.keep, of: initial,
                 effect: .reload, "How long events are kept."),
+            Key(
+                "scrub_within", .duration(.seconds(2) ... .seconds(86_400)), \.scrubWithin,
+                of: initial, effect: .reload,
+                "Delivered and erased text leaves the data directory within this time. Files "
+                    + "with such text are rewritten twice in it; see Docs/Guides/PersonalData.md."),
             Key(
                 "size", .size(100_000...1_000_000_000_000), \.bytes, of: initial, effect: .reload,
                 "Disk space for events. Beyond it, the oldest are deleted early."),

@@ -18,7 +18,8 @@ package struct AuditQuery: Document {
     package mutating func visitMembers(_ visitor: inout MemberVisitor) {
         visitor.visitIfPresent("by", &self.by, "A key's name or id, a local user, or `token`.")
         visitor.visitIfPresent("action", &self.action, "A part of the action, in any case.")
-        visitor.visitIfPresent("q", &self.text, "A part of the summary or a detail, in any case.")
+        visitor.visitIfPresent(
+            "q", &self.text, "A part of the summary or a detail, in any case; or a whole address.")
         visitor.visitAge("since_ms", &self.sinceMilliseconds, "The greatest age.")
         visitor.visitIfPresent("after", &self.after, "The `next` of the page before.")
         visitor.visitIfPresent(

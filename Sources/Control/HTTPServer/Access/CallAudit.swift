@@ -49,7 +49,7 @@ extension Call {
     package func auditRow(_ message: Logger.Message, _ facts: Logger.Metadata) async -> AuditRow {
         var facts = facts
         facts[AuditRow.accountFact] = self.account.map { .string($0) }
-        return self.node.auditRow(
+        return await self.node.auditRow(
             action: self.endpoint.name, summary: message.description, by: await self.caller.who,
             keyID: self.caller.keyID, client: self.caller.text,
             facts: facts.mapValues(\.description))

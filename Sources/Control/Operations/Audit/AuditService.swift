@@ -30,13 +30,15 @@ package final class AuditService: Sendable {
         if after == nil { _ = await self.node.tryReadBarrier() }
         let oldest = query.sinceMilliseconds.map(WallTime.init(millisecondsAgo:))
         let limit = query.limit ?? AuditQuery.usualLimit
+        let key = await self.node.addressKeys(of: AddressKeys.cluster).first
+        let hashed = key.map { AddressScanner.replacing(in: query.text ?? "", by: $0.token) }
         var (answer, searched) = (AuditDocument(), 0)
         repeat {
             let page = try await self.node.tables.page(
                 AuditRow.self, after: after, limit: AuditQuery.limitMax)
             for row in page.rows.map(\.row) {
                 if let oldest, row.time < oldest { return answer }
-                guard query.matches(row) else { continue }
+                guard query.matches(row, hashedText: hashed) else { continue }
                 guard answer.entries.count < limit else {
                     answer.next = answer.entries.last?.id
                     return answer
@@ -66,14 +68,15 @@ extension AuditQuery {
         return RowKey(bytes: (0..<16).map { UInt8(digits[2 * $0] << 4 | digits[2 * $0 + 1]) })
     }
 
-    fileprivate func matches(_ row: AuditRow) -> Bool {
+    fileprivate func matches(_ row: AuditRow, hashedText: String?) -> Bool {
         func has(_ part: String?, _ texts: @autoclosure () -> [String]) -> Bool {
             guard let part = part?.lowercased() else { return true }
             return !part.isEmpty && texts().contains { $0.lowercased().contains(part) }
         }
         if let by, by.isEmpty || (by != row.by && by != row.keyID) { return false }
         // Entries have domains as A-labels.
-        let spellings: [String?] = self.text.map { [$0, DomainName.ascii($0) ?? $0] } ?? [nil]
+        let spellings: [String?] =
+            self.text.map { [$0, DomainName.ascii($0) ?? $0, hashedText ?? $0] } ?? [nil]
         return has(self.action, [row.action])
             && spellings.contains { has($0, [row.summary] + row.facts.map(\.value)) }
     }

@@ -61,7 +61,7 @@ extension ReportService {
 }
 
 extension ReportDocument {
-    fileprivate init(_ report: ReportForReview) {
+    init(_ report: ReportForReview) {
         func known(_ text: String) -> String? { text.isEmpty ? nil : text }
         self.init()
         (self.id, self.time) = (Base32.text(report.id), report.receivedAt.rfc3339)

@@ -199,7 +199,9 @@ package final class SuppressionService: Sendable {
         let now = SystemClock.wallTime()
         let start = await self.node.wallTime(of: .zero)
         let usesWishRules = await self.node.peek { queue, _ in queue.usesWishRules }
-        for (entry, address) in zip(entries, try Self.canonical(entries.map(\.address))) {
+        let addresses = try Self.canonical(entries.map(\.address))
+        try await self.node.learnKeys(in: addresses, of: list.accountName)
+        for (entry, address) in zip(entries, addresses) {
             var row = Suppression(
                 usesWishRules ? Suppression.folded(address) : address, since: .zero,
                 isAutomatic: entry.isAutomatic && entry.cause == .bounce, reason: entry.reason)

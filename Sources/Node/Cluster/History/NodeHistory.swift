@@ -19,6 +19,7 @@ import Raft
 import Replication
 import Settings
 import Storage
+import Tables
 
 /// `@unchecked Sendable`: confined to the node's loop. `thread` is set once, before the start.
 final class NodeHistory: @unchecked Sendable {
@@ -39,19 +40,28 @@ final class NodeHistory: @unchecked Sendable {
     private var waiting: [Int: @Sendable () -> Void] = [:]
     private var syncs = (asked: 0, done: 0)
     private var toldLost: [IndexRange] = []
+    private let scrubs: NodeScrubs
 
-    init(_ context: NodeContext) { self.context = context }
+    init(_ context: NodeContext) {
+        self.context = context
+        self.scrubs = NodeScrubs(context)
+    }
 
     func open(_ settings: Settings, _ files: any FileSystem) {
+        self.settings = settings.history
         guard settings.history.enabled else { return }
         self.lowWaterBytes = self.context.storage.lowWaterBytes
         self.fetcher = GapFetcher(random: Secrets.randomWord())
-        self.settings = settings.history
         self.thread = HistoryThread(
             directory: settings.node.data + "/history", files: files,
             limits: self.limits, wallClock: self.context.wallClock
         ) { status in self.context.loop.execute { self.record(status) } }
         self.skipToState()
+        self.context.loop.execute {
+            self.context.node?.tables.watch(HistoryErasure.table) { [unowned self] view in
+                self.thread?.run { $0.use(erasures: ResidentRows<HistoryErasure>(view).all()) }
+            }
+        }
     }
 
     /// Blocks; see `HistoryThread.close`.
@@ -75,6 +85,9 @@ final class NodeHistory: @unchecked Sendable {
 
     /// Nil until they are known to be the cluster's.
     var knownSettings: Settings.History? { self.knowsLimits ? self.settings : nil }
+
+    /// Call once a second.
+    func scrubIfDue(_ now: Instant) { self.scrubs.keep(within: self.settings.scrubWithin, at: now) }
 
     private var limits: HistoryLimits {
         // Above the mark at which mail is refused, so that history goes first.

@@ -70,6 +70,7 @@ extension Node {
         self.newcomers.keep()
         self.context.followAdoptions()
         self.history.reviewLimits()
+        self.history.scrubIfDue(now)
         self.signingKeys.refresh()
         self.feedback.makeSecretIfWanted()
         self.seal.review()

@@ -148,6 +148,18 @@ final class OldFiles {
         return try self.scan(file, &damage)
     }
 
+    func contents(of file: DataFile) throws(FileFault) -> SegmentContents {
+        var damage: [Damage] = []
+        var contents = SegmentContents(number: file.id.number)
+        for entry in try self.sidecar(file, &damage).entries {
+            switch entry.owner {
+            case .queueID(let queueID): contents.queueIDs.append(queueID)
+            case .chunk(let stream, _): contents.streams.insert(stream)
+            }
+        }
+        return contents
+    }
+
     private func storedSidecar(_ number: UInt64) throws(FileFault) -> Sidecar? {
         let path = self.directory + "/" + Sidecar.name(number)
         let bytes = try self.files.contents(path, limit: Self.sidecarBytesMax)

@@ -23,6 +23,7 @@ final class CheckpointWriter: @unchecked Sendable {
         case part(RowBatch, last: CheckpointMeta?, @Sendable (CheckpointAnswer) -> Void)
         case copy(to: String, @Sendable (Result<CheckpointMeta, SnapshotError>) -> Void)
         case install(IncomingSnapshot, @Sendable (Result<UInt64, SnapshotError>) -> Void)
+        case rebuild(@Sendable (Result<Void, SnapshotError>) -> Void)
         case scan(RowScan, @Sendable (Result<ScannedRows, StorageError>) -> Void)
 
         var isPart: Bool { if case .part = self { true } else { false } }
@@ -33,6 +34,7 @@ final class CheckpointWriter: @unchecked Sendable {
             case .part(_, _, let answer): answer(.failed(.closed))
             case .copy(_, let answer): answer(.failure(.closed))
             case .install(_, let answer): answer(.failure(.closed))
+            case .rebuild(let answer): answer(.failure(.closed))
             case .scan(_, let answer): answer(.failure(.closed))
             }
         }
@@ -88,6 +90,12 @@ final class CheckpointWriter: @unchecked Sendable {
         self.submit(.scan(scan, answer))
     }
 
+    /// Replaces the file by a copy of its rows. SQLite leaves deleted rows in the unused parts of
+    /// pages, even with `secure_delete`.
+    func rebuild(_ answer: @escaping @Sendable (Result<Void, SnapshotError>) -> Void) {
+        self.submit(.rebuild(answer))
+    }
+
     private func submit(_ job: Job) {
         let isRefused = self.monitor.withLock { s -> Bool in
             if s.failed || s.closing { return true }
@@ -125,6 +133,7 @@ final class CheckpointWriter: @unchecked Sendable {
                 }
                 answer(result)
             case .copy(let path, let answer): answer(self.copy(to: path, core))
+            case .rebuild(let answer): answer(self.replaceByCopy(core))
             case .scan(let scan, let answer): answer(self.scan(scan, core))
             case .install(let snapshot, let answer):
                 let result = self.install(snapshot, core)
@@ -242,6 +251,38 @@ final class CheckpointWriter: @unchecked Sendable {
                     LogBase(position: meta.applied, generation: next.generation), replacing: old))
         } catch {
             return .failure(.failed(SnapshotError(error, path: next.path).asFault(next.path)))
+        }
+    }
+
+    /// Both files have the same state, so a crash may leave either under the name. No checkpoint
+    /// is written until the rename is durable: a failure from there on is a storage fault.
+    private func replaceByCopy(_ core: StorageCore) -> Result<Void, SnapshotError> {
+        let files = self.pool.files
+        let copy = CheckpointFile(
+            path: core.snapshots.path("scrub"), generation: self.file.generation)
+        var failure: SnapshotError?
+        do {
+            let meta = try self.copy(to: copy.path, core).get()
+            let descriptor = try files.open(copy.path, .readWrite)
+            defer { files.close(descriptor) }
+            try files.sync(descriptor)
+            try copy.verify(meta)
+        } catch {
+            failure = SnapshotError(error, path: copy.path)
+        }
+        do {
+            if let failure {
+                try copy.remove(files)
+                return .failure(failure)
+            }
+            try files.rename(copy.path, to: self.file.path)
+            try files.syncDirectory(self.pool.directory)
+            self.connection = try self.file.open()
+            return .success(())
+        } catch {
+            let fault = SnapshotError(error, path: self.file.path).asFault(self.file.path)
+            core.fault(fault)
+            return .failure(.failed(fault))
         }
     }
 

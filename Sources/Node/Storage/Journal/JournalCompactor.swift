@@ -28,7 +28,9 @@ final class JournalCompactor: @unchecked Sendable {
         var stream: UInt64
     }
 
-    private let core: StorageCore
+    let core: StorageCore
+    /// See Scrubbing.swift.
+    var scrub: Scrub?
     private let events: StorageEvents
     private let pool: SegmentPool
     private let files: any FileSystem
@@ -98,6 +100,7 @@ final class JournalCompactor: @unchecked Sendable {
             try self.lookAfterSpace()
             try self.evacuateSegments()
             try self.lookAfterOldFiles()
+            try self.continueScrub()
             return false
         } catch {
             guard error.isFull else { throw error }
@@ -120,7 +123,9 @@ final class JournalCompactor: @unchecked Sendable {
 
     private func lookAfterSpace() throws(FileFault) {
         for _ in 0..<KeptShedding.filesPerStep {
-            guard let file = try self.shedding.nextFile(), try self.collect(file) else { break }
+            guard let file = try self.shedding.nextFile(), try self.compact(file) == .done else {
+                break
+            }
         }
         try self.pool.resize()
         self.core.appendBuffer.fit(segmentBytes: self.pool.segmentBytes)
@@ -164,7 +169,7 @@ final class JournalCompactor: @unchecked Sendable {
     }
 
     /// Takes the oldest segment out of the journal. Its file is adopted, or emptied and recycled.
-    private func evacuate(_ segment: SealedSegment) throws(FileFault) -> Pass {
+    func evacuate(_ segment: SealedSegment) throws(FileFault) -> Pass {
         let contents = segment.contents
         guard contents.lastEntryIndex <= self.core.checkpointed else {
             if self.askedFor < contents.lastEntryIndex {
@@ -180,7 +185,7 @@ final class JournalCompactor: @unchecked Sendable {
         guard try self.copyForward(records, segment.file) == .done, try self.carryNotes(segment)
         else { return .closing }
         self.forget(segment)
-        try self.pool.recycle(segment.file)
+        try self.release(segment.file)
         return .done
     }
 
@@ -237,7 +242,11 @@ final class JournalCompactor: @unchecked Sendable {
             last = self.core.appendBuffer.note(
                 note.queueID, UnsafeRawBufferPointer(rebasing: note.content[16...]))
         }
-        guard last > 0 else { return true }
+        return last == 0 || self.waitUntilDurable(last)
+    }
+
+    /// Returns false if the storage is closing.
+    func waitUntilDurable(_ last: UInt64) -> Bool {
         self.wake.withLock { $0.awaited = last }
         self.core.appendBuffer.flush()
         return self.wake.wait { w -> Bool? in
@@ -249,41 +258,24 @@ final class JournalCompactor: @unchecked Sendable {
 
     // MARK: Old files.
 
+    /// The newest first.
+    var oldFileIDs: [RecordFileID] {
+        self.core.bodies.withState { $0.files.keys.filter(\.isOld).sorted { $0.raw > $1.raw } }
+    }
+
     private func lookAfterOldFiles() throws(FileFault) {
         self.roundsLeft -= 1
         if self.roundsLeft <= 0 {
             self.roundsLeft = self.pool.options.rescanRounds
-            self.old.unseen = self.core.bodies.withState { s in
-                s.files.keys.filter(\.isOld).sorted { $0.raw > $1.raw }
-            }
+            self.old.unseen = self.oldFileIDs
         }
         var mayLookAtUnseen = true
         // Visit each file once, so that the round ends even if a file cannot be emptied.
         var seen: Set<RecordFileID> = []
         while !self.isClosing, let file = self.nextOldFile(&mayLookAtUnseen, but: seen) {
             seen.insert(file.id)
-            guard try self.collect(file) else { return }
+            guard try self.compact(file) == .done else { return }
         }
-    }
-
-    /// Frees what it can of an old file. Returns false if that is not possible now.
-    private func collect(_ file: DataFile) throws(FileFault) -> Bool {
-        if self.old.current == file.id { self.old.closeCurrent() }
-        var damage: [Damage] = []
-        var contents = SegmentContents(number: file.id.number)
-        for entry in try self.old.sidecar(file, &damage).entries {
-            switch entry.owner {
-            case .queueID(let queueID): contents.queueIDs.append(queueID)
-            case .chunk(let stream, _): contents.streams.insert(stream)
-            }
-        }
-        guard try self.compact(file, contents) == .done else { return false }
-        let live = self.core.bodies.withState { s -> Int in
-            s.files[file.id]?.hintedBytes = 0
-            return s.files[file.id]?.liveBytes ?? 0
-        }
-        if live == 0 { try self.old.remove(file) }
-        return true
     }
 
     /// A file that seems less than half live, or one that is due for a rescan.
@@ -309,13 +301,26 @@ final class JournalCompactor: @unchecked Sendable {
     // MARK: Garbage collection.
 
     /// Deletes what is provably garbage in an old file. Copies the rest, if it is less than half.
-    private func compact(_ file: DataFile, _ contents: SegmentContents) throws(FileFault) -> Pass {
+    func compact(_ file: DataFile, leavingNoGarbage: Bool = false) throws(FileFault) -> Pass {
+        if self.old.current == file.id { self.old.closeCurrent() }
+        let contents = try self.old.contents(of: file)
         let pass = self.deleteGarbage(contents)
+        guard pass == .done else { return pass }
+        // An interrupted copy may have left bytes that the sidecar does not cover.
+        let liveBytesMin = leavingNoGarbage ? try self.files.size(file.descriptor) : 0
         let isSparse = self.core.bodies.withState { s in
-            s.files[file.id].map { $0.liveBytes * 2 < $0.bytes } ?? true
+            s.files[file.id].map { $0.liveBytes * 2 < $0.bytes || $0.liveBytes < liveBytesMin }
+                ?? true
         }
-        guard pass == .done, isSparse else { return pass }
-        return try self.copyForward(self.survivors(file, contents), file)
+        if isSparse, try self.copyForward(self.survivors(file, contents), file) != .done {
+            return .closing
+        }
+        let live = self.core.bodies.withState { s -> Int in
+            s.files[file.id]?.hintedBytes = 0
+            return s.files[file.id]?.liveBytes ?? 0
+        }
+        if live == 0 { try self.old.remove(file) }
+        return .done
     }
 
     private func deleteGarbage(_ contents: SegmentContents) -> Pass {

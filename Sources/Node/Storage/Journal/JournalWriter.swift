@@ -45,6 +45,8 @@ final class JournalWriter {
     /// its own record is written, because entries of the replaced log may precede that record.
     let preamble: Monitor<Preamble>
     let numbers = Monitor(Numbers())
+    /// Any thread may set it: the next batch begins a segment.
+    let wantsSegment = Atomic(false)
 
     /// Set before the first batch.
     var end: JournalEnd?
@@ -93,7 +95,12 @@ final class JournalWriter {
     func write(_ batch: PendingBatch) throws(StorageError) {
         let payload = (batch.bulk?.count ?? 0) + (batch.control?.count ?? 0)
         self.front.reset()
-        if self.file == nil || self.offset + BatchHeader.bytes + payload > self.segmentBytes {
+        let isFull = self.offset + BatchHeader.bytes + payload > self.segmentBytes
+        if self.wantsSegment.exchange(false, ordering: .acquiring) || self.file == nil || isFull {
+            if self.file != nil {
+                self.pool.noteFilled(
+                    isFull ? self.segmentBytes : 0, in: monotonicNow() - self.begunAt)
+            }
             self.fillPreamble()
             try self.roll(toFit: BatchHeader.bytes + self.front.count + payload)
         }
@@ -196,9 +203,7 @@ final class JournalWriter {
         self.last = self.file.map {
             SealedSegment(contents: self.contents, file: $0, bytes: self.segmentBytes)
         }
-        let now = monotonicNow()
-        if self.file != nil { self.pool.noteFilled(self.segmentBytes, in: now - self.begunAt) }
-        self.begunAt = now
+        self.begunAt = monotonicNow()
         self.file = nil
         invariant(self.nextSegment < RecordFileID.numberMax, "segments can be numbered")
         let (file, bytes, filled) = try self.pool.takeForWriting(self.nextSegment, atLeast: length)

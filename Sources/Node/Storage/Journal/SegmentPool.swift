@@ -121,6 +121,7 @@ final class SegmentPool: Sendable {
     }
     func seal(_ segment: SealedSegment) { self.monitor.withLock { $0.sealed.append(segment) } }
     var oldest: SealedSegment? { self.monitor.withLock { $0.sealed.first } }
+    var newestSealed: UInt64 { self.monitor.withLock { $0.sealed.last?.contents.number ?? 0 } }
     func removeOldest(_ number: UInt64) {
         self.monitor.withLock { s in
             invariant(s.sealed.first?.contents.number == number, "segments go oldest first")
@@ -190,6 +191,17 @@ final class SegmentPool: Sendable {
             throw error
         }
         self.add(SpareFile(path: path, descriptor: descriptor, bytes: bytes, isFilled: false))
+        return true
+    }
+
+    /// Replaces each spare file by a new one. Returns false if the disk is full.
+    func replaceSpares() throws(FileFault) -> Bool {
+        for path in self.monitor.withLock({ $0.spares.map(\.path) }) {
+            guard try self.makeSpare() else { return false }
+            guard let spare = self.takeSpare(where: { $0.path == path }) else { continue }
+            self.files.close(spare.descriptor)
+            try self.files.remove(spare.path)
+        }
         return true
     }
 

@@ -10,7 +10,7 @@ package struct AuditCommand: APICommand {
         commandName: "audit", abstract: "List who has changed what, the newest first.")
 
     @OptionGroup package var server: AdminOptions
-    @Argument(help: "Only entries that mention this, such as a domain or a user.")
+    @Argument(help: "Only entries that mention this, such as a domain, a user or a whole address.")
     var text: String?
     @Option(help: "Only by this API key (name or id), local user, or token.") var by: String?
     @Option(help: "Only actions with this in their name, such as key or dropMail.")

@@ -54,7 +54,11 @@ struct SuppressList: CLICommand {
             ? try query.writeCSV(from: client, to: terminal)
             : try self.show(query, client, terminal)
         if let address, count == 0 {
-            throw CommandFailure(.noSuchThing, "\(Human.safe(address)) is not on the list")
+            throw CommandFailure(
+                .noSuchThing,
+                "\(Human.safe(address)) is not on this list. Accounts and mail lists have their "
+                    + "own: name one with --account or --list, or search all with "
+                    + "`posthouse address show \(Human.safe(address))`")
         }
     }
 

@@ -101,6 +101,8 @@ package struct Command: Hashable, Sendable {
         case lateEvent(LateEvent)
         /// A session: it has refused this mail of known clients.
         case refusals([RefusedMail])
+        /// Takes an address out of the queue and the history.
+        case erase(ErasureStep)
         /// The session that had the last copy, or else the leader: no copy of the body is left.
         /// Deliveries in flight end after their attempt.
         case bodyLost(QueueID)

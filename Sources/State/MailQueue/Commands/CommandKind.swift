@@ -25,6 +25,7 @@ extension Command {
         case lateEvent = 47
         case reroute = 48
         case reach = 55
+        case erase = 60
         case refusals = 70
     }
 
@@ -66,7 +67,7 @@ extension Command.Kind {
         case .withdraw, .lateEvent: Traits()
         case .bodyLost: Traits()
         case .tick, .settings: Traits(isLeaders: true)
-        case .drain: Traits()
+        case .drain, .erase: Traits()
         case .suppress, .change: Traits()
         case .moveWebhook, .refusals: Traits(needsSession: true)
         case .replicaAdded: Traits(needsSession: true)
@@ -95,6 +96,7 @@ extension Command.Kind {
         case .lateEvent: FeatureLevel.lateEvents
         case .reroute: FeatureLevel.rerouting
         case .reach: FeatureLevel.outliers
+        case .erase: FeatureLevel.erasure
         case .raise: FeatureLevel.raising
         case .suppress: FeatureLevel.suppression
         case .change: FeatureLevel.tables
@@ -134,6 +136,7 @@ extension Command.Action {
         case .moveWebhook: .moveWebhook
         case .refusals: .refusals
         case .settings: .settings
+        case .erase: .erase
         case .drain: .drain
         case .replicaAdded: .replicaAdded
         case .replicasLost: .replicasLost

@@ -13,6 +13,8 @@ package import SMTP
 
 package enum EventRecord {
     package static let message: UInt8 = 0
+    /// Holds the place of an erased event.
+    package static let erased: UInt8 = 253
     package static let original: UInt8 = 254
     package static let retry: UInt8 = 255
 }
@@ -158,6 +160,9 @@ package struct EventRecorder {
         (self.isApplying, self.by, self.reason, self.message) = (true, "", "", nil)
         self.clear()
     }
+
+    /// Call when a message's static part has changed.
+    mutating func forgetOffsets() { self.message = nil }
 
     package mutating func clear() {
         if self.records.count > 0 { self.records.bytes.removeAll(keepingCapacity: true) }

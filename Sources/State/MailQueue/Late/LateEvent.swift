@@ -89,7 +89,7 @@ package struct LateEvent: Hashable, Sendable {
 
 extension MessageDetails {
     /// What `init(from:)` reads.
-    var bytesOfRecord: [UInt8] {
+    package var bytesOfRecord: [UInt8] {
         var writer = ByteWriter()
         writer.varint(UInt64(clamping: self.acceptedAt.milliseconds))
         writer.varint(self.bytes)

@@ -1,4 +1,4 @@
-// StaticPart.swift - the part of a message that never changes, as bytes: envelope, sizes, digest.
+// StaticPart.swift - the part of a message that only an erasure changes: envelope, sizes, digest.
 //
 // Format    varint original bytes, varint stored bytes, 32 bytes digest, varint accepted at (ms),
 //           u8 flags, sender, [envid], [user], received from, then each recipient: u8 notify with
@@ -34,10 +34,18 @@ enum StaticPart {
     }
 
     static func encode(_ message: Enqueue, into writer: inout ByteWriter) {
+        let head = Head(
+            originalBytes: message.receipt.originalBytes, storedBytes: message.receipt.storedBytes,
+            digest: message.receipt.digest, acceptedAt: message.acceptedAt,
+            envelope: message.envelope, receivedFrom: message.receivedFrom)
+        Self.encode(head, into: &writer)
+    }
+
+    static func encode(_ message: Head, into writer: inout ByteWriter) {
         let envelope = message.envelope
-        writer.varint(message.receipt.originalBytes)
-        writer.varint(message.receipt.storedBytes)
-        message.receipt.digest.encode(into: &writer)
+        writer.varint(message.originalBytes)
+        writer.varint(message.storedBytes)
+        message.digest.encode(into: &writer)
         writer.varint(UInt64(max(0, message.acceptedAt.milliseconds)))
         let returned = envelope.ret?.rawValue ?? 0
         var flags = (envelope.facts.isEmpty ? returned : Flag.hasFacts) << Flag.returnShift

@@ -52,6 +52,9 @@ extension MailQueue {
         MemberMemory.self,  // 70
         Platform.self,  // 76
         KeyUse.self,  // 77
+        AddressKeys.self,  // 80
+        ErasureRequest.self,  // 81
+        HistoryErasure.self,  // 82
         KeptMessage.self,  // 110
         KeptCopy.self,  // 111
         ProviderPeriod.self,  // 120

@@ -107,6 +107,8 @@ package struct Scenario {
         settings.node.data = "/\(name)"
         if !self.zones.isEmpty, self.beginsWithZones { settings.node.zone = self.zones[place] }
         settings.history.enabled = false
+        // One node of a cluster scrubs its disk all the time.
+        if place == 1 { settings.history.scrubWithin = .seconds(20) }
         settings.delivery.retry = [.seconds(1), .seconds(2), .seconds(5), .seconds(10)]
         settings.delivery.expire = self.expire
         settings.delivery.delayNotice = self.delayNotice

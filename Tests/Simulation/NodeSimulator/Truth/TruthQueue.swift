@@ -91,7 +91,7 @@ extension Truth {
             .admit,
             .setDesired,
             .raise, .announceKeys, .storePolicy, .moveWebhook, .assignSite, .setPace,
-            .announceSources, .lateEvent, .refusals, .reroute, .reach, .setRule,
+            .announceSources, .lateEvent, .refusals, .reroute, .reach, .erase, .setRule,
             .cancelRule:
             return origin + String("\(command.action)".prefix(60))
         }
@@ -113,7 +113,8 @@ extension Truth {
                 .replicasLost,
                 .removeNode, .admit, .setDesired, .raise, .announceKeys, .storePolicy, .moveWebhook,
                 .assignSite,
-                .setPace, .announceSources, .lateEvent, .refusals, .reroute, .reach, .setRule,
+                .setPace, .announceSources, .lateEvent, .refusals, .reroute, .reach, .erase,
+                .setRule,
                 .cancelRule:
                 []
             }
@@ -222,7 +223,7 @@ extension Truth {
             .replicaAdded, .replicasLost, .removeNode, .admit, .setDesired, .raise, .announceKeys,
             .storePolicy, .moveWebhook, .assignSite, .setPace, .announceSources, .lateEvent,
             .refusals,
-            .reroute, .reach,
+            .reroute, .reach, .erase,
             .setRule,
             .cancelRule:
             return
@@ -387,7 +388,7 @@ extension Truth {
             .replicasLost,
             .removeNode, .admit, .setDesired, .raise, .announceKeys, .storePolicy, .moveWebhook,
             .assignSite,
-            .setPace, .announceSources, .lateEvent, .refusals, .reroute, .reach, .setRule,
+            .setPace, .announceSources, .lateEvent, .refusals, .reroute, .reach, .erase, .setRule,
             .cancelRule:
             return
         }

@@ -143,6 +143,7 @@ struct CommandDice {
             (copy.address, copy.message.meta, copy.message.list) = (self.text(), self.text(), "a")
             return .lateEvent(LateEvent(LateEvent.kinds[self.dice.below(3)], of: copy))
         case .reach: return .reach(self.reachReport())
+        case .erase: return .erase(ErasureStep(self.text(), messages: [self.queueID()]))
         case .setPace: return .setPace(self.pace())
         case .refusals: return .refusals([self.refusedMail()])
         case .announceSources: return .announceSources(self.sources())

@@ -14,7 +14,7 @@ package struct ManagedAccount: Equatable, Sendable {
     package static let ownedTables: [Table] = [
         SigningDomain.table,
         AccountSuppression.table, AccountFirstBounce.table, ClearedBounce.table, LiftedEntry.table,
-        ReportForReview.table, ReportForReviewContent.table,
+        ReportForReview.table, ReportForReviewContent.table, AddressKeys.table,
         // The leader removes their progress.
         AccountWebhook.table,
     ]

@@ -35,7 +35,7 @@ package struct AuditRow: Hashable, Sendable {
     package let keyID: String
     package let client: String
     /// In the order of their names.
-    package let facts: [Fact]
+    package private(set) var facts: [Fact]
     private var storedAt = QueueTime.zero
 
     package init(
@@ -53,6 +53,32 @@ package struct AuditRow: Hashable, Sendable {
         guard text.utf8.count > Self.textBytesMax else { return text }
         // A character that is cut in two becomes U+FFFD, which takes up to two more bytes.
         return String(decoding: text.utf8.prefix(Self.textBytesMax - 5), as: UTF8.self) + "…"
+    }
+}
+
+extension AuditRow {
+    /// These name a login or a key. Such a name may look like an address, but is no reader's.
+    private static let loginFacts = ["user", "name"]
+
+    package static func replacingAddresses(
+        in facts: [String: String], by replacement: (String) -> String
+    ) -> [String: String] {
+        var replaced = facts
+        for (name, value) in facts where !Self.loginFacts.contains(name) {
+            replaced[name] = AddressScanner.replacing(in: value, by: replacement)
+        }
+        return replaced
+    }
+
+    /// For a row from before `FeatureLevel.erasure`.
+    package func hashingAddresses(with key: AddressKey) -> Self {
+        var row = self
+        row.facts = self.facts.map { fact in
+            guard !Self.loginFacts.contains(fact.name) else { return fact }
+            let value = AddressScanner.replacing(in: fact.value, by: key.token)
+            return Fact(name: fact.name, value: Self.cut(value))
+        }
+        return row
     }
 }
 
@@ -76,7 +102,8 @@ extension AuditRow: TableRow {
 
     package func stored(over old: Self?, in entry: EntryStamp) -> Self? {
         var row = self
-        row.storedAt = entry.time
+        // A row whose addresses are hashed later keeps its age.
+        if row.storedAt == .zero { row.storedAt = entry.time }
         return row
     }
 

@@ -18,8 +18,8 @@ package struct PendingSuppression: TableRow {
     var provider: UInt64
     var number: UInt64
     /// Nil: the operator's list.
-    var account: String?
-    var entry: Suppression
+    package var account: String?
+    package var entry: Suppression
 
     static func key(_ provider: UInt64, _ number: UInt64) -> RowKey {
         RowKey(number: provider) + RowKey(number: number)

@@ -47,6 +47,7 @@ extension MailQueue {
         {
             names.append(address)
         }
+        for key in self.addressKeys(of: account) { names.append(key.pseudonym(of: address)) }
         return names
     }
 }

@@ -17,7 +17,7 @@ package struct Suppression: Hashable, Sendable {
     /// Added by refusals, not by an operator.
     package let isAutomatic: Bool
     /// The start of the last refusal, or of the operator's words.
-    package let reason: String
+    package var reason: String
     /// When the address was listed, here or by the provider that it was imported from. `since`
     /// cannot tell that, because queue time stands still during a stall.
     package var listedAt: WallTime?

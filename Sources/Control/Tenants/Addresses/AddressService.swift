@@ -1,0 +1,146 @@
+// AddressService.swift - finds what is kept about one address.
+//
+// Rule      showing and erasing use the same searches, so what is shown is what gets erased.
+// See       AddressErasure; Docs/Guides/PersonalData.md.
+
+package import Cluster
+package import Directories
+import History
+import MailQueue
+import Primitives
+import SMTP
+import Synchronization
+import Tables
+
+package final class AddressService: Sendable {
+    let node: NodeAccess
+    let accounts: ManagedAccounts
+    let history: HistoryService
+    let reports: ReportService
+    /// The log indexes of the requests that this node works on.
+    let running = Mutex<Set<UInt64>>([])
+
+    package init(
+        _ node: NodeAccess, accounts: ManagedAccounts, history: HistoryService,
+        reports: ReportService
+    ) {
+        self.node = node
+        self.accounts = accounts
+        self.history = history
+        self.reports = reports
+    }
+
+    func rows<Row: TableRow>(
+        _ type: Row.Type, prefix: RowKey = RowKey(), limit: Int = .max,
+        where isWanted: (Row) -> Bool = { _ in true }
+    ) async throws -> [Versioned<Row>] {
+        var found: [Versioned<Row>] = []
+        var after: RowKey?
+        repeat {
+            let page = try await self.node.tables.page(
+                type, prefix: prefix, after: after, limit: 1000)
+            found += page.rows.filter { isWanted($0.row) }
+            after = page.next
+        } while after != nil && found.count < limit
+        return Array(found.prefix(limit))
+    }
+
+    func queued(
+        for person: Person, before index: UInt64 = .max, limit: Int = .max,
+        where isWanted: (PersonalMail) -> Bool = { _ in true }
+    ) async throws -> [PersonalMail] {
+        var found: [PersonalMail] = []
+        var cursor = QueueCursor()
+        while !cursor.isDone, found.count < limit {
+            let (some, next) = try await self.node.read { [cursor] queue, _ in
+                var next = cursor
+                let some = queue.mail(of: person, before: index, cursor: &next)
+                return (some, next)
+            }
+            found += some.filter(isWanted)
+            cursor = next
+        }
+        return Array(found.prefix(limit))
+    }
+
+    func kept(for person: Person, limit: Int) async throws -> [QueueID] {
+        try await self.rows(KeptMessage.self, limit: limit) { person.isParty(to: $0.envelope) }
+            .map(\.row.id)
+    }
+
+    /// The newest first.
+    func events(of person: Person, limit: Int) async throws -> [Event] {
+        guard self.node.history != nil else { return [] }
+        var found: [Event] = []
+        for part in try await self.history.ask({ $0.parts }) where found.count < limit {
+            found += try await self.history.ask { store throws(HistoryFault) in
+                try store.events(of: person, in: part, limit: limit)
+            }
+        }
+        return Array(found.prefix(limit))
+    }
+
+    /// The names under which each owner of rows in `table` may have the person.
+    func names(of person: Person, in table: Table) async throws -> [(owner: String, name: String)] {
+        try await self.node.read { queue, _ in
+            var names: [(owner: String, name: String)] = []
+            for owner in table.share == nil ? [""] : queue.tables.owners(in: table)
+            where person.covers(account: owner) {
+                names += queue.storedNames(of: person.address, account: owner).map { (owner, $0) }
+            }
+            return names
+        }
+    }
+
+    func operatorsEntries(for person: Person) async throws -> [Versioned<Suppression>] {
+        var found: [Versioned<Suppression>] = []
+        for (_, name) in try await self.names(of: person, in: Suppression.table) {
+            found += try await self.rows(Suppression.self, prefix: Suppression.key(name))
+        }
+        return found
+    }
+
+    func accountsEntries(for person: Person) async throws -> [Versioned<AccountSuppression>] {
+        var found: [Versioned<AccountSuppression>] = []
+        for (owner, name) in try await self.names(of: person, in: AccountSuppression.table) {
+            let prefix = AccountSuppression.key(owner, name)
+            found += try await self.rows(AccountSuppression.self, prefix: prefix)
+        }
+        return found
+    }
+
+    func rules(for person: Person) async throws -> [String] {
+        try await self.node.read { $0.standingRules(at: $1) }.filter { row in
+            let filter = row.rule.filter
+            return filter.account.map(person.covers) != false
+                && [filter.from ?? "", filter.to ?? ""].contains(where: person.has)
+        }.map { "\($0.id)" }
+    }
+
+    func keptReports(about person: Person) async throws -> [ReportForReview] {
+        var found: [ReportForReview] = []
+        for report in try await self.reports.reportsForReview()
+        where person.covers(account: report.pool) {
+            let content = try await self.node.tables.row(ReportForReviewContent.self, report.key)
+            if person.has(report.recipient) || person.has(report.sender)
+                || person.isMentioned(in: content?.row.bytes ?? [])
+            {
+                found.append(report)
+            }
+        }
+        return found
+    }
+
+    func auditRows(about person: Person, limit: Int = .max) async throws -> [Versioned<AuditRow>] {
+        let key = await self.node.addressKeys(of: AddressKeys.cluster).first
+        let token = key?.token(of: person.address)
+        return try await self.rows(AuditRow.self, limit: limit) { row in
+            let owner = row.facts.first { $0.name == "account" || $0.name == AuditRow.accountFact }
+            return person.covers(account: owner?.value ?? "")
+                && row.facts.contains { fact in
+                    token.map { fact.value.utf8.firstRange(of: $0.utf8) != nil } == true
+                        || person.isMentioned(in: Array(fact.value.utf8))
+                }
+        }
+    }
+}

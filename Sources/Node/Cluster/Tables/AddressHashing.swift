@@ -1,0 +1,52 @@
+// AddressHashing.swift - makes the keys of address hashes, and hashes the audit log's addresses.
+
+package import MailQueue
+import OpenSSL
+import Primitives
+import Tables
+
+extension NodeAccess {
+    /// The key of the owner's new hashes. The first call makes it.
+    package func addressKey(of owner: String, timeout: Duration? = nil) async throws(NodeError)
+        -> AddressKey
+    {
+        if let key = await self.addressKeys(of: owner).first { return key }
+        let new = AddressKeys(AddressKey(Secrets.randomWord(), Secrets.randomWord()), of: owner)
+        var batch = TableBatch()
+        batch.put(new, if: .absent, else: .skip)
+        let result = try await self.propose(.change(batch), timeout: timeout)
+        if let key = await self.addressKeys(of: owner).first { return key }
+        guard case .tables(.applied) = result else { throw await self.error(for: result) }
+        throw .noSuchAccount(owner)
+    }
+
+    package func addressKeys(of owner: String) async -> [AddressKey] {
+        await self.peek { queue, _ in queue.addressKeys(of: owner) }
+    }
+
+    /// Call before these names enter the owner's suppression list. The pseudonyms among them stop
+    /// mail only if the list has their keys.
+    package func learnKeys(in names: [String], of owner: String) async throws(NodeError) {
+        for key in Set(names.compactMap(AddressKey.init(ofPseudonym:))) {
+            if await self.addressKeys(of: owner).contains(key) { continue }
+            try await self.tables.put(AddressKeys(key, of: owner))
+            guard await self.addressKeys(of: owner).contains(key) else {
+                throw .conflict(
+                    "a list takes the erased addresses of at most \(AddressKeys.keysMax) lists")
+            }
+        }
+    }
+
+    /// The details of an audit entry, as they may be stored.
+    package func hashingAddresses(in facts: [String: String]) async -> [String: String] {
+        let hidden = AuditRow.replacingAddresses(in: facts) { _ in "#unknown" }
+        guard hidden != facts, await self.peek({ queue, _ in queue.level }) >= FeatureLevel.erasure
+        else { return facts }
+        do {
+            let key = try await self.addressKey(of: AddressKeys.cluster, timeout: .seconds(10))
+            return AuditRow.replacingAddresses(in: facts, by: key.token)
+        } catch {
+            return hidden  // no change fails because of its audit entry
+        }
+    }
+}

@@ -1,0 +1,148 @@
+// EventStore+Erasing.swift - finds one person's events, and carries out the cluster's erasures.
+//
+// Durable   the file CLUSTER.erased names the log index up to which all erasures are done. It
+//           rises after the files are synced, and falls before an older event is stored.
+// Limits    each call reads or rewrites one segment, since new events wait meanwhile.
+// See       ErasureFilter; Docs/Internals/Storage.md#erasing-an-address.
+
+package import MailQueue
+import Primitives
+import Storage
+
+struct ErasureProgress {
+    struct Pass {
+        var filter: ErasureFilter
+        /// The index of its newest erasure.
+        var last: UInt64
+        var segments: [Segment]
+    }
+
+    /// Ascending by index.
+    var all: [HistoryErasure] = []
+    var done: UInt64 = 0
+    var pass: Pass?
+}
+
+/// Names the events of a segment, even if that is rewritten.
+package struct HistoryPart: Sendable {
+    fileprivate var cluster: ClusterID
+    fileprivate var range: IndexRange
+}
+
+extension EventStore {
+    // MARK: Finding.
+
+    /// The newest first.
+    package var parts: [HistoryPart] {
+        (self.segments.filter { $0.cluster != self.cluster } + self.own).reversed().map {
+            HistoryPart(cluster: $0.cluster, range: IndexRange(after: $0.after, last: $0.last))
+        }
+    }
+
+    /// The events of mail from or to the person, the newest first. Reading stops after the block
+    /// that reaches `limit`.
+    package func events(of person: Person, in part: HistoryPart, limit: Int) throws(HistoryFault)
+        -> [Event]
+    {
+        func isWanted(_ event: Event) -> Bool {
+            let names = [event.address, event.original, event.sender, event.message.author ?? ""]
+            return event.index > part.range.after && event.index <= part.range.last
+                && person.covers(account: event.message.account.name)
+                && names.contains(where: person.has)
+        }
+        return try self.repairing {
+            var found: [Event] = []
+            for segment in self.segments.reversed()
+            where segment.cluster == part.cluster && segment.last > part.range.after
+                && segment.after < part.range.last
+            {
+                try self.reading(segment) {
+                    try segment.visitBlocks(with: person.searchKey.map { [UInt64($0) << 32] }) {
+                        let events = try $0.events(of: part.cluster) { _ in true }
+                        found += events.filter(isWanted).reversed()
+                        return found.count < limit
+                    }
+                }
+            }
+            return found
+        }
+    }
+
+    // MARK: Erasing.
+
+    package var isErasing: Bool { self.erasure.all.last?.index ?? 0 > self.erasure.done }
+
+    /// - Parameter erasures: all that the cluster knows, ascending.
+    package func use(erasures: [HistoryErasure]) { self.erasure.all = erasures }
+
+    /// Takes one step. Returns false if there is none to take now.
+    package func continueErasing() -> Bool {
+        guard let last = self.erasure.all.last?.index, last > self.erasure.done, self.isSettled,
+            self.cluster.raw != 0
+        else { return false }
+        var pass =
+            self.erasure.pass.take()
+            ?? ErasureProgress.Pass(
+                filter: ErasureFilter(self.erasure.all.filter { $0.index > self.erasure.done }),
+                last: last, segments: self.segments)
+        // After a failure, the pass begins again.
+        return self.attempt {
+            guard let segment = pass.segments.popLast() else {
+                for segment in self.segments { try segment.sync() }
+                try self.folder.files.syncDirectory(self.folder.path)
+                try self.write(pass.last, as: "erased")
+                self.erasure.done = pass.last
+                return
+            }
+            if self.segments.contains(where: { $0 === segment }) {
+                guard try self.erase(in: segment, pass.filter) else { return }
+            }
+            self.erasure.pass = pass
+        }
+    }
+
+    /// Returns false if the segment was damaged.
+    private func erase(in segment: Segment, _ filter: ErasureFilter) throws -> Bool {
+        let isFormer = segment.cluster != self.cluster
+        // The last block of an open segment gets its final range.
+        try segment.sync()
+        var changed: Set<IndexRange> = []
+        do {
+            try segment.visitBlocks(with: filter.searchKeys) { block in
+                if try filter.entries(of: block, isFormer: isFormer) != block.entries {
+                    changed.insert(block.range)
+                }
+                return true
+            }
+        } catch let error where Self.isDamage(error) {
+            self.repair(segment, after: error)
+            return false
+        }
+        guard !changed.isEmpty else { return true }
+        try self.rewrite(segment) {
+            changed.contains($0.range) ? try filter.entries(of: $0, isFormer: isFormer) : $0.entries
+        }
+        return self.isSettled
+    }
+
+    /// Call before events above `index` are stored. They may be from a peer that has not erased.
+    func reopenErasures(after index: UInt64) throws(FileFault) {
+        if index < self.erasure.pass?.last ?? 0 { self.erasure.pass = nil }
+        guard index < self.erasure.done else { return }
+        try self.write(index, as: "erased")
+        self.erasure.done = index
+    }
+}
+
+extension Segment {
+    /// From new to old, until `body` returns false.
+    ///
+    /// - Parameter keys: nil for all blocks.
+    fileprivate func visitBlocks(with keys: [UInt64]?, _ body: (Block) throws -> Bool) throws {
+        let wanted = try keys.map { try self.find($0) }
+        let table = wanted?.isEmpty == true ? [] : try self.table()
+        for number in table.indices.reversed() where wanted?.contains(number) != false {
+            guard try body(try self.block(number, of: table)) else { return }
+        }
+    }
+}

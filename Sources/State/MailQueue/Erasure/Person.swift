@@ -1,0 +1,71 @@
+// Person.swift - the address that `address show` and `address erase` are about.
+//
+// Never     depends on the runtime's Unicode version where `apply` calls it.
+
+import Primitives
+package import SMTP
+
+package struct Person: Hashable, Sendable {
+    /// Stands where an erased address was, in mail of others.
+    package static let placeholder = "erased@erased.invalid"
+
+    package let address: String
+    /// In lower case. Nil: all mail.
+    package let account: String?
+    private let folded: [UInt8]
+
+    package init(_ address: String, account: String?) {
+        self.address = address
+        self.account = account == "" ? nil : account
+        self.folded = Array(Suppression.folded(address).utf8)
+    }
+
+    /// Other addresses have spellings that no index brings together.
+    package var isASCII: Bool { self.address.utf8.allSatisfy { $0 < 0x80 } }
+
+    package func has(_ address: String) -> Bool {
+        Suppression.folded(address).utf8.elementsEqual(self.folded)
+    }
+
+    package func covers(account name: String) -> Bool {
+        self.account == nil || self.account == name.lowercased()
+    }
+
+    package func receives(as recipient: Recipient) -> Bool {
+        self.has(recipient.address) || recipient.original.map(self.has) == true
+    }
+
+    package func hasSent(_ envelope: Envelope) -> Bool {
+        self.has(envelope.sender) || envelope.facts[text: .author].map(self.has) == true
+    }
+
+    package func isParty(to envelope: Envelope) -> Bool {
+        self.covers(account: envelope.facts[text: .account] ?? "")
+            && (self.hasSent(envelope) || envelope.recipients.contains(where: self.receives))
+    }
+
+    package func isMentioned(in text: [UInt8]) -> Bool {
+        AddressScanner.addresses(in: text).contains { found in
+            // In `to=jo@example.org`, the start could be a part of the address too.
+            let last = found.address.split { "=/?&".contains($0) }.last
+            return self.has(found.address) || last.map { self.has(String($0)) } == true
+        }
+    }
+
+    /// Overwrites the address, and keeps the length.
+    func masked(_ text: [UInt8]) -> [UInt8] {
+        var text = text
+        for range in text.map(Syntax.lower).ranges(of: Suppression.name(self.address)) {
+            for index in range { text[index] = UInt8(ascii: "x") }
+        }
+        return text
+    }
+
+    func masked(_ reply: Reply) -> Reply {
+        var masked = reply
+        masked.lines = reply.lines.map {
+            String(decoding: self.masked(Array($0.utf8)), as: UTF8.self)
+        }
+        return masked
+    }
+}

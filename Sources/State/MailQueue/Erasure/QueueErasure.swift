@@ -1,0 +1,171 @@
+// QueueErasure.swift - the command `erase`: takes one address out of queued mail.
+//
+// Order     a recipient is dropped first, and loses its address once no lease can need that. So the
+//           proposer repeats the command until the message no longer has the address.
+// Never     changes another recipient, or a body.
+// See       Docs/Internals/Storage.md#erasing-an-address.
+
+package import Primitives
+import SMTP
+import Tables
+
+package struct ErasureStep: Hashable, Sendable {
+    package static let messagesMax = 64
+
+    let address: String
+    private(set) var messages: [QueueID]
+    /// The last step has it.
+    let history: HistoryErasure?
+
+    package init(_ address: String, messages: [QueueID] = [], history: HistoryErasure? = nil) {
+        self.address = address
+        self.messages = messages
+        self.history = history
+    }
+
+    func encode(into writer: inout ByteWriter) {
+        writer.string(self.address)
+        writer.optional(self.history) { $1.encode(into: &$0) }
+        writer.varint(self.messages.count)
+        for id in self.messages { id.encode(into: &writer) }
+    }
+
+    init(from reader: inout ByteReader) throws(CodecError) {
+        self.address = try reader.string()
+        self.history = try reader.optional { r throws(CodecError) in try HistoryErasure(from: &r) }
+        self.messages = []
+        for _ in 0..<(try reader.count(atMost: Self.messagesMax)) {
+            self.messages.append(try QueueID(from: &reader))
+        }
+    }
+}
+
+/// A queued message from or to a person.
+package struct PersonalMail: Equatable, Sendable {
+    package var id: QueueID
+    package var account: String?
+    package var sender: String
+    package var acceptedAt: WallTime
+    package var isRecipient: Bool
+    /// Other recipients that have not ended.
+    package var others: Int
+}
+
+extension MailQueue {
+    /// Looks at the next messages that were enqueued before `index`, and advances `cursor`.
+    package func mail(of person: Person, before index: UInt64, cursor: inout QueueCursor)
+        -> [PersonalMail]
+    {
+        var found: [PersonalMail] = []
+        self.walk(QueueFilter(), &cursor, steps: 1000) { slot in
+            let row = self.messages[slot]
+            let head = row.contents
+            guard row.order < index, person.isParty(to: head.envelope) else { return true }
+            let isOwn = head.envelope.recipients.map(person.receives)
+            found.append(
+                PersonalMail(
+                    id: row.queueID, account: head.envelope.facts[text: .account],
+                    sender: head.envelope.sender, acceptedAt: head.acceptedAt,
+                    isRecipient: isOwn.contains(true),
+                    others: isOwn.indices.count { !isOwn[$0] && row.status($0) == .pending }))
+            return true
+        }
+        return found
+    }
+
+    mutating func erase(_ step: ErasureStep, _ effects: inout [Effect]) -> CommandResult {
+        let person = Person(step.address, account: nil)
+        for id in step.messages { self.erase(person, in: id, &effects) }
+        guard var row = step.history else { return .done }
+        self.maskSharedReplies(person)
+        row.index = self.applied
+        row.madeAt = self.time
+        self.tables.put(row, ignoringLimit: true)
+        return .done
+    }
+
+    private mutating func erase(_ person: Person, in id: QueueID, _ effects: inout [Effect]) {
+        let slot = self.queueIDs.find(id, in: self.messages)
+        guard slot != Slot.none else { return }
+        var envelope = self.messages[slot].contents.envelope
+        let own = envelope.recipients.indices.filter {
+            person.receives(as: envelope.recipients[$0])
+        }
+        guard !own.isEmpty else { return }
+        // An attempt that is under way must cause no report either.
+        for index in own { envelope.recipients[index].notify = .never }
+        envelope.facts[bytes: .keepsContent] = nil
+        self.rewrite(slot, with: envelope)
+        let isInLeasedReport = self.removeReportLines(of: person, from: slot)
+        let pending = own.filter { self.messages[slot].status($0) == .pending }
+        let drops = pending.map { index in
+            QueueAction(
+                verb: .drop,
+                deliveries: [
+                    DeliveryID(message: id, index: self.messages[slot].delivery(of: index))
+                ],
+                reason: "erased", by: "address erase",
+                parts: [QueueAction.Part(index: 0, recipients: [UInt16(index)])])
+        }
+        for drop in drops { _ = self.administer(drop, from: .none, &effects) }
+        if drops.isEmpty { self.finishIfDone(slot, &effects) }
+        guard self.queueIDs.find(id, in: self.messages) == slot, !isInLeasedReport else { return }
+        for index in own where self.messages[slot].status(index) != .pending {
+            envelope.recipients[index] = Recipient(address: Person.placeholder, notify: .never)
+        }
+        self.rewrite(slot, with: envelope)
+    }
+
+    /// - Returns: whether a report that is being written has such a line. It stays as it is.
+    private mutating func removeReportLines(of person: Person, from slot: UInt32) -> Bool {
+        var isLeased = false
+        for (index, report) in self.messages[slot].reports.enumerated().reversed() {
+            let others = report.content.lines.filter { !person.receives(as: $0.recipient) }
+            guard others.count < report.content.lineCount else { continue }
+            guard report.session == .none else {
+                isLeased = true
+                continue
+            }
+            let rest = PackedReport(OwedReport(lines: others, kind: report.content.kind))
+            self.reportBytes += rest.byteCount - report.content.byteCount
+            self.messages[slot].reports[index].content = rest
+            guard others.isEmpty else { continue }
+            self.messages[slot].reports.remove(at: index)
+            self.sums.reports -= 1
+        }
+        return isLeased
+    }
+
+    /// The envelope must have as many recipients as before.
+    private mutating func rewrite(_ slot: UInt32, with envelope: Envelope) {
+        self.touch(slot)
+        let row = self.messages[slot]
+        var head = row.head
+        head.envelope = envelope
+        var writer = ByteWriter()
+        writer.bytes += row.blob[..<row.staticStart]
+        StaticPart.encode(head, into: &writer)
+        self.messages.blobBytes += writer.count - row.blob.count
+        self.messages[slot].blob = writer.bytes
+        self.events.forgetOffsets()
+    }
+
+    /// The reply that has slowed a site or suspended a destination may name its recipient.
+    private mutating func maskSharedReplies(_ person: Person) {
+        for old in self.pace.records {
+            var record = old
+            record.reason = old.reason.map { person.masked($0) }
+            record.state = person.masked(old.state)
+            if record != old { _ = self.setPace(record) }
+        }
+        for slot in self.destinations.slots {
+            let old = self.destinations[slot].reason
+            guard var verdict = self.verdicts[old], person.masked(verdict.reply) != verdict.reply
+            else { continue }
+            verdict.reply = person.masked(verdict.reply)
+            let new = self.verdicts.retain(verdict)
+            self.destinations[slot].reason = new
+            self.verdicts.release(old)
+        }
+    }
+}

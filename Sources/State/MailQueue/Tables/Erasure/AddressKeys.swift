@@ -1,0 +1,119 @@
+// AddressKeys.swift - the table of the keys with which addresses are hashed.
+//
+// Why       they are neither sealed nor ever replaced: without its key, an erased person's entry
+//           would stop no mail.
+// See       Docs/Internals/Storage.md#erasing-an-address.
+
+package import Primitives
+package import Tables
+
+package struct AddressKey: Hashable, Sendable {
+    private static let suffix = ".erased.invalid"
+
+    private let first: UInt64
+    private let second: UInt64
+
+    package init(_ first: UInt64, _ second: UInt64) {
+        self.first = first
+        self.second = second
+    }
+
+    /// Nil for an ordinary address.
+    package init?(ofPseudonym name: String) {
+        guard name.utf8.count == 65 + Self.suffix.utf8.count,
+            name.lowercased().hasSuffix(Self.suffix), name.dropFirst(32).first == "@",
+            let first = UInt64(name.dropFirst(33).prefix(16), radix: 16),
+            let second = UInt64(name.dropFirst(49).prefix(16), radix: 16)
+        else { return nil }
+        self.init(first, second)
+    }
+
+    /// Equal for all spellings that a suppression list takes as one.
+    package func hash(of address: String) -> UInt64 { self.sipHash(address).first }
+
+    /// Takes the address's place in a suppression list. It has the form of an address and names
+    /// its key, so an export works in another list or cluster.
+    package func pseudonym(of address: String) -> String {
+        let hash = self.sipHash(address)
+        return Self.hex(hash.first) + Self.hex(hash.second) + "@" + Self.hex(self.first)
+            + Self.hex(self.second) + Self.suffix
+    }
+
+    /// Takes the address's place in the audit log. Quoting does not count, since JSON adds its own.
+    package func token(of address: String) -> String {
+        "#" + Self.hex(self.hash(of: address.filter { $0 != "\"" && $0 != "\\" }))
+    }
+
+    private func sipHash(_ address: String) -> SipHash {
+        SipHash(Array(Suppression.folded(address).utf8), HashSecret(self.first, self.second))
+    }
+
+    private static func hex(_ word: UInt64) -> String {
+        let digits = String(word, radix: 16)
+        return String(repeating: "0", count: 16 - digits.utf8.count) + digits
+    }
+
+    func encode(into writer: inout ByteWriter) {
+        writer.u64(self.first)
+        writer.u64(self.second)
+    }
+
+    init(from reader: inout ByteReader) throws(CodecError) {
+        self.init(try reader.u64(), try reader.u64())
+    }
+}
+
+package struct AddressKeys: TableRow {
+    package static let table = Table(
+        id: 80, name: "keys of address hashes", level: FeatureLevel.erasure, rowsMax: 100_000,
+        kind: .resident(bytesMax: 32 << 20), backup: .included)
+    /// Each key costs a hash for every recipient of its account.
+    package static let keysMax = 8
+    /// Owns the key of the audit log and the history, which no listing shows. No account has this
+    /// name.
+    package static let cluster = "*"
+
+    /// An account's name; empty for the operator's list and for mail without an account.
+    let owner: String
+    /// The first makes new hashes. The others have come with imports.
+    private(set) var keys: [AddressKey]
+
+    package init(_ key: AddressKey, of owner: String) {
+        self.owner = owner
+        self.keys = [key]
+    }
+
+    package var key: RowKey { RowKey(self.owner) }
+
+    /// Keys are only added.
+    package func stored(over old: Self?, in entry: EntryStamp) -> Self? {
+        guard var row = old else { return self }
+        let added = self.keys.filter { !row.keys.contains($0) }
+        row.keys = Array((row.keys + added).prefix(Self.keysMax))
+        return row
+    }
+
+    package func encode(into writer: inout ByteWriter) {
+        writer.varint(self.keys.count)
+        for key in self.keys { key.encode(into: &writer) }
+    }
+
+    package init(key: inout KeyReader, from reader: inout ByteReader) throws(CodecError) {
+        self.owner = try key.text()
+        self.keys = []
+        for _ in 0..<(try reader.count(atMost: Self.keysMax)) {
+            self.keys.append(try AddressKey(from: &reader))
+        }
+    }
+
+    package static func sample(_ number: Int, _ generator: inout Generator) -> Self {
+        Self(AddressKey(1, UInt64(generator.below(1000))), of: "sample \(number)")
+    }
+}
+
+extension MailQueue {
+    package func addressKeys(of owner: String) -> [AddressKey] {
+        guard self.tables.count(of: AddressKeys.table) > 0 else { return [] }
+        return self.tables.row(AddressKeys.self, RowKey(owner), at: self.time)?.keys ?? []
+    }
+}

@@ -1,0 +1,65 @@
+// HistoryErasure.swift - the table that tells each node whose events to remove from its history.
+//
+// Why       the history is no part of the state. A node that returns by a snapshot never sees the
+//           log entry, but it gets this row.
+// Never     holds the address.
+
+package import Primitives
+package import Tables
+
+package struct HistoryErasure: Hashable, Sendable {
+    /// Events up to this log index are meant, and all from before a recovery.
+    package var index: UInt64 = 0
+    var madeAt = QueueTime.zero
+    package let addressKey: AddressKey
+    package let hash: UInt64
+    /// In lower case; empty for all mail.
+    package let account: String
+    /// What the history's index knows the address by. Nil: all events must be read.
+    package let searchKey: UInt32?
+
+    package init(_ person: Person, key: AddressKey, searchKey: UInt32?) {
+        self.addressKey = key
+        self.hash = key.hash(of: person.address)
+        self.account = person.account ?? ""
+        self.searchKey = searchKey
+    }
+
+    init(from reader: inout ByteReader) throws(CodecError) {
+        self.madeAt = try reader.time()
+        self.addressKey = try AddressKey(from: &reader)
+        self.hash = try reader.u64()
+        self.account = try reader.string(atMost: 256)
+        self.searchKey = try reader.optional { r throws(CodecError) in try r.u32() }
+    }
+}
+
+extension HistoryErasure: TableRow {
+    package static let table = Table(
+        id: 82, name: "erasures", level: FeatureLevel.erasure, rowsMax: 100_000,
+        kind: .resident(bytesMax: 64 << 20), expires: true, backup: .omitted)
+
+    package var key: RowKey { RowKey(number: self.index) }
+    package var expiry: QueueTime? { self.madeAt + AuditRow.lifetime }
+    package var evictionOrder: QueueTime? { self.madeAt }
+
+    package func encode(into writer: inout ByteWriter) {
+        writer.time(self.madeAt)
+        self.addressKey.encode(into: &writer)
+        writer.u64(self.hash)
+        writer.string(self.account)
+        writer.optional(self.searchKey) { $0.u32($1) }
+    }
+
+    package init(key: inout KeyReader, from reader: inout ByteReader) throws(CodecError) {
+        try self.init(from: &reader)
+        self.index = try key.number()
+    }
+
+    package static func sample(_ number: Int, _ generator: inout Generator) -> Self {
+        let person = Person("\(generator.below(1000))@sample.invalid", account: nil)
+        var row = Self(person, key: AddressKey(1, 2), searchKey: 3)
+        row.index = UInt64(number)
+        return row
+    }
+}

@@ -1,0 +1,1 @@
+"""Showing and erasing one address, as Docs/Guides/PersonalData.md describes it."""

@@ -1,0 +1,216 @@
+"""Erases an address on real nodes, and searches their files for it."""
+
+import contextlib
+import json
+import shutil
+import threading
+
+from kit.messages import STRANGER
+from kit.next_host import Session
+from kit.node import Node, start_all
+from kit.rig import Rig
+from kit.smtp_client import Client
+from kit.system import PATIENCE_SECONDS, in_background, run, wait_for
+from operators.seal.search import contents
+
+DANA, OTHER = "dana.quixley@far.test", "other@far.test"
+LISTS = ("queued", "kept", "events", "suppressions", "reports", "audit")
+SCRUBBED = "deleted text is scrubbed from the disk"
+
+
+class ErasureRig(Rig):
+    def configure(self, relay: Node) -> None:
+        relay.add_api()
+        relay.settings["history"] = {"subjects": True, "keep_content": "1d"}
+        relay.settings["suppression"] = {"enabled": True}
+        relay.settings["feedback"] = {"domain": "bounces.example.com"}
+
+
+def places(node: Node, text: str = "quixley") -> set[str]:
+    """The parts of the data directory that have the text, in any letter case."""
+    found = set()
+    for file in node.data.rglob("*"):
+        with contextlib.suppress(FileNotFoundError, IsADirectoryError):
+            if any(text.encode() in part.lower() for part in contents(file.read_bytes())):
+                found.add(file.relative_to(node.data).parts[0].split(".")[0])
+    return found
+
+
+def wait_for_scrub(*nodes: Node) -> None:
+    """The second one that ends from now on has also begun after now."""
+    counts = {node: len(node.logged(SCRUBBED)) for node in nodes}
+    wait_for("two scrubs", lambda: all(
+        len(node.logged(SCRUBBED)) >= count + 2 for node, count in counts.items()))
+
+
+def kinds(node: Node, options: str = "") -> list[str]:
+    shown = node.ask(f"address show {DANA} {options}")
+    return [name for name in (*LISTS, "erasing") if shown[name]]
+
+
+def erase(node: Node, options: str = "") -> dict:
+    answer = node.ask(f"address erase {DANA.upper()} --yes {options}")
+    wait_for("the erasure", lambda: set(kinds(node, options)) <= {"suppressions", "audit"})
+    return answer
+
+
+def test_three_nodes(rig: ErasureRig) -> None:
+    """Node c misses the erasure, and returns by a snapshot."""
+    rig.cluster()
+    rig.start()
+    a, b, c = rig.relays
+    a.send(DANA, header=f"To: {DANA}\r\nSubject: For Mrs Quixley", body="Dear Quixley\r\n" * 9000)
+    mail = rig.arrived(DANA)
+    rig.wait_until_empty()
+    with Client(a.port, STRANGER) as client:
+        rig.accepted(client.submit(f"From: {DANA}\r\n\r\nPlease stop.\r\n".encode(),
+                                   "complaints@bounces.example.com", sender=DANA))
+    rig.check("the address in the mail", DANA.encode() in mail.content)
+    rig.host.replies |= {DANA: f"452 4.2.2 <{DANA}> is full", OTHER: "452 4.2.2 full"}
+    shared = b.send(DANA, OTHER, body="For both.")
+    c.send(DANA, body="Dear Quixley")
+    wait_for("deferrals", lambda: len({one["id"] for one in a.events(to=DANA)
+                                       if one["event"] == "deferred"}) == 2)
+    a.ask(f"suppress add {DANA} --list news --reason Quixley")
+    wait_for("all kinds of data", lambda: kinds(c) == list(LISTS))
+    c.stop()
+    rig.equal("the places before", places(c), {"journal", "history", "queue"})
+    wait_for("the address on each disk", lambda: all(
+        places(node) >= {"journal", "history"} for node in (a, b)))
+
+    answer = erase(a)
+    rig.equal("the mail for others", [one["id"] for one in answer["still_queued"]], [shared])
+    rig.check("c to be named", "c" in answer["nodes_behind"], answer)
+    # After a restart, a and b have no log before their checkpoints.
+    for node in rig.relays:
+        node.settings["history"]["scrub_within"] = "4s"
+    for node in (a, b):
+        node.stop()
+    start_all([a, b])
+    c.start()
+    c.daemon.wait_for_line("a snapshot of the leader is installed")
+    for node in rig.relays:
+        # This waits until the node has fetched the events that it lacks.
+        rig.check("the other recipient's events", node.events(to=OTHER))
+    wait_for("only hashes", lambda: all(
+        kinds(node) == ["suppressions", "audit"] for node in rig.relays))
+    wait_for_scrub(a, b, c)
+    for node in rig.relays:
+        node.kill()
+    rig.equal("the places after", [places(node) for node in rig.relays], [set()] * 3)
+
+    rig.host.replies.clear()
+    rig.start()
+    a.run("queue", "retry", "--all", "--yes")
+    rig.equal("the other's mail", rig.arrived(OTHER).body, b"For both.\r\n")
+    rig.wait_until_empty()
+    rig.equal("Dana's messages", {one.body for one in rig.host.arrivals if DANA in one.recipients},
+              {mail.body})
+
+
+def test_kill_in_the_midst(rig: ErasureRig) -> None:
+    """An attempt under way keeps the erasure from ending before the kill."""
+    asked, released = threading.Event(), threading.Event()
+    rig.callback(released.set)
+
+    def script(stage: str, _: Session) -> str | None:
+        if stage != "dot":
+            return None
+        asked.set()
+        released.wait(4 * PATIENCE_SECONDS)
+        return "451 4.3.0 later"
+
+    rig.host.script = script
+    rig.cluster()
+    for node in rig.relays:
+        node.settings["history"]["scrub_within"] = "4s"
+    rig.start()
+    a, b, _ = rig.relays
+    b.send(DANA)
+    wait_for("the attempt", asked.is_set)
+    in_background(a.call, f"address erase {DANA} --yes")
+    wait_for("its beginning", lambda: "erasing" in kinds(b))
+    a.kill()
+    rig.check("the address on the dead node", places(a))
+    released.set()
+    wait_for("the leader to finish", lambda: kinds(b) == ["audit"])
+    a.start()
+    wait_for("the node to catch up", lambda: kinds(a) == ["audit"])
+    wait_for("clean disks", lambda: not any(map(places, rig.relays)))
+
+
+def test_delivered_text_leaves_an_idle_node(rig: Rig) -> None:
+    node = rig.relay
+    rig.start()
+    node.send(OTHER, body="Dear Quixley\r\n" * 100)
+    rig.arrived(OTHER)
+    rig.wait_until_empty()
+    rig.equal("the places before", places(node), {"journal"})
+    node.settings["history"] = {"scrub_within": "2s"}
+    node.reload()
+    wait_for_scrub(node)
+    rig.equal("the places after", places(node), set())
+
+
+def test_hashes_stop_mail(rig: ErasureRig) -> None:
+    node = rig.relay
+    rig.start()
+    shop, club, heir = map(rig.customer, ("shop", "club", "heir"))
+    rig.expect_mail(DANA)
+
+    def is_stopped(app) -> bool:
+        answer = app.request("/v1/messages", {
+            "from": f"app@{app.account}.test", "to": [DANA], "text": "Hi."})
+        rig.wait_until_empty()
+        return "suppressed" in [one["event"] for one in node.events(id=answer.id)]
+
+    for app in (shop, club):
+        rig.check("mail at first", not is_stopped(app))
+        node.command("suppress", "add", DANA, "--account", app.account)
+    rig.equal("without --yes", node.run("address", "erase", DANA).returncode, 77)
+    erase(node, "--account shop")
+    rig.equal("the other account's data", kinds(node, "--account club"),
+              ["kept", "events", "suppressions", "audit"])
+    exported = node.command("suppress", "export", "--account", "shop")
+    rig.check("no address in the export", "quixley" not in exported, exported)
+    (rig.folder / "list.csv").write_text(exported)
+    node.command("suppress", "import", str(rig.folder / "list.csv"), "--account", "heir")
+    node.command("seal", "rotate")
+    rig.equal("who is stopped", [is_stopped(app) for app in (shop, club, heir)], [True] * 3)
+    node.command("suppress", "remove", DANA, "--account", "heir")
+    rig.check("mail after a removal", not is_stopped(heir))
+
+    node.command("suppress", "add", DANA)
+    erase(node)
+    backup = rig.folder / "backup"
+    node.command("backup", "save", str(backup))
+    rig.check("no address in a new backup",
+              not any(b"quixley" in part.lower() for part in contents(backup.read_bytes())))
+    node.stop()
+    shutil.rmtree(node.data)
+    run(rig.folder, rig.program, "backup", "restore", str(backup), "--yes", "--config",
+        str(node.path))
+    node.start()
+    rig.refused(node.inject(DANA), 400, "suppression list")
+    rig.equal("the entries after a restore", [
+        (one["account"], one["hashed"]) for one in node.ask(f"address show {DANA}")["suppressions"]
+    ], [(None, True), ("club", True), ("shop", True)])
+
+
+def test_audit_and_lookup(rig: ErasureRig) -> None:
+    node = rig.relay
+    rig.start()
+    node.command("suppress", "add", DANA, "--list", "weekly")
+    hint = node.run("suppress", "list", DANA).stderr.split("`")[1]
+    rig.check("the entry, by the hint", "weekly" in node.call(hint).stdout, hint)
+    node.command("suppress", "remove", DANA, "--list", "weekly")
+    node.command("suppress", "add", "Jörg@bücher.test")
+    log = json.dumps(node.ask("audit"))
+    rig.check("no address in the audit log", "@" not in log, log)
+    rig.equal("entries by address", [
+        len(node.ask(f"audit {text}")["entries"])
+        for text in (DANA.upper(), "JÖRG@xn--bcher-kva.test", OTHER)], [2, 1, 0])
+    rig.refused(node.request("/v1/address/erase", {"address": "*@far.test"}), 400, "address")
+    rig.refused(node.request("/v1/address/erase", {"address": DANA, "account": ""}), 400, "account")
+    rig.equal("an unknown account",
+              node.call(f"address erase {DANA} --account none --yes").returncode, 66)

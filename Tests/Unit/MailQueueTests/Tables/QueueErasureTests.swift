@@ -1,0 +1,72 @@
+// QueueErasureTests.swift - one recipient leaves a message; addresses become hashes.
+
+import Primitives
+import SMTP
+import Testing
+
+@testable import MailQueue
+
+@Suite("Erasing from the queue")
+struct QueueErasureTests {
+    private static let dana = "Dana@there.example"
+    private let rig = Rig()
+
+    /// Returns the message's recipients afterwards.
+    private func erase(_ id: QueueID) throws -> [String]? {
+        self.rig.apply(Command(.erase(ErasureStep("dana@there.example", messages: [id]))))
+        var again = try self.rig.afterRestart()
+        let (fault, hash) = (self.rig.queue.audit(), again.stateHash())
+        #expect(fault == nil && hash == self.rig.hash())
+        return self.rig.queue.envelope(id)?.recipients.map(\.address)
+    }
+
+    @Test func `waiting mail loses only that recipient`() throws {
+        let a = self.rig.open("a", credit: 0)
+        let shared = self.rig.enqueue(a, to: [Self.dana, "b@there.example", "DANA@there.example"])
+        let own = self.rig.enqueue(a, to: [Self.dana])
+        #expect(
+            try self.erase(shared) == [Person.placeholder, "b@there.example", Person.placeholder])
+        #expect(try self.erase(own) == nil)
+        #expect(self.rig.counts.recipients == 1 && self.rig.counts.reportsOwed == 0)
+    }
+
+    @Test(arguments: [Verdict.Kind.failed, .deferred, .delivered])
+    func `a lease keeps its address, and causes no report`(kind: Verdict.Kind) throws {
+        let a = self.rig.open("a")
+        let id = self.rig.enqueue(a, to: [Self.dana, "b@other.example"])
+        #expect(try self.erase(id) == [Self.dana, "b@other.example"])
+        self.rig.settle(a, id, kind)
+        #expect(self.rig.counts.recipients == 1 && self.rig.counts.reportsOwed == 0)
+        #expect(try self.erase(id) == [Person.placeholder, "b@other.example"])
+    }
+
+    @Test(arguments: [1, 2])
+    func `an owed report keeps the lines of others`(failures: Int) throws {
+        let a = self.rig.open("a")
+        let id = self.rig.enqueue(a, to: [Self.dana, "b@other.example", "c@third.example"])
+        for index in 0..<UInt16(failures) {
+            self.rig.settle(a, id, .failed, delivery: index, recipients: [index])
+        }
+        _ = try self.erase(id)
+        let named = self.rig.reports(id).map { $0.lines.map(\.recipient.address) }
+        #expect(named == (failures == 1 ? [] : [["b@other.example"]]))
+    }
+
+    @Test func `a pseudonym names its key, and is the same for each spelling`() {
+        let key = AddressKey(1, .max)
+        let name = key.pseudonym(of: "jörg@x.example")
+        #expect(name == key.pseudonym(of: "JO\u{308}RG@x.example"))
+        #expect(name.prefix(32) != AddressKey(2, .max).pseudonym(of: "jörg@x.example").prefix(32))
+        #expect(AddressKey(ofPseudonym: name) == key && Path.pastedAddress(name) == name)
+    }
+
+    @Test(arguments: [
+        (#"{"to":["a+b@x.example","c@x.example"]}"#, #"{"to":["X","X"]}"#),
+        (#"["\"a b\"@x.example"]"#, #"["X"]"#),
+        ("Ask 'o'neil@x.example', or <ö@[127.0.0.1]>, or a@b.", "Ask 'X', or <X>, or X."),
+        (#"{"from":"@x.example"} *@x.example @ a@"#, #"{"from":"@x.example"} *@x.example @ a@"#),
+    ])
+    func `addresses are found in text`(text: String, expected: String) {
+        #expect(AddressScanner.replacing(in: text) { _ in "X" } == expected)
+    }
+}
