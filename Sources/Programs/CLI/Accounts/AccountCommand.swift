@@ -54,7 +54,7 @@ struct AccountLimitOptions: ParsableArguments {
     var subjects: Bool?
     @Option(help: "How long its content is kept, such as 7d; or none.") var keepContent: String?
     @Option(help: "The most content that is kept, such as 1GB.") var keepContentBytes: String?
-    @Option(help: "The platform that it belongs to; \"\": none.") var platform: String?
+    @Option(help: "The platform that it belongs to; '': none.") var platform: String?
 
     func validate() throws {
         if let text = self.maxQueuedBytes, Quantity.bytes(text) == nil, Int(text) == nil {

@@ -108,7 +108,7 @@ package struct DevOptions: ParsableArguments {
         via = "discard"
 
         [dkim]
-        \(Settings.line("keys", data + "/etc"))
+        \(Settings.line("keys", data + "/dkim/{domain}/{selector}.pem"))
         check_dns = false
 
         [history]

@@ -14,10 +14,11 @@ OPEN = "getLiveness getReadiness headLiveness headReadiness getOpenAPI showCalle
 # For support, and for a platform within one of its accounts.
 BOTH = """
     listEvents traceMessages searchMail showStats listQueue showMessage getMessageContent
-    getQueueSummary listDomains showDomain listWebhooks showWebhook listWebhookAttempts
-    listSuppressions removeSuppressions""".split()
+    summarizeQueue listDomains showDomain listWebhooks showWebhook listWebhookAttempts
+    listSuppressions removeSuppressions getMessage listKeptMessages showContent getRawMessage
+    getMessagePart resendMessage""".split()
 # Only for support without an account.
-SUPPORT = "listReports showReport".split()
+SUPPORT = "listReports showReport showAddress".split()
 # Only for a platform, within one of its accounts.
 PLATFORM = """
     sendMessage sendBatch sendFromCommand cancelMessage showOwnAccount holdMail releaseMail
@@ -34,7 +35,8 @@ NEITHER = """
     listProblems runChecks createJoinToken revokeJoinTokens showConfig showEffectiveConfig
     listConfigVersions compareConfigVersions exportConfig applyConfig rollBackConfig adoptConfig
     listAudit getBackup dropDelivered getSeal exportSealKeys importSealKeys rotateSealKey
-    resetSealKey""".split()
+    resetSealKey drainNode undrainNode removeNode transferLeader promoteNode demoteNode
+    finalizeUpgrade clearKeptMessages eraseAddress""".split()
 
 
 class World:
@@ -52,13 +54,15 @@ class World:
         self.operations = {one["operationId"]: (method, path, one)
                            for method, path, one in operations(self.node.admin)}
         listed = OPEN + BOTH + SUPPORT + PLATFORM + ACCOUNTS + NEITHER
-        assert not set(listed) ^ set(self.operations), "name each endpoint in one list above"
+        unlisted = set(listed) ^ set(self.operations)
+        assert not unlisted, "name each endpoint in one list above"
 
     def requests(self, name: str, value: str,
                  account: str) -> Iterator[tuple[str, str, Table | None]]:
         method, path, operation = self.operations[name]
+        path = path.replace("{part}", "1")
         for target, body, _ in variants(method, path, operation, value, account, self.schemas):
-            yield method, target, body
+            yield method, "/v1/trace?q=x" if target == "/v1/trace" else target, body
 
     def check_closed(self, key: Key, allowed: list[str], account: str = "") -> None:
         for name in sorted(self.operations.keys() - {*allowed, *OPEN}):
@@ -109,11 +113,10 @@ def test_platform(rig: RoleRig) -> None:
     for account in ("", "shop"):
         world.check_closed(mall, BOTH + PLATFORM + ACCOUNTS, account)
     for name in BOTH + PLATFORM:
-        asked = next(world.requests(name, "1-1", ""))
         for account in ("", "rival", "plain", "filed", "nobody"):
             with rig.case(f"{name} for {account!r}"):
-                answer = mall.call(*asked, account)
-                rig.check("a refusal", answer.status in (400, 404), answer.text)
+                answer = mall.call(*next(world.requests(name, "1-1", "")), account)
+                rig.refused(answer, *(404, "no_such_account") if account else (400, "one account"))
     mall.address = rig.relay.api
     world.check_foreign(mall, BOTH + PLATFORM, "shop")
     world.check_foreign(mall, ACCOUNTS)
