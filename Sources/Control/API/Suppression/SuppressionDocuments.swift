@@ -18,7 +18,7 @@ package struct SuppressionQuery: Document {
     package mutating func visitMembers(_ visitor: inout MemberVisitor) {
         visitor.visitIfPresent("account", &self.account, SuppressionRequest.accountText)
         visitor.visitIfPresent(
-            "list", &self.list, "Only entries for this list; `*`: for all lists.")
+            "list", &self.list, "Only entries for this list; `*` and `**` count as lists.")
         visitor.visitIfPresent("cause", &self.cause, "Only an account's entries with this cause.")
         visitor.visitIfPresent("address", &self.address, "Only this address.")
         visitor.visitIfPresent(

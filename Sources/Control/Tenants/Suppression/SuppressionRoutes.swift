@@ -218,7 +218,7 @@ extension SuppressionRequest {
 
 private func parseScope(_ list: String) throws(APIError) -> SuppressionScope {
     guard let scope = SuppressionScope(text: list), scope != .allMail else {
-        throw .invalid("list takes \(MailList.rule), or * for all lists")
+        throw .invalid("list takes \(MailList.rule), or * or **")
     }
     return scope
 }

@@ -21,7 +21,7 @@ package struct SuppressCommand: ParsableCommand {
 /// Which suppression list a command is about, and which part of it.
 struct SuppressionOptions: ParsableArguments {
     @Option(help: "This account's list instead of the operator's.") var account: String?
-    @Option(help: "Entries that stop only the mail of this list; '*' for that of all lists.")
+    @Option(help: "Entries for this list only; '*': for bulk mail; '**': also for unmarked mail.")
     var list: String?
 
     var request: SuppressionRequest {
