@@ -17,7 +17,7 @@ LOG_LINES_AFTER_FAILURE = 30
 # A test finds these in `rig.options`. The `defaults` of its rig have the usual values.
 SIZES = {
     "accounts": (int, "of the tests with many accounts"),
-    "backlog": (int, "accounts: the messages of test_fairness"),
+    "backlog": (int, "accounts: the messages of a newsletter"),
     "domains": (int, "domains: of the tests with many"),
     "events": (int, "history, console: the length of a long history"),
     "examples": (int, "openapi: the requests for each endpoint"),

@@ -66,7 +66,7 @@ package enum MessageFact: UInt8, Sendable {
     case stream = 61
     /// Number: see `AccountOptions.carry`.
     case accountOptions = 62
-    /// Number, 1: this test has the quota and the turns of tests. `apply` adds it.
+    /// Number, 1: this test has the quota and the turns of tests.
     case countsAsTest = 63
 
     /// Numbers: ms since 1970, and ms. See `Timing`.

@@ -47,6 +47,11 @@ package struct Event: Hashable, Sendable {
         access.includes(isTest: self.message.simulation == .all) ? self.message.subject : nil
     }
 
+    /// Nil if the event is about no message, or if too little is known of that.
+    var stream: MailStream? {
+        self.message.recipients > 0 || self.message.isBulk ? self.message.stream : nil
+    }
+
     var domain: String { String(Recipient(address: self.address).domain) }
 }
 
@@ -99,6 +104,7 @@ extension EventDocument {
         self.tags = TagValues(message.tags.all)
         self.isReport = message.isReport
         self.list = Self.known(message.list)
+        self.stream = event.stream?.rawValue
         self.isTest = event.isTest
     }
 

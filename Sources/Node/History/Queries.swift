@@ -3,7 +3,7 @@
 package import API
 package import MailQueue
 package import Primitives
-import SMTP
+package import SMTP
 
 /// A position with its cluster, as consumers keep it.
 package struct EventCursor: Hashable, Sendable {
@@ -72,6 +72,8 @@ package struct EventFilter: Hashable, Sendable {
     package var domain: String?
     /// A pattern of `MessageTags`.
     package var tag: String?
+    package var stream: MailStream?
+    package var list: String?
     package var kinds: [EventKind] = []
     package var since: WallTime?
     /// Events of other accounts are not even decoded.
@@ -127,6 +129,8 @@ package struct EventFilter: Hashable, Sendable {
         {
             return false
         }
+        if let stream, event.stream != stream { return false }
+        if let list, event.message.list != list { return false }
         if let tag, !event.message.tags.matches(tag) { return false }
         if let domain, event.domain.lowercased() != domain { return false }
         return event.id == self.id ?? event.id

@@ -139,10 +139,12 @@ package final class AdmissionSession {
     }
 
     /// So that no content is sent in vain. `apply` decides again, and sees all nodes' messages.
+    /// Only then is it known whether the message is bulk.
     private func checkQuota(of account: Account, _ sender: String) {
         guard let accounts = self.service.accounts else { return self.allow(sender) }
         var envelope = Envelope(sender: sender, recipients: [])
         self.policy.annotate(&envelope, for: account)
+        self.markSimulation(in: &envelope)
         accounts.checkQuota(envelope.facts, on: self.loop) { refusal in
             guard let refusal else { return self.allow(sender) }
             self.client?.answerSender(.failure(.queue(refusal)))

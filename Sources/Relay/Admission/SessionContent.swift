@@ -129,6 +129,8 @@ extension AdmissionSession {
             }
         }
         self.policy.annotate(&message.envelope, of: self.principal, limit: self.userLimit)
+        message.envelope.facts.classify(
+            key: self.principal.keyStream, hasBulkFields: message.hasBulkFields)
         if self.placeholder.take()?.isFound == true,
             message.envelope.facts.isBulk || message.envelope.facts.has(.list)
         {

@@ -123,5 +123,6 @@ extension AdmissionSession {
         let messageID = envelope.facts[bytes: .messageID]
         envelope.facts = facts
         envelope.facts[bytes: .messageID] = messageID
+        if facts.has(.reportsOnAccount) { self.policy.addQueueLimit(to: &envelope) }
     }
 }

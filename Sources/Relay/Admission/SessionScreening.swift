@@ -93,6 +93,7 @@ extension AdmissionSession {
     func markSimulation(in envelope: inout Envelope) {
         if self.principal.isTest {
             envelope.simulation = .all
+            envelope.facts[number: .countsAsTest] = 1
         } else if envelope.recipients.contains(where: { self.isSimulator($0.address) }) {
             envelope.simulation = .someAddresses
         }

@@ -138,8 +138,10 @@ struct Piece {
     var restarts = 0
     /// How often the message was sent to a host as a whole.
     var bodiesSent = 0
-    /// Its place among the site's waiting mail; see SiteQueue.
+    /// Its place among the site's waiting mail; see SiteTurns.
     var turn: UInt64 = 0
+    /// How many pieces were put right before it, although its turn had come.
+    var passes: UInt8 = 0
     /// `SmartHostWatch.lastSuccess` when a connection took it.
     var successBefore: Instant?
     /// A report whose empty sender the host has refused; see PostmasterMail.swift.

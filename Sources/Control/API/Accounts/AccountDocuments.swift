@@ -188,7 +188,7 @@ package struct AccountDocument: Document {
         visitor.visit("priority", &self.priority)
         visitor.visit(
             "queued_messages", &self.queuedMessages,
-            "With held and scheduled ones, and the reports about them.")
+            "With held and scheduled ones, but without tests.")
         visitor.visit("queued_bytes", &self.queuedBytes)
         visitor.visit("max_queued_messages", &self.messagesMax, "Its own, or else the default.")
         visitor.visit("max_queued_bytes", &self.bytesMax)

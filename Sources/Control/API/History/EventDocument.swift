@@ -38,6 +38,7 @@ package struct EventDocument: Document {
     package var tags: TagValues?
     package var isReport = false
     package var list: String?
+    package var stream: String?
     package var isTest = false
     package var attempt: Int?
     package var site: String?
@@ -89,6 +90,7 @@ package struct EventDocument: Document {
         visitor.visit("is_report", &self.isReport)
         visitor.visit(
             "list", &self.list, "The [list](../Guides/Suppression.md#lists) that it names.")
+        visitor.visit("stream", &self.stream, "`transactional`, `bulk`, or `test` with a test key.")
         visitor.visit("test", &self.isTest, "The recipient is [simulated](../Guides/TestMail.md).")
         visitor.visit("attempt", &self.attempt, "The attempt's number.")
         visitor.visit("site", &self.site, "The provider.")

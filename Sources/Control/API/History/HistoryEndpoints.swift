@@ -45,6 +45,8 @@ package struct EventsQuery: Document {
     package var domain: String?
     package var account: String?
     package var tag: String?
+    package var stream: String?
+    package var list: String?
     package var kinds: [String]?
     package var sinceMilliseconds: Int64?
 
@@ -64,6 +66,8 @@ package struct EventsQuery: Document {
         visitor.visitIfPresent("domain", &self.domain, "The recipients' domain.")
         visitor.visitIfPresent("account", &self.account, "An account's mail.")
         visitor.visitIfPresent("tag", &self.tag, "`NAME=VALUE`, or `NAME` for any value.")
+        visitor.visitIfPresent("stream", &self.stream, "`transactional`, `bulk` or `test`.")
+        visitor.visitIfPresent("list", &self.list, "Mail that names this list.")
         visitor.visitIfPresent(
             "event", &self.kinds,
             "Kinds; commas separate them too. Some, such as `refused`, come only if named.")

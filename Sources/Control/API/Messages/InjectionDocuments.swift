@@ -19,6 +19,7 @@ package struct InjectionRequest: Document {
     package var meta: Members?
     package var tags: Tags?
     package var list: String?
+    package var stream: String?
     package var sendAt: String?
     /// Never a bare number: senders would mean seconds, and the rest of the API milliseconds.
     package var expiresIn: String?
@@ -47,6 +48,9 @@ package struct InjectionRequest: Document {
         visitor.visitIfPresent("meta", &self.meta, "Comes back in each [event](Events.md).")
         visitor.visitIfPresent("tags", &self.tags, "Labels by which events and mail are found.")
         visitor.visitIfPresent("list", &self.list, "The mailing list that it belongs to.")
+        visitor.visitIfPresent(
+            "stream", &self.stream,
+            "`transactional` or `bulk`. Left out: the key, the list and the header decide.")
         visitor.visitIfPresent(
             "send_at", &self.sendAt, "RFC 3339, with a zone. A time in the past means now.")
         visitor.visitIfPresent(

@@ -141,6 +141,7 @@ package struct EnvelopeQuery: Document {
     package var returnPath: String?
     package var tags: [String]?
     package var list: String?
+    package var stream: String?
     package var sendAt: String?
     package var expiresIn: String?
 
@@ -153,6 +154,7 @@ package struct EnvelopeQuery: Document {
             "return_path", &self.returnPath, "Instead of `from`. It is never replaced.")
         visitor.visitIfPresent("tag", &self.tags, "`NAME=VALUE`, or `NAME`.")
         visitor.visitIfPresent("list", &self.list, "As the member of that name.")
+        visitor.visitIfPresent("stream", &self.stream, "As the member of that name.")
         visitor.visitIfPresent("send_at", &self.sendAt, "As the member of that name.")
         visitor.visitIfPresent("expires_in", &self.expiresIn, "As the member of that name.")
     }

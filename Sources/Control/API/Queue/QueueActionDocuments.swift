@@ -29,6 +29,8 @@ package struct FilterRequest: Document {
     package var state: String?
     package var account: String?
     package var tag: String?
+    package var stream: String?
+    package var list: String?
     package var all: Bool?
 
     package init() {}
@@ -47,6 +49,8 @@ package struct FilterRequest: Document {
             "`due` (or `queued`), `leased`, `deferred`, `held`, `scheduled` or `held-report`.")
         visitor.visitIfPresent("account", &self.account, "An account's mail.")
         visitor.visitIfPresent("tag", &self.tag, "`NAME=VALUE`, or `NAME` for any value.")
+        visitor.visitIfPresent("stream", &self.stream, "`transactional`, `bulk` or `test`.")
+        visitor.visitIfPresent("list", &self.list, "Mail that names this list.")
         visitor.visitIfPresent(
             "all", &self.all, "Everything. A verb needs this if its filter has no other member.")
     }

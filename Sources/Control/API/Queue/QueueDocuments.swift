@@ -64,6 +64,7 @@ package struct QueuedMail: Document {
     package var expiresAt: String?
     package var account: String?
     package var list: String?
+    package var stream = "transactional"
     package var tags: TagValues?
     package var isTest = false
     package var dkim: String?
@@ -85,6 +86,7 @@ package struct QueuedMail: Document {
         visitor.visitIfPresent("expires_at", &self.expiresAt, "For mail with `expires_in`.")
         visitor.visitIfPresent("account", &self.account)
         visitor.visitIfPresent("list", &self.list)
+        visitor.visit("stream", &self.stream, "`transactional`, `bulk` or `test`.")
         visitor.visitIfPresent("tags", &self.tags)
         visitor.visit("test", &self.isTest, "It has come with a test key, and never leaves.")
         visitor.visitIfPresent(

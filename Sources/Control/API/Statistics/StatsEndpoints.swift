@@ -39,7 +39,9 @@ package struct StatsQuery: Document {
     package mutating func visitMembers(_ visitor: inout MemberVisitor) {
         visitor.visitIfPresent("account", &self.account, "Only this account's mail.")
         visitor.visitIfPresent(
-            "by", &self.by, "A row for each `account`, sender `domain`, `site` or `source` address."
+            "by", &self.by,
+            "A row for each `account`, sender `domain`, `site`, `source` address, "
+                + "`stream` or `list`."
         )
         visitor.visitIfPresent("name", &self.name, "With `by`: only the row with this name.")
         visitor.visitIfPresent("step", &self.step, "A row for each `minute`, `hour` or `day`.")
@@ -91,7 +93,7 @@ package struct StatsDocument: Document {
 }
 
 package struct StatsRow: Document {
-    /// The name for events that have no account, domain, site or source address.
+    /// The name for events that have no account, domain, site, source address or list.
     package static let noName = "(none)"
     package static let otherNames = "(other)"
 

@@ -17,7 +17,7 @@ extension NodeError: APIErrorConvertible {
         case .refused(.overQuota), .refused(.userLimit): APIError(.quota, "the queue is full")
         case .refused(.accountQuota):
             APIError(
-                .accountQuota, "the account has all that it may have in the queue",
+                .accountQuota, "the account has all that it may have in the queue for this stream",
                 retryAfter: .seconds(60))
         case .refused(.accountGone): APIError(.noSuchAccount, "the account was deleted")
         case .refused(.accountClash):

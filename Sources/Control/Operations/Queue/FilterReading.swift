@@ -5,6 +5,7 @@
 import API
 import MailQueue
 import Primitives
+import SMTP
 
 extension QueueFilter {
     private static let reasonBytesMax = 500
@@ -40,6 +41,14 @@ extension QueueFilter {
         self.account = request.account
         guard request.tag != "" else { throw .invalid("the tag is empty") }
         self.tag = request.tag
+        if let text = request.stream {
+            self.stream = MailStream(rawValue: text.lowercased())
+            guard self.stream != nil else { throw .invalid("stream takes \(MailStream.rule)") }
+        }
+        if let text = request.list {
+            self.list = MailList.name(text)
+            guard self.list != nil else { throw .invalid("list takes \(MailList.rule)") }
+        }
         self.older = request.olderMilliseconds.map { .milliseconds($0) }
         self.newer = request.newerMilliseconds.map { .milliseconds($0) }
         if let text = request.state {

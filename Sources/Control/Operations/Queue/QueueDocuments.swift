@@ -57,6 +57,7 @@ extension QueuedMail {
         if subjects.includes(isTest: message.isTest) { self.subject = message.subject }
         self.account = message.account
         (self.list, self.isTest) = (message.list, message.isTest)
+        self.stream = message.stream.rawValue
         self.tags = TagValues(message.tags.all)
         self.size = message.originalBytes
         self.acceptedAt = message.acceptedAt.rfc3339

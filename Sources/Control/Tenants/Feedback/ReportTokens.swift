@@ -160,10 +160,12 @@ package final class ReportTokens: Sendable {
     package func forwardsBounces(to account: AccountID) -> Bool {
         self.state.withLock { state in
             guard account.isManaged else {
-                return state.settings.accounts[account.name]?.forwardsBounces ?? true
+                let stated = state.settings.accounts[account.name]
+                return stated.map { $0.forwardsBounces && $0.reports == .mail } ?? true
             }
             guard let row = state.managed?[RowKey(account.name)] else { return false }
             return row.life == .active && row.id == account && row.forwardsBounces
+                && !row.options.reportsAsEvents
         }
     }
 }

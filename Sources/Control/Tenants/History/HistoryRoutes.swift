@@ -8,6 +8,7 @@ import HummingbirdCore
 import MailQueue
 import Networking
 import Primitives
+import SMTP
 import Settings
 
 extension RouteList<HistoryService> {
@@ -159,6 +160,10 @@ extension EventsQuery {
             QueueFilter.domain($0)
         }
         filter.tag = try parseParameter("tag", self.tag, as: "a tag") { $0 }
+        filter.stream = try parseParameter("stream", self.stream, as: MailStream.rule) {
+            MailStream(rawValue: $0.lowercased())
+        }
+        filter.list = try parseParameter("list", self.list, as: MailList.rule, MailList.name)
         let kinds = self.kinds?.joined(separator: ",")
         filter.kinds =
             try parseParameter("event", kinds, as: "some of \(EventKind.labels)", Self.kinds) ?? []

@@ -22,6 +22,7 @@ package struct Injection: Equatable, Sendable {
     package var list: String?
     /// `list` ends with one of SES's topics.
     package var hasTopic = false
+    package var stream: StreamMark?
     /// A time in the past means now.
     package var sendAt: WallTime?
     package var expiresIn: Duration?
@@ -62,6 +63,7 @@ package struct Injection: Equatable, Sendable {
 
     /// The feature level that the message needs.
     var level: UInt8 {
+        if self.stream != nil { return FeatureLevel.streams }
         if self.hasOptions || self.key != nil && self.keyOwner != nil {
             return FeatureLevel.messageOptions
         }
@@ -76,6 +78,7 @@ package struct Injection: Equatable, Sendable {
         if !self.tags.isEmpty { envelope.facts[text: .tags] = self.tags.text }
         envelope.facts[text: .list] = self.list
         if self.hasTopic { envelope.facts[number: .hasTopic] = 1 }
+        envelope.facts.streamMark = self.stream
         envelope.setTiming(sendAt: self.sendAt, expiresIn: self.expiresIn)
         if self.hasStatedReturnPath { envelope.facts[number: .statedReturnPath] = 1 }
         if let original {
@@ -125,6 +128,7 @@ package struct Injection: Equatable, Sendable {
         envelope.varint(self.recipients.count)
         let meta = self.hashesOrder ? self.meta : self.meta.map { MessageMeta.sorted($0) }
         for text in [self.sender, meta ?? ""] + self.recipients { envelope.string(text) }
+        if let stream { envelope.string(stream.label) }
         var request = SHA256()
         request.update(envelope.bytes)
         self.content.withUnsafeReadableBytes { request.update($0) }

@@ -43,6 +43,7 @@ extension Injection {
             return (String(name), String(text.unicodeScalars.dropFirst(name.count + 1)))
         }
         try self.set(tags: tags, list: query.list, sendAt: query.sendAt, expiresIn: query.expiresIn)
+        try self.set(stream: query.stream)
     }
 
     /// - Parameter limit: bytes of the content.
@@ -76,6 +77,7 @@ extension Injection {
             tags: (request.tags?.all ?? []).map { ($0.name, $0.value?.text ?? "") },
             list: request.list,
             sendAt: request.sendAt, expiresIn: request.expiresIn)
+        try self.set(stream: request.stream)
     }
 
     private init(envelopeOf draft: MessageDraft, content: ByteBuffer) throws(APIError) {

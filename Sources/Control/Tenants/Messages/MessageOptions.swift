@@ -34,6 +34,12 @@ extension Injection {
         }
     }
 
+    mutating func set(stream text: String?) throws(APIError) {
+        guard let text, !text.isEmpty else { return }
+        self.stream = StreamMark(label: text)
+        guard self.stream != nil else { throw .invalid("stream takes \(StreamMark.rule)") }
+    }
+
     private static func time(_ text: String) throws(APIError) -> WallTime {
         // A guessed zone would send the mail at the wrong hour, which cannot be undone.
         guard case .absolute(let time, hasZone: true)? = StatedTime(text) else {

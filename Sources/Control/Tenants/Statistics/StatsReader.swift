@@ -26,6 +26,8 @@ struct StatsScope: Sendable {
         case .domain: .accountAndDomain
         case .site: self.account == nil ? .site : .accountAndSite
         case .source: .source
+        case .stream: .accountAndStream
+        case .list: .accountAndList
         }
     }
 

@@ -41,7 +41,7 @@ extension Resolution {
 
 struct StatsRequest: Sendable {
     enum Grouping: String, CaseIterable {
-        case account, domain, site, source
+        case account, domain, site, source, stream, list
     }
 
     let by: Grouping?
@@ -55,7 +55,7 @@ struct StatsRequest: Sendable {
     init(_ query: StatsQuery, at now: WallTime) throws(APIError) {
         self.by = query.by.flatMap(Grouping.init)
         guard query.by == nil || self.by != nil else {
-            throw .invalid("by takes account, domain, site or source")
+            throw .invalid("by takes account, domain, site, source, stream or list")
         }
         guard query.name == nil || self.by != nil else { throw .invalid("name needs by") }
         self.name = query.name.map { [by] in Self.stored($0.lowercased(), by) }
@@ -98,7 +98,7 @@ struct StatsRequest: Sendable {
         case .source: IPAddress(name)?.description ?? name
         case .domain, .site:
             DomainName.ascii(name.hasSuffix(".") ? String(name.dropLast()) : name) ?? name
-        case .account, nil: name
+        case .account, .stream, .list, nil: name
         }
     }
 

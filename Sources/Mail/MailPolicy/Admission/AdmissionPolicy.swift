@@ -223,7 +223,11 @@ package final class AdmissionPolicy: Sendable {
 
     package func annotate(_ envelope: inout Envelope, for account: Account) {
         account.annotate(&envelope)
-        guard account.isManaged else { return }
+        if account.isManaged { self.addQueueLimit(to: &envelope) }
+    }
+
+    /// `apply` derives a managed account's limits from it.
+    package func addQueueLimit(to envelope: inout Envelope) {
         envelope.facts[number: .queueMessagesMax] = self.queueLimit.messages
         envelope.facts[number: .queueBytesMax] = self.queueLimit.bytes
     }

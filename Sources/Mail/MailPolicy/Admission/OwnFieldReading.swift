@@ -37,6 +37,15 @@ extension AdmissionPolicy {
         case .contradictory(let name): throw .field(name, "is there twice, with different values")
         case nil: break
         }
+        if let text = fields[.stream] {
+            guard let mark = StreamMark(label: text) else {
+                throw .field(.stream, "takes \(StreamMark.rule)")
+            }
+            guard envelope.facts.streamMark ?? mark == mark else {
+                throw .field(.stream, "names another stream than the request")
+            }
+            envelope.facts.streamMark = mark
+        }
         if let text = fields[.expiresIn] {
             guard let limit = Timing.limit(text) else {
                 throw .field(.expiresIn, "must be \(Timing.limitForm)")

@@ -9,6 +9,11 @@ package enum MailStream: String, Sendable, CaseIterable {
     /// The message has come with a test key.
     case test
 
+    /// Completes "stream takes …".
+    package static let rule = "transactional, bulk or test"
+    /// While both wait, this many of a sender's transactional messages go for each bulk one.
+    package static let passesPerBulk: UInt8 = 9
+
     package init(isBulk: Bool, simulation: Simulation?) {
         self = simulation == .all ? .test : isBulk ? .bulk : .transactional
     }
@@ -38,6 +43,13 @@ extension Facts<MessageFact> {
     package var streamMark: StreamMark? {
         get { self[number: .stream].flatMap(StreamMark.init) }
         set { self[number: .stream] = newValue?.rawValue }
+    }
+
+    /// What the message has stated counts first, then its key, then its list and its header.
+    package mutating func classify(key: StreamMark?, hasBulkFields: Bool) {
+        guard let mark = key ?? (hasBulkFields || self.has(.list) ? .bulk : nil), !self.has(.stream)
+        else { return }
+        self.streamMark = mark
     }
 
     /// A test can be bulk too. Mail from before feature level 5 has no mark, but may name a list.

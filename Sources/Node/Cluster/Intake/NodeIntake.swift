@@ -35,6 +35,10 @@ extension Node {
         }
         // Any number of clients may have begun a message while there was room.
         if self.memory.isFull { return self.refuse(submission, .overQuota) }
+        // Only now is the stream known.
+        if self.memory.isReserved(against: submission.envelope.facts) {
+            return self.refuse(submission, .accountQuota)
+        }
         if submission.filtered?.holdReason != nil, !self.mayQuarantine {
             return self.refuse(submission, .unavailable)
         }

@@ -79,10 +79,8 @@ final class NodeMemory {
     /// Like the last fifth of the queue's other limits, that of its memory is kept from accounts
     /// that have much in it. Otherwise one customer's lists would stop everybody's mail.
     func isReserved(against facts: Facts<MessageFact>) -> Bool {
-        guard self.isLow, facts.has(.managedAccount), let name = facts[text: .account] else {
-            return false
-        }
-        let own = self.context.machine.queue.usedQuota(ofAccount: name).messages
+        guard self.isLow, facts.has(.managedAccount) else { return false }
+        let own = self.context.machine.queue.load(inStreamOf: facts).messages
         return own >= UInt64(max(10, self.context.machine.queue.load.messages / 1000))
     }
 

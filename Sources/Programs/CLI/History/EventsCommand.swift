@@ -34,6 +34,10 @@ package struct EventsCommand: CLICommand {
     var account: String?
     @Option(help: "Messages with this tag: NAME=VALUE, or NAME for any value.")
     var tag: String?
+    @Option(help: "Messages of this stream: transactional, bulk or test.")
+    var stream: String?
+    @Option(help: "Messages that name this list.")
+    var list: String?
     @Option(help: "These events, such as delivered,held; failed is returned,expired.")
     var event: [String] = []
 
@@ -81,6 +85,8 @@ package struct EventsCommand: CLICommand {
         query.to = self.to
         query.domain = self.domain
         query.tag = self.tag
+        query.stream = self.stream
+        query.list = self.list
         query.account = self.account
         query.kinds = self.event
         return try client.call(API.events, query: query).json

@@ -45,6 +45,12 @@ struct FilterOptions: ParsableArguments {
     @Option(help: "Messages with this tag: NAME=VALUE, or NAME for any value.")
     var tag: String?
 
+    @Option(help: "Messages of this stream: transactional, bulk or test.")
+    var stream: String?
+
+    @Option(help: "Messages that name this list.")
+    var list: String?
+
     @Flag(help: "All messages.")
     var all = false
 
@@ -64,6 +70,8 @@ struct FilterOptions: ParsableArguments {
             self.domain.map { "to recipients at \($0)" },
             self.account.map { "of the account \($0)" },
             self.tag.map { "with the tag \($0)" },
+            self.stream.map { "of the stream \($0)" },
+            self.list.map { "of the list \($0)" },
             self.state.map { "in the state \($0.name)" },
             self.older.map { "accepted more than \(Quantity.print($0.duration)) ago" },
             self.newer.map { "accepted in the last \(Quantity.print($0.duration))" },
@@ -84,6 +92,8 @@ struct FilterOptions: ParsableArguments {
         request.state = self.state?.rawValue
         request.account = self.account
         request.tag = self.tag
+        request.stream = self.stream
+        request.list = self.list
         if self.all { request.all = true }
         return request
     }

@@ -99,6 +99,7 @@ struct QueueShow: APICommand {
         if let time = message.sendAt { text += "Send at   \(Human.safe(time))\n" }
         if let time = message.expiresAt { text += "Expires   \(Human.safe(time))\n" }
         if let account = message.account { text += "Account   \(Human.safe(account))\n" }
+        if message.stream == "bulk" { text += "Stream    bulk\n" }
         if let list = message.list { text += "List      \(Human.safe(list))\n" }
         for tag in message.tags?.lines ?? [] { text += "Tag       \(Human.safe(tag))\n" }
         if message.isTest { text += "Test      sent with a test key; it never leaves\n" }

@@ -17,7 +17,7 @@ package struct StatsCommand: CLICommand {
     }
 
     enum Grouping: String, ExpressibleByArgument, CaseIterable {
-        case account, domain, site, source
+        case account, domain, site, source, stream, list
     }
 
     enum Step: String, ExpressibleByArgument, CaseIterable {
@@ -26,7 +26,10 @@ package struct StatsCommand: CLICommand {
 
     @OptionGroup var server: AdminAddress
     @Option(help: "Only this account's mail.") var account: String?
-    @Option(help: "A row for each account, domain (of the sender), site or source (address).")
+    @Option(
+        help: ArgumentHelp(
+            "A row for each account, domain (of the sender), site, source (address), "
+                + "stream or list."))
     var by: Grouping?
     @Option(help: "With --by: only the row with this name.") var name: String?
     @Option(help: "A row for each minute, hour or day.") var step: Step?

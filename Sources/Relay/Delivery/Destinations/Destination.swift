@@ -185,9 +185,7 @@ final class Destination {
         if let lease = piece.lease { self.approach.opinion = lease.opinion }
         var piece = piece
         piece.turn = self.site.takeTurn(for: piece)
-        var place = self.fresh.count
-        while place > 0, self.fresh[place - 1].turn > piece.turn { place -= 1 }
-        self.fresh.insert(piece, at: place)
+        self.fresh.insertByTurn(piece, current: self.site.turns.current)
     }
 
     func takeFirst() -> Piece? { self.fresh.popFirst() }

@@ -28,7 +28,9 @@ extension DeliveryLoop {
     func store(_ lease: Lease, _ positions: Piece.Positions) {
         lease.pieces = positions.count
         for at in 0..<positions.count {
-            self.maildirs.waiting.append(Piece(.mail(lease), positions.part(at..<at + 1)))
+            let piece = Piece(.mail(lease), positions.part(at..<at + 1))
+            // These pieces have no turns, so all bulk counts as late.
+            self.maildirs.waiting.insertByTurn(piece, current: .max)
         }
         self.pumpMaildirs()
     }

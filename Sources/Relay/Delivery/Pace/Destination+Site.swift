@@ -25,7 +25,12 @@ extension Destination {
 
     var nextTurn: UInt64 { self.moved.isEmpty ? self.fresh.first?.turn ?? .max : 0 }
 
-    var nextSender: UInt32? { self.fresh.first?.lease?.delivery.pacing.sender }
+    /// Differs for each sender and stream.
+    var nextSender: UInt64? {
+        self.fresh.first?.lease.map {
+            UInt64($0.delivery.pacing.sender) << 1 | ($0.delivery.pacing.isBulk ? 1 : 0)
+        }
+    }
 
     /// Joins the site of the best of these hosts.
     ///

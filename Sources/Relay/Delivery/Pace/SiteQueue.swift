@@ -14,10 +14,6 @@ import Pace
 import Primitives
 
 final class SiteQueue {
-    /// A turn costs this, divided by the sender's weight.
-    private static let turnCost: UInt64 = 16
-    /// Mail that the site has refused comes this much later, so that other mail is the probe.
-    private static let refusedDelay = 16 * turnCost
     private static let leasesPerConnection = 8
 
     var site: Site
@@ -29,9 +25,7 @@ final class SiteQueue {
     private var egressesByAddress: [IPAddress?: Egress] = [:]
     /// By pool, for the large ones. They are independent, so their order does not matter.
     var windows: [String: PoolWindow] = [:]
-    /// The turn that is being served, and each sender's next one. Order never matters.
-    private var turn: UInt64 = 0
-    private var nextTurns: [UInt32: UInt64] = [:]
+    private(set) var turns = SiteTurns()
     /// As of the last `refresh`.
     private(set) var records: [PaceRecord] = []
     private var timer: (task: Scheduled<Void>, at: NIODeadline)?
@@ -72,14 +66,11 @@ final class SiteQueue {
     // MARK: Turns.
 
     func takeTurn(for piece: Piece) -> UInt64 {
-        guard let pacing = piece.lease?.delivery.pacing else { return self.turn }
-        let turn = max(self.turn, self.nextTurns[pacing.sender] ?? 0)
-        if piece.lease?.earlierRefusal != nil { return turn + Self.refusedDelay }
-        self.nextTurns[pacing.sender] = turn + Self.turnCost / UInt64(max(1, pacing.weight))
-        return turn
+        guard let lease = piece.lease else { return self.turns.current }
+        return self.turns.take(for: lease.delivery.pacing, wasRefused: lease.earlierRefusal != nil)
     }
 
-    func serves(_ piece: Piece) { self.turn = max(self.turn, piece.turn) }
+    func serves(_ piece: Piece) { self.turns.serve(piece.turn) }
 
     func isNext(_ destination: Destination) -> Bool {
         self.destinations.allSatisfy { $0 === destination || destination.nextTurn < $0.nextTurn }
@@ -196,7 +187,7 @@ final class SiteQueue {
     }
 
     func tick(_ now: NIODeadline) {
-        self.nextTurns = self.waiting == 0 ? [:] : self.nextTurns.filter { $0.value > self.turn }
+        self.turns.forget(all: self.waiting == 0)
         guard self.owner.activePace != nil || !self.owner.routing.pools.all.isEmpty else { return }
         self.moveWindows(now)
         self.refresh(now)

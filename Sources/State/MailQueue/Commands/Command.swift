@@ -314,6 +314,14 @@ package struct Grant: Hashable, Sendable {
     package var reports: [ReportID]
     /// The term of the leader that computed the grant.
     package var term: UInt64
+    /// Those of `deliveries` whose account's rate allows only some recipients now. From
+    /// `FeatureLevel.streams`.
+    package var parts: [Part] = []
+
+    package struct Part: Hashable, Sendable {
+        package var delivery: DeliveryID
+        package var recipients: UInt16
+    }
 
     package static let itemsMax = 1000
 

@@ -42,11 +42,7 @@ extension Command {
         case .giveBack(let deliveries, let reports):
             Self.encode(deliveries, into: &writer)
             Self.encode(reports, into: &writer)
-        case .grant(let grant):
-            writer.varint(grant.session.raw)
-            Self.encode(grant.deliveries, into: &writer)
-            Self.encode(grant.reports, into: &writer)
-            writer.varint(grant.term)
+        case .grant(let grant): self.encode(grant, into: &writer)
         case .suspend(let destination, let reply):
             writer.string(destination)
             reply.encode(into: &writer)
@@ -100,6 +96,30 @@ extension Command {
         }
     }
 
+    private func encode(_ grant: Grant, into writer: inout ByteWriter) {
+        writer.varint(grant.session.raw)
+        Self.encode(grant.deliveries, into: &writer)
+        Self.encode(grant.reports, into: &writer)
+        writer.varint(grant.term)
+        guard self.level >= FeatureLevel.streams else { return }
+        Self.encode(grant.parts.map(\.delivery), into: &writer)
+        for part in grant.parts { writer.u16(part.recipients) }
+    }
+
+    private static func grant(at level: UInt8, from reader: inout ByteReader) throws(CodecError)
+        -> Grant
+    {
+        var grant = Grant(
+            session: SessionID(raw: try reader.varint()),
+            deliveries: try Self.deliveries(from: &reader),
+            reports: try Self.reports(from: &reader), term: try reader.varint())
+        guard level >= FeatureLevel.streams else { return grant }
+        for delivery in try Self.deliveries(from: &reader) {
+            grant.parts.append(Grant.Part(delivery: delivery, recipients: try reader.u16()))
+        }
+        return grant
+    }
+
     /// Reads one command; what follows it is left in the reader.
     package init(from reader: inout ByteReader) throws(CodecError) {
         let level = try Self.level(from: &reader)
@@ -131,13 +151,7 @@ extension Command {
         case .giveBack:
             let deliveries = try Self.deliveries(from: &reader)
             return .giveBack(deliveries: deliveries, reports: try Self.reports(from: &reader))
-        case .grant:
-            let session = SessionID(raw: try reader.varint())
-            let deliveries = try Self.deliveries(from: &reader)
-            let reports = try Self.reports(from: &reader)
-            let term = try reader.varint()
-            return .grant(
-                Grant(session: session, deliveries: deliveries, reports: reports, term: term))
+        case .grant: return .grant(try Self.grant(at: level, from: &reader))
         case .suspend:
             let destination = try reader.string()
             return .suspend(destination: destination, reply: try Reply(from: &reader))

@@ -133,10 +133,13 @@ extension Envelope {
             envelope.facts[text: .givenSender] = nil
             return envelope.reduced(to: level) ?? envelope
         }
-        if level < FeatureLevel.streams, self.facts.has(.stream) || self.facts.has(.accountOptions)
+        if level < FeatureLevel.streams,
+            self.facts.has(.stream) || self.facts.has(.accountOptions)
+                || self.facts.has(.countsAsTest)
         {
             var envelope = self
             envelope.facts.streamMark = nil
+            envelope.facts[number: .countsAsTest] = nil
             envelope.facts[number: .accountOptions] = nil
             return envelope.reduced(to: level) ?? envelope
         }

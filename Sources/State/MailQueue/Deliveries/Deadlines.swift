@@ -15,7 +15,7 @@ import SMTP
 extension MailQueue {
     /// The longest interval for rechecking an expired delivery that still awaits its last attempt.
     private static let lateness = Duration.seconds(30)
-    /// The same for a paused account, which may have a million of them.
+    /// The same for an account's pause or rate, which may hold a million of them.
     private static let latenessInPause = Duration.seconds(3600)
     private static let attemptsAsAsked: UInt32 = 3
 
@@ -35,11 +35,13 @@ extension MailQueue {
         return min(waits ? row.payload : expiry, self.noticeTime(slot) ?? .max)
     }
 
-    /// When the delay notice is due; nil if it was already issued or is disabled.
+    /// When the delay notice is due; nil if it was already issued, or if there is none.
     private func noticeTime(_ slot: UInt32) -> UInt64? {
         let notice = self.settings.delayNotice
         let row = self.deliveries[slot]
-        guard notice > .zero, notice < self.settings.expire, !row.flags.contains(.noticed) else {
+        guard notice > .zero, notice < self.settings.expire, !row.flags.contains(.noticed),
+            !self.isBulk(slot)
+        else {
             return nil
         }
         return (QueueTime(milliseconds: self.messages[row.message].stamp) + notice).milliseconds
@@ -74,7 +76,8 @@ extension MailQueue {
             // Deliveries that need an `expire` command stay at the top of the heap.
             if isOver || self.isLate(slot, now, self.level) { continue }
             let wake = self.wake(of: slot)
-            let most = self.isPaused(slot) ? Self.latenessInPause : Self.lateness
+            let waitsLong = self.isPaused(slot) || self.waitsOnlyForRate(slot, self.level)
+            let most = waitsLong ? Self.latenessInPause : Self.lateness
             let pause = min(most, max(self.lastingOutage, .seconds(1)))
             let next = wake > now.milliseconds ? wake : (now + pause).milliseconds
             self.due.change(slot, key: next, &self.deliveries)
@@ -113,6 +116,7 @@ extension MailQueue {
         }
         return time <= now.milliseconds && !self.isPaused(slot)
             && self.expiry(self.deliveries[slot].message) > now.milliseconds
+            && !self.waitsOnlyForRate(slot, level)
     }
 
     /// The deliveries for which the leader must propose expiry or a delay notice, ascending.

@@ -299,6 +299,7 @@ extension MailQueue {
         self.sessions[index].leaseFirst = slot
         self.countSiteLease(slot, of: index, 1)
         self.sessions[index].leases += 1
+        if self.isBulk(slot) { self.sessions[index].bulkLeases += 1 }
         invariant(
             self.sessions[index].leases <= self.sessions[index].credit, "credit of a session")
     }
@@ -315,6 +316,7 @@ extension MailQueue {
         }
         if row.next != Slot.none { self.deliveries[row.next].previous = row.previous }
         self.sessions[index].leases -= 1
+        if self.isBulk(slot) { self.sessions[index].bulkLeases -= 1 }
         self.countSiteLease(slot, of: index, -1)
     }
 }

@@ -31,10 +31,23 @@ extension MailQueue {
             }
         guard isReport || !whole.notify.contains(.never) && whole.notify.contains(wanted)
         else { return }
+        guard isReport || self.accountTakesReport(on: message, whole.notify) else { return }
         lines.append(
             OwedReport.Line(
                 recipient: whole, action: action, verdict: VerdictTable.clamp(verdict),
                 attempts: self.deliveries[slot].attempts, status: status))
+    }
+
+    /// False if the event is all that the message's account gets. A NOTIFY that the client has
+    /// stated wins over `reports = events` (RFC 3461 §5.2).
+    private func accountTakesReport(on message: UInt32, _ notify: Notify) -> Bool {
+        guard self.level >= FeatureLevel.streams, self.messages[message].factTags.has(.account)
+        else { return true }
+        let facts = self.messages[message].head.envelope.facts
+        if self.accountOptions(of: facts).reportsAsEvents, !notify.contains(.explicit) {
+            return false
+        }
+        return !facts.has(.managedAccount) || self.hasRoomForReport(on: facts.account.name, facts)
     }
 
     /// Records a pending report for `lines`. Leases it to `session` if possible, unless it waits
@@ -70,7 +83,8 @@ extension MailQueue {
         let row = self.deliveries[slot]
         let notice = self.settings.delayNotice
         let due = QueueTime(milliseconds: self.messages[row.message].stamp) + notice
-        guard notice > .zero, !row.flags.contains(.noticed), self.time >= due else { return }
+        guard notice > .zero, !row.flags.contains(.noticed), self.time >= due, !self.isBulk(slot)
+        else { return }
         // Mail that is about to expire needs no delay notice.
         let isLast = self.expiry(row.message) <= self.time.milliseconds
         if isLast, self.entryLevel >= FeatureLevel.lastAttempts { return }

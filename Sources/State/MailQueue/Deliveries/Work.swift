@@ -43,8 +43,9 @@ package struct Pacing: Equatable, Sendable {
     package var earlier = Facts<VerdictFact>()
     /// The leases that the site may have.
     package var window: UInt32 = 0
-    /// Tells senders apart among the deliveries that are in the queue together.
+    /// Tells senders apart. All streams of a sender have the same.
     package var sender: UInt32 = 0
+    package var isBulk = false
     /// See `Sender.weight`.
     package var weight: UInt32 = 1
     package var opinion = SecondOpinion()
@@ -110,10 +111,11 @@ extension MailQueue {
         var pacing = Pacing()
         pacing.site = self.destinations[site].name
         pacing.window = UInt32(clamping: self.window(of: site))
-        pacing.sender = self.turns.lanes[row.lane].sender
-        pacing.pool = self.sendingPool(
-            for: self.turns.senders[pacing.sender].sender.pool, to: pacing.site, at: self.time)
-        pacing.weight = self.turns.senders[pacing.sender].sender.weight
+        let sender = self.turns.senders[self.turns.lanes[row.lane].sender].sender
+        pacing.sender = sender.number
+        pacing.isBulk = sender.stream == .bulk
+        pacing.pool = self.sendingPool(for: sender.pool, to: pacing.site, at: self.time)
+        pacing.weight = sender.weight
         if let recipient,
             let last = self.verdicts[self.messages[row.message].verdict(Int(recipient))]
         {

@@ -53,13 +53,15 @@ extension MailQueue {
         }
     }
 
-    /// The senders that have due mail in these groups, by name.
+    /// The senders that have due mail in these groups, by name, each once.
     package func dueSenders(in groups: [String]) -> [Sender] {
         var senders: Set<Sender> = []
         for slot in groups.map(self.destinations.find) where slot != Slot.none {
             for lane in self.turns.destinationLanes.slots(from: self.destinations[slot].firstLane)
             where self.turns.lanes[lane].readyFirst != Slot.none {
-                senders.insert(self.turns.senders[self.turns.lanes[lane].sender].sender)
+                var sender = self.turns.senders[self.turns.lanes[lane].sender].sender
+                sender.stream = .transactional
+                senders.insert(sender)
             }
         }
         return senders.sorted { ($0.name, $0.pool) < ($1.name, $1.pool) }

@@ -71,6 +71,11 @@ extension MailQueue {
             let report = ForwardedReport(in: message.envelope.facts)
         else { return nil }
         guard case .new(let place) = report.standing(in: self) else { return .refused(.repeated) }
+        let facts = message.envelope.facts
+        if let name = facts[text: .reportsOnAccount], !self.hasRoomForReport(on: name, facts) {
+            // As for a repeat, the host is told that the report was taken. It has left its event.
+            return .refused(.repeated)
+        }
         // If it fails in its turn, nobody is told.
         let flags: MessageFlags = [.isReport, .isDoubleBounce]
         let result = self.enqueue(message, queueID: queueID, flags: flags, &effects)

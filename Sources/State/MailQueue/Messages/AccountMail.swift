@@ -1,53 +1,13 @@
-// AccountMail.swift - the queued mail of managed accounts: quota, pause and limits.
+// AccountMail.swift - the queued mail of managed accounts: counts, pause and limits.
 //
-// Rule      all mail of an account has one `SenderRow`, which counts it and copies the account's
-//           row. So a pause or a new limit changes that one row, and no message.
+// Rule      each stream of an account has one `SenderRow`, which counts it and copies the
+//           account's row. So a pause or a new limit changes three rows, and no message.
 // State     the counts and the copy follow from the replicated state, so `apply` may read them.
 // See       Tables/ManagedAccount; Docs/Internals/Access.md#accounts.
 
 package import Primitives
 package import SMTP
 import Tables
-
-/// Messages with a delivery that has not ended, and their sizes as accepted.
-package struct AccountLoad: Equatable, Sendable {
-    package var messages: UInt64
-    package var bytes: UInt64
-
-    package init(messages: UInt64 = 0, bytes: UInt64 = 0) {
-        (self.messages, self.bytes) = (messages, bytes)
-    }
-
-    /// `relay.max_queued_messages` and `_bytes` of the node that has taken a message.
-    package init(queueLimitIn facts: Facts<MessageFact>) {
-        self.init(
-            messages: facts[number: .queueMessagesMax] ?? .max,
-            bytes: facts[number: .queueBytesMax] ?? .max)
-    }
-
-    fileprivate func part(_ parts: UInt64) -> Self {
-        Self(messages: max(1, self.messages / parts), bytes: max(1, self.bytes / parts))
-    }
-
-    fileprivate func isBelow(_ limit: Self) -> Bool {
-        self.messages < limit.messages && self.bytes < limit.bytes
-    }
-}
-
-package enum AccountQuota {
-    /// Unless it has a quota of its own, an account gets one of this many parts of the queue.
-    static let usualParts: UInt64 = 10
-    /// One of this many parts of the queue is reserved for accounts that have little in it.
-    static let reserveParts: UInt64 = 5
-    /// "Little" is less than one of this many parts.
-    static let smallParts: UInt64 = 1000
-
-    package static func of(_ account: ManagedAccount, inQueueOf limit: AccountLoad) -> AccountLoad {
-        let usual = limit.part(Self.usualParts)
-        return AccountLoad(
-            messages: account.messagesMax ?? usual.messages, bytes: account.bytesMax ?? usual.bytes)
-    }
-}
 
 extension MailQueue {
     /// Nil unless it is active.
@@ -68,23 +28,6 @@ extension MailQueue {
 
     private func accountRow(_ name: String) -> ManagedAccount? {
         self.tables.row(ManagedAccount.self, RowKey(name), at: self.time)
-    }
-
-    /// Its own mail.
-    package func load(ofAccount name: String) -> AccountLoad {
-        self.load(of: Sender(managed: name))
-    }
-
-    /// What counts towards its quota. Reports count too: if its own domain takes no mail, they
-    /// would otherwise pile up without a limit.
-    package func usedQuota(ofAccount name: String) -> AccountLoad {
-        let (own, reports) = (self.load(ofAccount: name), self.load(of: Sender(reportsOn: name)))
-        return AccountLoad(
-            messages: own.messages + reports.messages, bytes: own.bytes + reports.bytes)
-    }
-
-    private func load(of sender: Sender) -> AccountLoad {
-        self.turns.senders.find(sender).map { self.turns.senders[$0].load } ?? AccountLoad()
     }
 
     /// `report`, counted for the managed account of the message that it is about.
@@ -122,26 +65,6 @@ extension MailQueue {
         guard self.tables.count(of: ManagedAccount.table) > 0 else { return [] }
         let senders = self.turns.senders.unordered.map { self.turns.senders[$0].sender }
         return Set(senders.filter { $0.isManaged && !$0.pool.isEmpty }.map(\.pool))
-    }
-
-    /// Why a managed account may not queue another message. Nil for other mail.
-    package func accountRefusal(of facts: Facts<MessageFact>) -> CommandResult.Refusal? {
-        guard facts[number: .managedAccount] != nil else { return nil }
-        guard let account = self.managedAccount(facts.account) else { return .accountGone }
-        let own = self.usedQuota(ofAccount: account.name)
-        let limit = AccountLoad(queueLimitIn: facts)
-        guard own.isBelow(AccountQuota.of(account, inQueueOf: limit)) else { return .accountQuota }
-        let reserve = limit.part(AccountQuota.reserveParts)
-        let shared = AccountLoad(
-            messages: limit.messages - min(limit.messages, reserve.messages),
-            bytes: limit.bytes - min(limit.bytes, reserve.bytes))
-        var all = AccountLoad(messages: UInt64(self.messages.count), bytes: self.sums.storedBytes)
-        if self.level >= FeatureLevel.heldReports {
-            let load: (messages: Int, storedBytes: UInt64) = self.load
-            all = AccountLoad(messages: UInt64(load.messages), bytes: load.storedBytes)
-        }
-        return all.isBelow(shared) || own.isBelow(limit.part(AccountQuota.smallParts))
-            ? nil : .accountQuota
     }
 
     // MARK: The sender's row.
@@ -209,13 +132,15 @@ extension MailQueue {
             if let old, old.pause?.isByPlatform == false, self.account(in: change)?.pause == nil {
                 resumed.append(old.id)
             }
-            guard let name = old?.name ?? self.account(in: change)?.name,
-                let slot = self.turns.senders.find(Sender(managed: name))
-            else { continue }
+            guard let name = old?.name ?? self.account(in: change)?.name else { continue }
+            let slots = MailStream.allCases.compactMap {
+                self.turns.senders.find(Sender(managed: name, $0))
+            }
+            guard !slots.isEmpty else { continue }
             if let new = self.account(in: change), new.life != .active, !new.dropsMail {
                 return .conflict(index: UInt32(index))
             }
-            senders.append(slot)
+            senders += slots
         }
         let entry = EntryStamp(index: self.applied, time: self.time)
         let result = self.tables.apply(batch, level: self.entryLevel, in: entry)
@@ -310,9 +235,9 @@ extension MailQueue {
     /// The paused accounts that have mail, the fullest first.
     package var pausedAccounts: [(account: ManagedAccount, load: AccountLoad)] {
         guard self.turns.pausedSenders > 0 else { return [] }
-        return self.turns.senders.unordered.map { self.turns.senders[$0] }.filter(\.isPaused)
-            .compactMap { row in self.managedAccount(named: row.sender.name).map { ($0, row.load) }
-            }
+        let rows = self.turns.senders.unordered.map { self.turns.senders[$0] }.filter(\.isPaused)
+        return Set(rows.map(\.sender.name)).compactMap { self.managedAccount(named: $0) }
+            .map { ($0, self.load(ofAccount: $0.name)) }
             .sorted { ($1.1.messages, $0.0.name) < ($0.1.messages, $1.0.name) }
     }
 }

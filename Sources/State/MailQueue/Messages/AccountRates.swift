@@ -3,6 +3,7 @@
 // Never     replicated: a new leader starts each account with one token.
 
 import Primitives
+import SMTP
 
 /// Recipients per time.
 package struct AccountRate: Equatable, Sendable {
@@ -13,24 +14,41 @@ package struct AccountRate: Equatable, Sendable {
         self.count = count
         self.per = per
     }
+
+    /// A fiftieth of the count may go at once.
+    fileprivate var burst: Double { Double(max(1, self.count / 50)) }
+
+    /// Tokens per millisecond. It leaves room for the burst.
+    fileprivate var refill: Double {
+        (Double(self.count) - self.burst + 1) / Double(max(1, self.per.inMilliseconds))
+    }
 }
 
 struct AccountRates {
+    /// Tests have a bucket of their own.
+    private struct Key: Hashable {
+        let account: String
+        let isTest: Bool
+
+        init(_ sender: Sender) {
+            self.account = sender.name
+            self.isTest = sender.stream == .test
+        }
+    }
+
     /// In milliseconds.
     private static let waitMax = 3_600_000.0
 
     private var term: UInt64 = 0
     /// Never iterated.
-    private var buckets: [String: (tokens: Double, at: QueueTime)] = [:]
+    private var buckets: [Key: (tokens: Double, at: QueueTime)] = [:]
 
     /// When the account may get its next lease; nil: now.
     mutating func wait(
-        of account: String, _ rate: AccountRate, term: UInt64, now: QueueTime
+        of sender: Sender, _ rate: AccountRate, term: UInt64, now: QueueTime
     ) -> QueueTime? {
         if term != self.term { (self.term, self.buckets) = (term, [:]) }
-        // A fiftieth of the count may go at once. The refill leaves room for that.
-        let burst = Double(max(1, rate.count / 50))
-        let refill = (Double(rate.count) - burst + 1) / Double(max(1, rate.per.inMilliseconds))
+        let (account, burst, refill) = (Key(sender), rate.burst, rate.refill)
         var bucket = self.buckets[account] ?? (1, now)
         let passed = Double(max(0, (now - bucket.at).inMilliseconds))
         bucket = (min(burst, bucket.tokens + passed * refill), max(now, bucket.at))
@@ -39,7 +57,54 @@ struct AccountRates {
         return now + .milliseconds(Int64(min(Self.waitMax, (1 - bucket.tokens) / refill)) + 1)
     }
 
-    mutating func spend(_ recipients: UInt16, of account: String) {
-        self.buckets[account]?.tokens -= Double(recipients)
+    /// The most recipients of the next lease. It may borrow the tokens of one second, so that a
+    /// high rate does not give each recipient a transaction of its own.
+    fileprivate func allowance(of sender: Sender, _ rate: AccountRate) -> UInt16 {
+        let tokens = self.buckets[Key(sender)]?.tokens ?? 1
+        return UInt16(max(1, min(tokens + 1000 * rate.refill, rate.burst, Double(UInt16.max))))
+    }
+
+    /// - Returns: false if this node keeps no bucket for the sender.
+    @discardableResult
+    fileprivate mutating func add(_ tokens: Int, to sender: Sender) -> Bool {
+        guard let index = self.buckets.index(forKey: Key(sender)) else { return false }
+        self.buckets.values[index].tokens += Double(tokens)
+        return true
+    }
+}
+
+extension MailQueue {
+    typealias RateCharge = (row: UInt32, sender: Sender, recipients: UInt16)
+
+    /// What a lease of the delivery costs; nil if its sender has no rate.
+    func rateCharge(of slot: UInt32) -> RateCharge? {
+        let row = self.turns.lanes[self.deliveries[slot].lane].sender
+        guard self.turns.senders[row].sender.hasRate else { return nil }
+        return (row, self.turns.senders[row].sender, self.deliveries[slot].pending)
+    }
+
+    /// - Returns: how many of the delivery's recipients may be leased now.
+    mutating func chargeRate(for slot: UInt32, _ rules: DispatchRules) -> UInt16 {
+        guard let (row, sender, all) = self.rateCharge(of: slot),
+            let rate = self.turns.senders[row].rate ?? rules.rates[sender.name]
+        else { return self.deliveries[slot].pending }
+        let mayDivide = self.level >= FeatureLevel.streams
+        let count = mayDivide ? min(all, self.turns.rates.allowance(of: sender, rate)) : all
+        self.turns.rates.add(-Int(count), to: sender)
+        return count
+    }
+
+    /// For recipients that were granted, and have not left.
+    mutating func refund(_ charge: RateCharge) {
+        guard self.turns.rates.add(Int(charge.recipients), to: charge.sender),
+            self.turns.senders[charge.row].isParked
+        else { return }
+        self.turns.parkedSenders.insert(self.time.milliseconds, charge.row)
+    }
+
+    /// Whether nothing has gone wrong with a delivery of an account that has a rate.
+    func waitsOnlyForRate(_ slot: UInt32, _ level: UInt8) -> Bool {
+        level >= FeatureLevel.streams && self.deliveries[slot].attempts == 0
+            && self.rateCharge(of: slot) != nil && self.sharedVerdict(of: slot, level: level) == nil
     }
 }

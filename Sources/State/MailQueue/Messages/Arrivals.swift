@@ -77,7 +77,7 @@ extension MailQueue {
         let lane = self.turns.lanes[self.deliveries[delivery].lane]
         let destination = self.destinations[lane.destination]
         let queued = self.entryLevel >= FeatureLevel.pacing ? lane.queued : destination.queued
-        return self.canLease(index) && queued == 0
+        return self.canLease(index) && queued == 0 && self.hasCredit(for: delivery, at: index)
             && destination.suspendedUntil <= self.time.milliseconds
             && !self.turns.senders[lane.sender].sender.hasRate && !self.isPaused(delivery)
             && self.hasRoom(flow: lane.flow, at: self.entryLevel)

@@ -38,6 +38,15 @@ extension MailQueue {
         self.join(new, sender: self.turns.lanes[row.lane].sender)
         return new
     }
+
+    /// Leaves a due delivery, which is in no list, only its first recipients. The others wait
+    /// behind their sender's other mail.
+    mutating func shorten(_ slot: UInt32, toRecipients count: Int) {
+        let row = self.deliveries[slot]
+        guard count > 0, count < row.pending else { return }
+        let rest = self.split(slot, Array(self.pendingRecipients(of: slot)[count...]))
+        self.enter(rest, row.state, payload: row.payload, isEvent: false)
+    }
 }
 
 extension MessageRow {

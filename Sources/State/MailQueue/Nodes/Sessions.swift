@@ -44,6 +44,7 @@ struct Session {
     /// For a closed session: when its leases are freed. Queue time, ms.
     var freeAt: UInt64 = 0
     var leases: UInt32 = 0
+    var bulkLeases: UInt32 = 0
     var leaseFirst = Slot.none
     /// Reports that it holds, ascending.
     var reports: [ReportID] = []

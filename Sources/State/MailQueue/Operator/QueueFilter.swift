@@ -7,7 +7,7 @@
 // Never     matches a recipient only because it shares a next host with a selected one.
 
 package import Primitives
-import SMTP
+package import SMTP
 
 /// Selects recipients. A nil field matches everything.
 package struct QueueFilter: Hashable, Sendable {
@@ -34,6 +34,9 @@ package struct QueueFilter: Hashable, Sendable {
     package internal(set) var keyID: String?
     /// A pattern of `MessageTags`. No standing rule has one.
     package var tag: String?
+    /// No standing rule has these either. The list is in lower case.
+    package var stream: MailStream?
+    package var list: String?
     /// A log index.
     package var enqueuedBefore: UInt64?
 
@@ -78,8 +81,10 @@ package struct QueueFilter: Hashable, Sendable {
     /// Whether the filter can select only some recipients of a delivery.
     package var choosesRecipients: Bool { self.to != nil || self.domain != nil && self.hop == nil }
 
-    /// Whether the message's sender, account and tags match.
+    /// Whether the message's sender, account, stream, list and tags match.
     func namesOrigin(of envelope: Envelope, _ folding: CaseFolding = .runtime) -> Bool {
+        if let stream, envelope.facts.stream != stream { return false }
+        if let list, envelope.facts[text: .list] != list { return false }
         if let tag, !MessageTags(text: envelope.facts[text: .tags] ?? "").matches(tag) {
             return false
         }

@@ -64,6 +64,7 @@ package struct MessageView: Equatable, Sendable {
     /// The name of the client's `[[account]]`.
     package var account: String?
     package var list: String?
+    package var stream = MailStream.transactional
     package var tags = MessageTags()
     /// It has come with a test key.
     package var isTest = false
@@ -297,7 +298,8 @@ extension MailQueue {
 
     private func matches(_ slot: UInt32, _ filter: QueueFilter) -> Bool {
         if self.matchesAge(slot, filter), filter.from == nil, filter.to == nil,
-            filter.domain == nil, filter.state == nil, filter.account == nil, filter.tag == nil
+            filter.domain == nil, filter.state == nil, filter.account == nil, filter.tag == nil,
+            filter.stream == nil, filter.list == nil
         {
             return true
         }
@@ -351,7 +353,7 @@ extension MailQueue {
             acceptedAt: contents.acceptedAt, receivedFrom: contents.receivedFrom,
             deliveries: views, ended: ended, reportsOwed: row.reports.count,
             account: contents.envelope.facts[text: .account],
-            list: contents.envelope.facts[text: .list],
+            list: contents.envelope.facts[text: .list], stream: contents.envelope.facts.stream,
             tags: MessageTags(text: contents.envelope.facts[text: .tags] ?? ""),
             isTest: contents.envelope.simulation == .all,
             sendAt: timing.isScheduled ? timing.start : nil, expiresAt: timing.end,

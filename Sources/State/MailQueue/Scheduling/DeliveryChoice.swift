@@ -25,14 +25,13 @@ extension MailQueue {
     /// How many lanes with nothing but skipped mail stay in their rings. The others are parked.
     private static let skippedLanesMax = 64
 
-    mutating func pickDeliveries(_ batch: inout GrantBatch, _ rules: DispatchRules, now: QueueTime)
-    {
+    mutating func pickDeliveries(_ batch: inout GrantBatch, now: QueueTime) {
         var (picked, aside) = ([UInt32](), [UInt32]())
         var (newSkips, skippedLanes) = (0, 0)
-        while batch.hasRoom, case let sender = self.turns.firstSender, sender != Slot.none {
+        var full: [UInt32] = []
+        while batch.hasRoom, let sender = self.nextSender(batch, settingAside: &full) {
             let flow = self.turns.senders[sender].firstFlow
             let lane = self.turns.flows[flow].firstLane
-            if self.parkIfOverRate(sender, rules, term: batch.term, now) { continue }
             guard self.hasRoom(flow: flow, at: self.level) else {
                 if self.isDue(flow: flow, at: self.level) { self.park(flow, from: now) }
                 self.updateRings(flow: flow)
@@ -73,14 +72,48 @@ extension MailQueue {
             self.turns.lanes[lane].passed = slot
             let isExpired = self.expiry(self.deliveries[slot].message) <= now.milliseconds
             if let index, self.level >= FeatureLevel.lastAttempts || !isExpired {
-                batch.add(mail, to: index, self.sessions[index].id) {
-                    $0.deliveries.append(self.id(of: slot))
-                }
-                self.countPick(of: slot)
+                self.pick(mail, for: index, &batch)
             }
             self.updateRings(lane)
         }
         self.undo(picked, aside)
+        for sender in full { self.setParked(sender: sender, false) }
+    }
+
+    /// The row whose mail is next, in the turn of `firstSender`.
+    ///
+    /// - Parameter full: gets the bulk rows that are parked because no node takes more bulk.
+    private mutating func nextSender(_ batch: GrantBatch, settingAside full: inout [UInt32])
+        -> UInt32?
+    {
+        while case let first = self.turns.nextTurn(), first != Slot.none {
+            if self.parkIfOverRate(first, batch.rules, term: batch.term, batch.now) { continue }
+            let hasBulkRoom =
+                self.turns.bulkSenders > 0
+                && self.sessions.indices.contains { self.hasBulkRoom($0, batch) }
+            let sender = self.turns.stream(inTurnOf: first, hasBulkRoom: hasBulkRoom)
+            if hasBulkRoom || !self.turns.isBulk(sender: sender) { return sender }
+            full.append(sender)
+            self.setParked(sender: sender, true)
+        }
+        return nil
+    }
+
+    private mutating func setParked(sender: UInt32, _ isParked: Bool) {
+        self.turns.senders[sender].isParked = isParked
+        self.updateRing(sender: sender)
+    }
+
+    private mutating func pick(_ mail: MailToPlace, for index: Int, _ batch: inout GrantBatch) {
+        let id = self.id(of: mail.slot)
+        let allowed = self.chargeRate(for: mail.slot, batch.rules)
+        batch.add(mail, to: index, self.sessions[index].id) {
+            $0.deliveries.append(id)
+            if allowed < mail.recipients {
+                $0.parts.append(Grant.Part(delivery: id, recipients: allowed))
+            }
+        }
+        self.countPick(of: mail.slot)
     }
 
     private mutating func countPick(of slot: UInt32) {
@@ -90,14 +123,13 @@ extension MailQueue {
         self.destinations[self.turns.flows[flow].site].picked += 1
         self.turns.flows[flow].firstLane = self.turns.laneRings.next(after: lane)
         self.turns.senders[sender].firstFlow = self.turns.flowRings.next(after: flow)
-        self.turns.senders[sender].taken += 1
-        let row = self.turns.senders[sender]
-        if row.sender.hasRate {
-            self.turns.rates.spend(self.deliveries[slot].pending, of: row.sender.name)
-        }
+        self.turns.countPass(of: sender)
+        let first = self.turns.firstSender
+        self.turns.senders[first].taken += 1
+        let row = self.turns.senders[first]
         guard row.taken >= row.sender.weight else { return }
-        self.turns.senders[sender].taken = 0
-        self.turns.firstSender = self.turns.senderRing.next(after: sender)
+        self.turns.senders[first].taken = 0
+        self.turns.firstSender = self.turns.senderRing.next(after: first)
     }
 
     private mutating func undo(_ lanes: [UInt32], _ aside: [UInt32]) {
@@ -135,16 +167,15 @@ extension MailQueue {
         _ slot: UInt32, _ rules: DispatchRules, term: UInt64, _ now: QueueTime
     ) -> Bool {
         guard self.turns.senders[slot].sender.hasRate else { return false }
-        let account = self.turns.senders[slot].sender.name
+        let account = self.turns.senders[slot].sender
         let managedRate = self.turns.senders[slot].rate
-        guard let rate = managedRate ?? rules.rates[account],
+        guard let rate = managedRate ?? rules.rates[account.name],
             var until = self.turns.rates.wait(of: account, rate, term: term, now: now)
         else { return false }
         // So that a reload with another rate takes effect. A change of the row wakes it.
         if managedRate == nil { until = min(until, now + .seconds(1)) }
-        self.turns.senders[slot].isParked = true
         self.turns.parkedSenders.insert(until.milliseconds, slot)
-        self.updateRing(sender: slot)
+        self.setParked(sender: slot, true)
         return true
     }
 }

@@ -7,12 +7,12 @@
 //           less than its part of them may go beyond, up to twice the window.
 // State     rows and counts follow from the replicated state, so `apply` may read them. The order
 //           of the rings, parking and picks belong to the leader and must not affect `apply`.
-// See       LeaseGrants.swift; Docs/Internals/Delivery.md#throttling.
+// See       Streams.swift, LeaseGrants.swift; Docs/Internals/Delivery.md#throttling.
 
 import Primitives
 package import SMTP
 
-/// Who takes turns: an account, else a user, else a client address.
+/// Who takes turns: an account, else a user, else a client address. Each stream has a row.
 package struct Sender: Hashable, Sendable {
     package var name = ""
     /// Empty: the default pool.
@@ -25,10 +25,13 @@ package struct Sender: Hashable, Sendable {
     package var isManaged = false
     /// These are the reports about the mail of the managed account `name`.
     var isReports = false
+    /// All mail from before `FeatureLevel.streams` counts as transactional here.
+    var stream = MailStream.transactional
 
     package init() {}
 
-    init(managed name: String) {
+    init(managed name: String, _ stream: MailStream) {
+        self.stream = stream
         self.name = name
         self.isManaged = true
     }
@@ -39,10 +42,11 @@ package struct Sender: Hashable, Sendable {
     var isCounted: Bool { self.isManaged || self.isReports }
 
     /// What finds its row, and never changes.
-    var key: Sender { self.isManaged ? Sender(managed: self.name) : self }
+    var key: Sender { self.isManaged ? Sender(managed: self.name, self.stream) : self }
 
     init(_ envelope: Envelope, receivedFrom: String) {
         self.name = envelope.user ?? receivedFrom
+        self.stream = envelope.facts.queuedStream
         guard let account = envelope.facts[text: .account] else {
             if let name = envelope.facts[text: .reportsOnAccount] { self = Self(reportsOn: name) }
             return
@@ -72,6 +76,10 @@ struct SenderRow {
     var load = AccountLoad()
     var rate: AccountRate?
     var isPaused = false
+    /// A sender's transactional row and its bulk row name each other; see Streams.swift.
+    var sibling = Slot.none
+    /// In a bulk row: the leases of its sibling that have gone first since its own last one.
+    var passes: UInt8 = 0
     var flows: UInt32 = 0
     var firstFlow = Slot.none
     /// Leases in its present turn.
@@ -132,6 +140,7 @@ struct Turns {
     var recent = RecentWork()
     /// The number of senders that are paused.
     var pausedSenders = 0
+    var bulkSenders = 0
 
     static func key(_ sender: UInt32, _ other: UInt32) -> UInt64 {
         UInt64(sender) << 32 | UInt64(other)
@@ -139,7 +148,7 @@ struct Turns {
 
     /// A new row must get a lane at once.
     mutating func slot(of sender: Sender) -> UInt32 {
-        self.senders.find(sender) ?? self.senders.insert(SenderRow(sender: sender), for: sender)
+        self.senders.find(sender) ?? self.add(sender)
     }
 }
 
@@ -172,7 +181,7 @@ extension MailQueue {
             lane, in: &self.destinations[row.destination].firstLane, if: false)
         self.turns.lanes.remove(Turns.key(row.sender, row.destination))
         if self.turns.senders[row.sender].flows == 0 {
-            self.turns.senders.remove(self.turns.senders[row.sender].sender.key)
+            self.turns.remove(sender: row.sender)
         }
         self.destinations.dropIfUnused(row.destination)
     }

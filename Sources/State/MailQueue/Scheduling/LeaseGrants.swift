@@ -8,12 +8,14 @@
 
 import DequeModule
 package import Primitives
+import SMTP
 package import Spool
 
 /// Leases that are being chosen together, and are not in the queue yet. The arrays are by session.
 struct GrantBatch {
     struct Picks {
         var leases = 0
+        var bulkLeases = 0
         var recipients = 0
         /// Leases. Never iterated.
         var bySite: [String: Int] = [:]
@@ -35,6 +37,7 @@ struct GrantBatch {
     /// Counts a lease that the session is to get (1) or to lose (-1).
     mutating func count(_ mail: MailToPlace, for index: Int, _ change: Int = 1) {
         self.room[index] = UInt32(clamping: Int(self.room[index]) - change)
+        if mail.isBulk { self.picks[index].bulkLeases += change }
         guard self.rules.spreading != nil else { return }
         self.picks[index].leases += change
         self.picks[index].recipients += change * mail.recipients
@@ -86,7 +89,7 @@ extension MailQueue {
         {
             var batch = self.batch(limit: limit, term: term, rules, now, isAlive)
             self.pickReports(&batch)
-            self.pickDeliveries(&batch, rules, now: now)
+            self.pickDeliveries(&batch, now: now)
             for case let grant? in batch.grants { commands.append(Command(.grant(grant))) }
         }
         // Expire after the grants, so that mail leased now gets no delay notice.
@@ -107,6 +110,10 @@ extension MailQueue {
         return GrantBatch(
             term: term, rules: rules, now: now, isAlive: takers, room: room,
             picks: Array(repeating: GrantBatch.Picks(), count: room.count), left: limit)
+    }
+
+    func hasBulkRoom(_ index: Int, _ batch: GrantBatch) -> Bool {
+        batch.room[index] > 0 && self.sessions[index].bulkRoom > batch.picks[index].bulkLeases
     }
 
     func takesWork(_ index: Int, _ isAlive: (Holder) -> Bool) -> Bool {
@@ -167,9 +174,18 @@ extension MailQueue {
         }
         for id in grant.deliveries where self.canLease(index) {
             let slot = self.slot(of: id)
-            guard slot != Slot.none, self.isGrantable(slot) else { continue }
+            guard slot != Slot.none, self.isGrantable(slot), self.hasCredit(for: slot, at: index)
+            else { continue }
             self.leave(slot)
-            if self.screen(slot, &effects) { self.lease(slot, to: index, &effects) }
+            if let part = grant.parts.first(where: { $0.delivery == id }) {
+                self.shorten(slot, toRecipients: Int(part.recipients))
+            }
+            let charge = self.rateCharge(of: slot)
+            if self.screen(slot, &effects) {
+                self.lease(slot, to: index, &effects)
+            } else if let charge, charge.sender.stream != .test {
+                self.refund(charge)
+            }
             granted += 1
         }
         return .changed(deliveries: granted, inFlight: 0)
@@ -206,6 +222,11 @@ extension MailQueue {
                 self.entryLevel < FeatureLevel.recipientVerbs || !self.hasDeferredAction(slot)
             if rests && isDelay { self.oweNotice(slot, &effects) }
             if isDelay, self.entryLevel >= FeatureLevel.attemptEvents { self.recordStop(slot) }
+            if !self.deliveries[slot].flags.contains(.attempted),
+                let charge = self.rateCharge(of: slot)
+            {
+                self.refund(charge)
+            }
             self.returnLease(slot, byHolder: true, &effects)
             released += 1
         }

@@ -38,6 +38,7 @@ struct MailToPlace {
     var site = Slot.none
     var pool = ""
     var recipients = 1
+    var isBulk = false
     var bodyBytes: UInt64 = 0
     var holders: [Holder]
     var acceptedBy = SessionID.none
@@ -72,6 +73,7 @@ extension MailQueue {
         mail.bodyBytes = self.messages[row.message].sizes.original
         mail.acceptedBy = self.messages[row.message].queueID.session
         mail.slot = slot
+        mail.isBulk = self.isBulk(slot)
         mail.lastNode = row.lastNode
         mail.hasWaited = row.lastNode != .max && row.state != .deferred
         mail.backlog.destination = Int(self.destinations[row.destination].ready)
@@ -93,6 +95,7 @@ extension MailQueue {
         offers.reserveCapacity(self.sessions.count)
         for index in self.sessions.indices where batch.room[index] > 0 && eligible?[index] != false
         {
+            if mail.isBulk, !self.hasBulkRoom(index, batch) { continue }
             var offer = NodeOffer(session: index, node: self.sessions[index].node)
             offer.freeCredit = batch.room[index]
             let name = self.nodes[Int(offer.node)].name

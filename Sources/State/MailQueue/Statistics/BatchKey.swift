@@ -2,7 +2,7 @@
 //
 // Format    four parts, each after its u8 length: the owner (u64 `AccountID.storedIndex` and the
 //           name, or nothing), the sender's domain, the site, the source address. Names are in
-//           lower case.
+//           lower case. From `FeatureLevel.streams`, two more: the stream and the list.
 // Cost      one is built for every event, always in the same memory.
 
 import Primitives
@@ -47,6 +47,14 @@ struct BatchKey: Hashable, Sendable {
         let count = UInt8(clamping: name.count)
         self.writer.u8(count)
         if count > 0 { self.append(lowercased: name.part(0..<Int(count))) }
+    }
+
+    mutating func add(_ stream: MailStream) {
+        var name = stream.rawValue
+        name.withUTF8 {
+            self.writer.u8(UInt8($0.count))
+            self.writer.raw(UnsafeRawBufferPointer($0))
+        }
     }
 
     /// Only ASCII, because `apply` must not depend on the version of Unicode.

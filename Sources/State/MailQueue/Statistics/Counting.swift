@@ -13,6 +13,7 @@ struct CountedEvent {
     var owner = AccountID.noAccount
     var site = ""
     var isTest = false
+    var stream = MailStream.transactional
     /// A next host has given the verdict.
     var isAnswer = false
     var isBadMailbox = false
@@ -50,6 +51,7 @@ extension MailQueue {
         let blob = self.messages[message].blob
         let head = CountedHead(blob, from: self.messages[message].staticStart)
         event.since = head.start
+        event.stream = head.stream
         event.isTest = head.hasSimulation && self.isSimulated(recipient, of: message)
         let isCopy =
             !head.roles.isEmpty && RecipientRoles.role(at: recipient, in: blob[head.roles]) == .copy
@@ -58,8 +60,8 @@ extension MailQueue {
             let account = blob.part(isCopy ? 0..<0 : head.account)
             self.statistics.key.begin(
                 account: account, storedIndex: head.accountIndex, sender: blob.part(head.sender))
+            self.count(&event, attempt: attempt, list: blob.part(head.list), at: now)
         }
-        self.count(&event, attempt: attempt, at: now)
         guard !event.isTest, !isCopy else { return }
         let account = event.measure == .accepted ? self.statistics.key.owner : event.owner
         self.noteRecent(event.measure, recipient, of: message, account: account.name, details)
@@ -103,7 +105,10 @@ extension MailQueue {
                     account: account, storedIndex: copy.account.storedIndex, sender: sender)
             }
         }
-        self.count(&event, attempt: copy.attempt, at: now)
+        event.stream = message.stream
+        Array(message.list.utf8).withUnsafeBytes {
+            self.count(&event, attempt: copy.attempt, list: $0, at: now)
+        }
     }
 
     private var countingTime: WallTime? {
@@ -124,11 +129,16 @@ extension MailQueue {
 
     /// Call after `BatchKey.begin`.
     private mutating func count(
-        _ event: inout CountedEvent, attempt: Facts<AttemptFact>, at now: WallTime
+        _ event: inout CountedEvent, attempt: Facts<AttemptFact>, list: UnsafeRawBufferPointer,
+        at now: WallTime
     ) {
         self.prepareBatch(for: now)
         attempt.withBytes(of: .site) { self.statistics.key.add(name: $0) }
         attempt.withBytes(of: .source) { self.statistics.key.add(name: $0) }
+        if self.level >= FeatureLevel.streams {
+            self.statistics.key.add(event.stream)
+            self.statistics.key.add(name: list)
+        }
         let place = self.statistics.batch.place(of: self.statistics.key)
         let countsForBrake = !event.isTest && event.measure != .accepted
         if countsForBrake { event.owner = self.statistics.key.owner }
@@ -158,9 +168,17 @@ extension Tally {
 /// What counting needs of a `StaticPart`, with texts as ranges of its blob.
 private struct CountedHead {
     var start = WallTime(milliseconds: 0)
-    var sender = 0..<0, account = 0..<0, roles = 0..<0
+    var sender = 0..<0, account = 0..<0, roles = 0..<0, list = 0..<0
     var accountIndex: UInt64 = 0
     var hasSimulation = false
+    private var simulation: Simulation?
+    private var mark: StreamMark?
+
+    var stream: MailStream {
+        MailStream(
+            isBulk: self.mark.map { $0 == .bulk } ?? !self.list.isEmpty, simulation: self.simulation
+        )
+    }
 
     init(_ blob: [UInt8], from offset: Int) {
         var reader = ByteReader(blob, range: offset..<blob.count)
@@ -185,7 +203,14 @@ private struct CountedHead {
                 let (tag, span) = (try reader.u8(), try reader.span(end: range.upperBound))
                 if tag == MessageFact.account.rawValue { self.account = span }
                 if tag == MessageFact.recipientRoles.rawValue { self.roles = span }
-                if tag == MessageFact.simulation.rawValue { self.hasSimulation = true }
+                if tag == MessageFact.simulation.rawValue {
+                    self.hasSimulation = true
+                    self.simulation = Simulation(rawValue: try Self.number(blob, span))
+                }
+                if tag == MessageFact.list.rawValue { self.list = span }
+                if tag == MessageFact.stream.rawValue {
+                    self.mark = StreamMark(rawValue: try Self.number(blob, span))
+                }
                 if tag == MessageFact.managedAccount.rawValue {
                     self.accountIndex = try Self.number(blob, span)
                 }

@@ -7,7 +7,7 @@
 
 import Primitives
 
-/// Tallies for each combination of owner, sender domain, site and source address.
+/// Tallies for each combination of owner, sender domain, site, source address, stream and list.
 struct StatisticsBatch: Sendable {
     /// Bounds the meta blob, and the time that a fold blocks the node's loop.
     static let keysMax = 4096
@@ -41,8 +41,12 @@ struct StatisticsBatch: Sendable {
                 return part
             }
             let (owner, domain, site, source) = (next(), next(), next(), next())
+            let (stream, list) = (next(), next())
             let shard = Dimension.shard(of: owner.dropFirst(9))
             for dimension in dimensions {
+                if stream.isEmpty, dimension == .accountAndStream || dimension == .accountAndList {
+                    continue
+                }
                 var bucket: [UInt8] = []
                 bucket.reserveCapacity(key.count)
                 if dimension.hasOwners { bucket += owner } else { bucket.append(0) }
@@ -52,6 +56,8 @@ struct StatisticsBatch: Sendable {
                     case .accountAndDomain: domain
                     case .accountAndSite, .site: site
                     case .source: source
+                    case .accountAndStream: stream
+                    case .accountAndList: list
                     }
                 if let name {
                     bucket.append(PackedTallies.nameMark)
@@ -108,7 +114,7 @@ struct Statistics: Sendable {
         self.openMinute = WallTime(milliseconds: Int64(try reader.count(atMost: .max)))
         for index in self.openedBy.indices { self.openedBy[index] = try reader.varint() }
         for _ in 0..<(try reader.count(atMost: StatisticsBatch.keysMax)) {
-            let place = self.batch.place(of: BatchKey(bytes: try reader.blob(atMost: 1024)))
+            let place = self.batch.place(of: BatchKey(bytes: try reader.blob(atMost: 2048)))
             try self.batch.tallies[place].add(from: &reader)
         }
         self.brake = try BrakeState(from: &reader)

@@ -78,6 +78,8 @@ final class SimulatedClient {
             self.addTimes(to: &envelope)
         }
         self.addAccount(to: &envelope)
+        // Without a throw of the dice, so that the other draws of a seed stay as they are.
+        if count.isMultiple(of: 2) { envelope.facts.streamMark = .bulk }
         return envelope
     }
 

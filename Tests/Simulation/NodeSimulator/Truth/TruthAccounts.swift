@@ -25,19 +25,29 @@ extension Truth {
         let (load, most) = (self.countMail(of: name), account.messagesMax ?? .max)
         let counted = self.queue.load(ofAccount: name)
         self.check(16, counted == load, "\(name) has \(load), and the queue says \(counted)")
+        let kept = max(1, most / 10)
+        let bulk = self.countMail(of: name, .bulk).messages
+        let isBulk = message.envelope.facts.isBulk
         if case .enqueued = result {
-            self.check(16, load.messages <= most, "\(name) has \(load), above its quota \(most)")
+            let fits =
+                isBulk
+                ? load.messages <= most && bulk <= most - kept
+                : load.messages <= most || load.messages - bulk <= kept
+            self.check(16, fits, "\(name) has \(load), \(bulk) of them bulk, of its quota \(most)")
             if account.pause != nil { self.count(.pausedMail) }
         } else if result == .refused(.accountQuota) {
-            let used = self.queue.usedQuota(ofAccount: name)
-            self.check(16, used.messages >= most, "\(name) is refused with \(used) of \(most)")
+            let used = self.queue.usedQuota(ofAccount: name).messages
+            let isFull =
+                isBulk ? used >= most || bulk >= most - kept : used >= max(most, bulk + kept)
+            self.check(16, isFull, "\(name) is refused with \(used) of \(most), \(bulk) bulk")
             self.count(.overQuota)
         }
     }
 
-    private func countMail(of name: String) -> AccountLoad {
+    private func countMail(of name: String, _ stream: MailStream? = nil) -> AccountLoad {
         var filter = QueueFilter()
         filter.account = name
+        filter.stream = stream
         let all = self.queue.list(filter, limit: .max).messages.filter { !$0.deliveries.isEmpty }
         return AccountLoad(
             messages: UInt64(all.count), bytes: all.reduce(0) { $0 + $1.originalBytes })

@@ -52,6 +52,9 @@ extension Truth {
             self.checkTables(command.action, result)
             self.checkAccounts(command, result)
         }
+        if case .grant(let grant) = command.action {
+            for part in grant.parts { self.followSplits(of: part.delivery.message) }
+        }
         self.takeEffects()
         for queueID in touched { self.settle(queueID, command, result) }
         if case .admin(let admin) = command.action { self.meddle(admin) }
@@ -311,18 +314,23 @@ extension Truth {
                 if self.fails(i, of: place, by: command) { failed = true }
             }
         }
-        // An operator's verb may have given some recipients a delivery of their own.
-        for delivery in view?.deliveries ?? [] {
-            for recipient in delivery.indexes {
-                self.mail[place].recipients[Int(recipient)].delivery = delivery.id.index
-            }
-        }
+        self.followSplits(of: queueID)
         let owed = view?.reportsOwed ?? 0
         self.check(
             5, !failed || owed > 0 || self.mail[place].isMeddledWith,
             "\(queueID.text) owes nothing for what has failed")
         self.checkDebt(place, command, result, owed - self.mail[place].reportsOwed, failed)
         self.mail[place].reportsOwed = owed
+    }
+
+    /// An operator's verb or a rate may have given some recipients a delivery of their own.
+    private func followSplits(of queueID: QueueID) {
+        guard let place = self.places[queueID] else { return }
+        for delivery in self.queue.view(queueID)?.deliveries ?? [] {
+            for recipient in delivery.indexes {
+                self.mail[place].recipients[Int(recipient)].delivery = delivery.id.index
+            }
+        }
     }
 
     /// Whether the recipient ends by a failure of which somebody is to be told.

@@ -242,6 +242,8 @@ extension MailQueue {
         for session in self.sessions {
             if session.leases != leases[session.id.raw, default: 0] { return "leases" }
             if session.leases > session.credit { return "credit" }
+            let bulk = self.leases(of: session.id).count { self.isBulk(self.slot(of: $0)) }
+            if session.bulkLeases != bulk { return "bulk leases" }
             if self.leases(of: session.id).count + session.reports.count != session.leases {
                 return "list of leases"
             }

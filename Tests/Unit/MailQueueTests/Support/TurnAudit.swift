@@ -51,6 +51,11 @@ extension MailQueue {
                 return "lost flow"
             }
             let sender = self.turns.senders[flow.sender]
+            if sender.sibling != Slot.none,
+                self.turns.senders[sender.sibling].sibling != flow.sender
+            {
+                return "sibling"
+            }
             if isInRing, !sender.isParked, !sender.isPaused,
                 !self.turns.senderRing.contains(flow.sender)
             {

@@ -70,8 +70,8 @@ extension Rig {
         _ = rig.queue(rig.mail(of: "shop"), session)
     }
 
-    @Test func `reports count until they have left`() throws {
-        let rig = Rig()
+    @Test func `before streams, reports count until they have left`() throws {
+        let rig = Rig(level: FeatureLevel.streams - 1)
         let session = rig.open("a")
         rig.edit("shop") { $0.messagesMax = 1 }
         rig.settle(session, rig.queue(rig.mail(of: "shop"), session), .failed)
@@ -84,6 +84,66 @@ extension Rig {
         #expect(rig.send(session, .enqueue(rig.mail(of: "shop"))) == .refused(.accountQuota))
         rig.settle(session, report, .delivered)
         _ = rig.queue(rig.mail(of: "shop"), session)
+    }
+
+    @Test func `reports have a limit of their own, beside the quota`() {
+        let rig = Rig()
+        let session = rig.open("a")
+        rig.edit("shop") { $0.messagesMax = 1 }
+        let made = (0..<4).map { _ in
+            rig.settle(session, rig.queue(rig.mail(of: "shop", queueLimit: 20), session), .failed)
+            rig.wait(.seconds(10))
+            rig.dispatch()
+            return rig.queue.reportLeases(of: session).map { rig.submit($0, by: session) }.count
+        }
+        #expect(made == [1, 1, 0, 0])
+    }
+
+    @Test func `an account that reads events gets only the reports that NOTIFY asks for`() {
+        let rig = Rig()
+        let session = rig.open("a")
+        rig.edit("shop")
+        var asking = rig.mail(of: "shop")
+        asking.envelope.recipients[0].notify = [.failure, .explicit]
+        let queued = [rig.mail(of: "shop"), asking].map { rig.queue($0, session) }
+        rig.edit("shop") { $0.options.reportsAsEvents = true }
+        for queueID in queued { rig.settle(session, queueID, .failed) }
+        #expect(queued.map { rig.reports($0).count } == [0, 1])
+    }
+
+    @Test(arguments: [
+        (FeatureLevel.streams, [20, 18, 2]), (FeatureLevel.streams - 1, [20, 0, 0]),
+    ])
+    func `tests take nothing of the quota, and bulk leaves a tenth`(_ level: UInt8, _ taken: [Int])
+        throws
+    {
+        let rig = Rig(level: level)
+        let session = rig.open("a")
+        rig.edit("shop") { $0.messagesMax = 20 }
+        var mail = Array(repeating: rig.mail(of: "shop"), count: 3)
+        mail[0].envelope.facts[number: .countsAsTest] = 1
+        mail[1].envelope.facts.streamMark = .bulk
+        let counts = mail.map { message in
+            (0..<25).count { _ in rig.send(session, .enqueue(message)) == .enqueued(recipients: 1) }
+        }
+        #expect(counts == taken)
+        rig.pause("shop")
+        #expect(rig.effects.count == taken.reduce(0, +))
+        let paused = rig.queue.pausedAccounts.map { Int($0.load.messages) }
+        #expect(paused == [rig.effects.count])
+        try rig.expectSound()
+    }
+
+    @Test func `a large bulk message cannot take the bytes of transactional mail`() {
+        let rig = Rig()
+        let session = rig.open("a")
+        rig.edit("shop") { $0.bytesMax = 4000 }
+        var bulk = rig.mail(of: "shop")
+        bulk.envelope.facts.streamMark = .bulk
+        for message in [bulk, rig.mail(of: "shop")] {
+            _ = rig.queue(message, session)
+            #expect(rig.send(session, .enqueue(message)) == .refused(.accountQuota))
+        }
     }
 
     @Test func `by default an account gets a tenth, and the last fifth is for those with little`() {

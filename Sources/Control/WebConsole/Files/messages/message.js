@@ -59,6 +59,7 @@ function factsCard(about) {
     ["Scheduled for", about.send_at && time(about.send_at)], ["Expires", about.expires_at && time(about.expires_at)],
     ["Size", about.size && bytes(about.size)],
     ["Account", !session.caller.account && about.account && link(url(["senders", "account", about.account]), about.account)],
+    ["Stream", about.stream === "bulk" && "bulk"],
     ["List", about.list], ["Tags", tags.length > 0 && tags.map(tag => h("div", search({ tag }, tag)))],
     ["Meta", about.meta && h("code", JSON.stringify(about.meta))],
     ["Queue id", [h("code", about.id), copyButton(about.id)]],

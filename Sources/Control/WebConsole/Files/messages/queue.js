@@ -20,6 +20,8 @@ const RECIPIENTS_MAX = 3;
 const STATES = [["", "Any"], ["due", "Due"], ["leased", "Sending"], ["deferred", "Deferred"],
   ["held", "Held"], ["held-report", "Held reports"], ["scheduled", "Scheduled"]];
 /** @type {[string, string][]} */
+const STREAMS = [["", "Any"], ["transactional", "Transactional"], ["bulk", "Bulk"], ["test", "Test"]];
+/** @type {[string, string][]} */
 const AGES = [["", "Any"], ["600000", "Over 10 minutes"], ["3600000", "Over 1 hour"], ["86400000", "Over 1 day"]];
 
 /** @param {string | null} reply */
@@ -99,7 +101,7 @@ function pages(first, ask, nothing) {
 
 /** @param {View} view */
 export async function showQueue(view) {
-  const filter = pick(view.query, ["id", "to", "from", "domain", "account", "tag", "state", "older_ms"]);
+  const filter = pick(view.query, ["id", "to", "from", "domain", "account", "tag", "stream", "list", "state", "older_ms"]);
   const isFiltered = Object.keys(filter).length > 0;
   /** @type {import("./verbs.js").Selection} */
   const selection = !isFiltered ? { all: true }
@@ -113,6 +115,8 @@ export async function showQueue(view) {
     h("button.main", "List"),
     h("details.filters", { open: isOpen }, h("summary", "Filters"), h("div.fields", commonFields(filter),
       filter.id && field("Queue id", "id", { value: filter.id }),
+      field("Stream", "stream", { value: filter.stream, options: including(STREAMS, filter.stream) }),
+      field("Mailing list", "list", { value: filter.list }),
       field("State", "state", { value: filter.state, options: including(STATES, filter.state) }),
       field("Age", "older_ms", { value: filter.older_ms, options: including(AGES, filter.older_ms) }))));
   const unlisted = h("div", { role: "status", id: "unlisted", hidden: true },

@@ -49,7 +49,7 @@ async function ask(verb, filter) {
   const found = await post(`/v1/queue/${verb}`, { filter, dry_run: true });
   if (!found.matched) return toast(`There is nothing to ${verb}.`, "info");
   const canLast = lasts && may("operate_cluster") && !(isFinal && filter.all)
-    && !["id", "tag", "older_ms", "state"].some(name => name in filter);
+    && !["id", "tag", "stream", "list", "older_ms", "state"].some(name => name in filter);
   return dialog({
     title: `${title} ${counted(found.recipients, "recipient")} of ${counted(found.messages, "message")}?`,
     body: [

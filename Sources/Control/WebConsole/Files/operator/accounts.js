@@ -95,9 +95,16 @@ function askForLimits(account, target) {
     field("Rate", "rate", { value: account.rate, hint: "Recipients, such as 50000/h. Empty: no limit." }),
     h("div.fields", quota("Queued messages", "max_queued_messages"), quota("Queued bytes", "max_queued_bytes")),
     h("div.fields", field("Priority", "priority", { value: account.priority, options: ["high", "normal", "low"] }),
-      field("Pool", "pool", { value: account.pool, placeholder: "the default" }))],
+      field("Pool", "pool", { value: account.pool, placeholder: "the default" })),
+    field("Bounces and delays", "reports", { value: account.reports,
+      options: [["mail", "Events and mail"], ["events", "Events only"]] }),
+    field("A suppressed recipient, over SMTP", "suppressed", { value: account.suppressed,
+      options: [["refuse", "Is refused"], ["skip", "Is skipped"]] }),
+    field("Complaints stop", "complaints", { value: account.complaints,
+      options: [["bulk", "Bulk mail"], ["all", "Bulk and unmarked mail"]] })],
   act: given => request("PATCH", target, { body: {
     rate: given.rate ?? "", pool: given.pool ?? "", priority: given.priority,
+    reports: given.reports, suppressed: given.suppressed, complaints: given.complaints,
     max_queued_messages: changed(given, "max_queued_messages"),
     max_queued_bytes: changed(given, "max_queued_bytes") } }) });
 }

@@ -164,6 +164,9 @@ const limitsCard = account => card({ id: "limits", title: "Limits" }, facts([
   ["Rate", account.rate ? `${account.rate} recipients` : "no limit"],
   ["Quota", `${counted(account.max_queued_messages, "message")} and ${bytes(account.max_queued_bytes)} in the queue`],
   ["Priority", account.priority],
+  ["Reports", account.reports === "events" ? "events only" : "events and mail"],
+  ["Suppressed, over SMTP", account.suppressed === "skip" ? "are skipped" : "are refused"],
+  ["Complaints stop", account.complaints === "all" ? "bulk and unmarked mail" : "bulk mail"],
   ["Pool", !session.caller.account && (account.pool ?? "the default")],
   ["Hard bounce rate", account.suppress_bad_mailboxes ? "are suppressed" : "are not suppressed"],
   ["Created", time(account.created)]]));
@@ -181,10 +184,12 @@ function mailCards({ view, account }) {
       { title: "95 % delivered in", value: span(total.delivery_p95_ms && total.delivery_p95_ms / 1000) }])) });
   let searchedFor = 0;
   const shown = view.every(SLOW_MS, async () => {
-    const [domains, sites] = await Promise.all(["domain", "site"].map(by =>
+    const [domains, sites, streams, lists] = await Promise.all(["domain", "site", "stream", "list"].map(by =>
       view.get("/v1/stats", { account, by, since: WEEK, limit: PAGE_ROWS })));
+    const hasBulk = streams.rows.some((/** @type {any} */ row) => row.name === "bulk" && row.answered);
     update(origins, domains.total.answered > 0 &&
-      [originCard("By sender domain", "Domain", domains), originCard("By provider", "Provider", sites)]);
+      [originCard("By sender domain", "Domain", domains), originCard("By provider", "Provider", sites),
+        hasBulk && [originCard("By stream", "Stream", streams), originCard("By list", "List", lists)]]);
     // A search costs more than a count, so it runs only when there is something new to find.
     const failed = domains.total.returned + domains.total.bounced + domains.total.complained;
     if (failed === searchedFor) return;

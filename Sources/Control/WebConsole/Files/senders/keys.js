@@ -45,7 +45,8 @@ export function showKeys(owner) {
     update(list, table([
       { title: "Name", cell: key => [key.name, " ", key.id === session.caller.key && badge("yours", "info"),
         h("small.quiet.mono.senders-below", key.id)] },
-      { title: "Role", kind: "tight", cell: key => [key.role, " ", key.test && badge("test")] },
+      { title: "Role", kind: "tight", cell: key => [key.role, " ", key.test && badge("test"),
+        key.stream && badge(key.stream)] },
       { title: "State", cell: key => stateBadge(key.state) },
       { title: "Ends", kind: "tight", cell: key => key.revoked || key.expires
         ? time(key.revoked ?? key.expires) : "never" },
@@ -63,9 +64,11 @@ async function create({ view, account }) {
     body: [field("Name", "name", { required: true, hint: "Who or what uses it." }),
       field("Role", "role", { options: account ? ACCOUNT_ROLES : OPERATOR_ROLES }),
       field("Expires", "days", { options: LIFETIMES }),
+      account && field("Stream", "stream",
+        { options: [["", "Each message decides"], ["transactional", "Transactional"], ["bulk", "Bulk"]] }),
       account && !session.caller.test &&
         field("Test key: its mail has events, but is not sent", "test", { type: "checkbox" })],
-    act: ({ name, role, days, test }) => post("/v1/keys", { name, role, account,
+    act: ({ name, role, days, test, stream }) => post("/v1/keys", { name, role, account, stream,
       test: test || session.caller.test ? true : undefined,
       expires_in_ms: days ? Number(days) * DAY_MS : undefined }) });
   if (!key) return;

@@ -27,6 +27,8 @@ package struct HeaderScanner: Sendable {
     }
     /// The first TLS-Required field says "No" (RFC 8689 §3).
     package var waivesTLSPolicy: Bool { self.tlsRequired == 0x6E6F }
+    /// It has List-Id (RFC 2919) or List-Unsubscribe (RFC 2369), or its first Precedence is "bulk".
+    package var isBulk: Bool { self.hasListField || self.precedence == 0x6275_6C6B }
     /// A byte above 127 in the header (RFC 6532).
     package private(set) var hasUTF8 = false
     /// The first line is not a field, so an empty line must follow the fields we prepend.
@@ -53,6 +55,10 @@ package struct HeaderScanner: Sendable {
     /// The last bytes of the first TLS-Required field, in lower case and without blanks.
     private var tlsRequired: UInt32 = 0
     private var isInTLSRequired = false
+    /// The same for Precedence, up to a comment.
+    private var precedence: UInt64 = 0
+    private var isInPrecedence = false
+    private var hasListField = false
 
     package enum Limit {
         /// Bytes of a Message-ID that are kept. Those in use have up to 150.
@@ -96,6 +102,7 @@ package struct HeaderScanner: Sendable {
             case _:
                 self.identifier.isOpen = false
                 self.isInTLSRequired = false
+                self.isInPrecedence = false
                 self.takeName(byte)
             }
         case .name: self.takeName(byte)
@@ -141,6 +148,10 @@ package struct HeaderScanner: Sendable {
         case (4, 0x6672_6F6D, _): self.hasFrom = true
         case (8, 0x7265_706C_792D_746F, _): self.hasReplyTo = true
         case (12, 0x746C_732D_7265_7175, 0x6972_6564): self.isInTLSRequired = self.tlsRequired == 0
+        // "list-id", "list-unsubscribe", "precedence".
+        case (7, 0x6C_6973_742D_6964, _), (16, 0x6C69_7374_2D75_6E73, 0x7562_7363_7269_6265):
+            self.hasListField = true
+        case (10, 0x7072_6563_6564_656E, 0x6365): self.isInPrecedence = self.precedence == 0
         case _: break
         }
     }
@@ -175,7 +186,16 @@ package struct HeaderScanner: Sendable {
                 self.tlsRequired = self.tlsRequired << 8 | UInt32(Syntax.lower(byte))
             }
         }
+        if self.isInPrecedence { self.takePrecedence(bytes[from..<at]) }
         return at
+    }
+
+    private mutating func takePrecedence(_ bytes: Slice<UnsafeRawBufferPointer>) {
+        for byte in bytes where byte > 0x20 {
+            self.isInPrecedence = byte != UInt8(ascii: "(")
+            guard self.isInPrecedence else { return }
+            self.precedence = self.precedence << 8 | UInt64(Syntax.lower(byte))
+        }
     }
 }
 

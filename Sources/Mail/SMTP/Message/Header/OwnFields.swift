@@ -7,6 +7,7 @@
 
 package struct OwnFields: Equatable, Sendable {
     package enum Name: String, CaseIterable, Sendable {
+        case stream = "Posthouse-Stream"
         case expiresIn = "Posthouse-Expires-In"
         case list = "Posthouse-List"
         case tags = "Posthouse-Tags"

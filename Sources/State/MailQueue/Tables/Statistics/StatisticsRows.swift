@@ -35,7 +35,7 @@ extension OpenStatistics {
 
 /// One section of a period that has ended.
 package struct ClosedStatistics: TableRow {
-    /// About ten times what the sections of all kept periods take.
+    /// About six times what the sections of all kept periods take.
     package static let table = Table(
         id: 60, name: "statistics", level: FeatureLevel.statistics, rowsMax: 4_000_000,
         kind: .large(), expires: true, backup: .included)

@@ -1,0 +1,93 @@
+// SiteTurns.swift - the order of a node's waiting mail for one site.
+//
+// Gives     a turn for each piece, by start-time fair queueing between senders. The lowest is next.
+// Streams   a sender's transactional mail does not line up behind its bulk. The turns that it takes
+//           are charged to that sender's later bulk, so other senders keep their share.
+// See       MailQueue's Streams.swift (the order of leases); Docs/Internals/Delivery.md#streams.
+
+import DequeModule
+import MailQueue
+import NodeAPI
+import SMTP
+
+struct SiteTurns {
+    private static let passes = UInt64(MailStream.passesPerBulk)
+    /// A piece costs this much virtual time, divided by its sender's weight.
+    private static let cost = 16 * passes
+    /// Mail that the site has refused comes this much later, so that other mail is the probe.
+    private static let refusedDelay = 16 * cost
+    /// So many transactional pieces may borrow turns from their sender's bulk.
+    private static let burst: UInt64 = 90
+
+    private struct Line {
+        /// When the next piece of each stream starts.
+        var transactional: UInt64 = 0
+        var bulk: UInt64 = 0
+        /// What its bulk has still to pay.
+        var debt: UInt64 = 0
+    }
+
+    /// The virtual time of the mail that is being served.
+    private var now: UInt64 = 0
+    /// By sender. Order never matters.
+    private var lines: [UInt32: Line] = [:]
+
+    /// A turn is twice the virtual time, and one more for bulk, which thus loses ties.
+    var current: UInt64 { 2 * self.now }
+
+    mutating func take(for pacing: Pacing, wasRefused: Bool) -> UInt64 {
+        var line = self.lines[pacing.sender] ?? Line()
+        var start = max(self.now, pacing.isBulk ? line.bulk : line.transactional)
+        let rank: UInt64 = pacing.isBulk ? 1 : 0
+        if wasRefused { return 2 * (start + Self.refusedDelay) + rank }
+        let cost = Self.cost / UInt64(max(1, pacing.weight))
+        if pacing.isBulk {
+            let paid = min(line.debt, Self.passes * cost)
+            line.debt -= paid
+            line.bulk = start + cost + paid
+        } else {
+            line.transactional = start + cost
+            if line.bulk > self.now {
+                let lead = min(start - self.now, Self.burst * cost)
+                start -= lead - lead / Self.passes
+                line.debt = min(line.debt + cost, Self.burst * cost)
+            }
+        }
+        self.lines[pacing.sender] = line
+        return 2 * start + rank
+    }
+
+    mutating func serve(_ turn: UInt64) { self.now = max(self.now, turn / 2) }
+
+    /// Drops the senders that are not ahead, or all if no mail waits.
+    mutating func forget(all: Bool) {
+        let now = self.now
+        self.lines = all ? [:] : self.lines.filter { max($1.transactional, $1.bulk) > now }
+    }
+}
+
+extension Piece {
+    var isBulk: Bool { self.lease?.delivery.pacing.isBulk == true }
+}
+
+extension Deque<Piece> {
+    /// Keeps the turns ascending.
+    ///
+    /// A site's other destinations may have been served far beyond the turns that wait here. So
+    /// other mail also passes the first bulk pieces whose turn is over, each only so often.
+    mutating func insertByTurn(_ piece: consuming Piece, current: UInt64) {
+        var place = self.count
+        while place > 0, self[place - 1].turn > piece.turn { place -= 1 }
+        let passes = MailStream.passesPerBulk
+        if place > 0, self[0].turn < current, !piece.isBulk, piece.lease?.earlierRefusal == nil,
+            let late = (0..<Swift.min(place, 2 * Int(passes))).first(where: {
+                self[$0].turn < current && self[$0].isBulk && self[$0].passes < passes
+            })
+        {
+            self[late].passes += 1
+            piece.turn = self[late].turn
+            place = late
+        }
+        self.insert(piece, at: place)
+    }
+}

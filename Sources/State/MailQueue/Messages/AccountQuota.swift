@@ -1,0 +1,137 @@
+// AccountQuota.swift - how much of the queue a managed account's streams and reports may take.
+//
+// Rule      transactional and bulk mail share the quota, and a part of it is kept from bulk. Tests
+//           and reports each have a limit beside it.
+// See       AccountMail (the counts); Docs/Internals/Access.md#accounts.
+
+package import Primitives
+package import SMTP
+
+/// Messages with a delivery that has not ended, and their sizes as accepted.
+package struct AccountLoad: Equatable, Sendable {
+    package var messages: UInt64
+    package var bytes: UInt64
+
+    package init(messages: UInt64 = 0, bytes: UInt64 = 0) {
+        (self.messages, self.bytes) = (messages, bytes)
+    }
+
+    /// `relay.max_queued_messages` and `_bytes` of the node that has taken a message.
+    package init(queueLimitIn facts: Facts<MessageFact>) {
+        self.init(
+            messages: facts[number: .queueMessagesMax] ?? .max,
+            bytes: facts[number: .queueBytesMax] ?? .max)
+    }
+
+    fileprivate func part(_ parts: UInt64) -> Self {
+        Self(messages: max(1, self.messages / parts), bytes: max(1, self.bytes / parts))
+    }
+
+    fileprivate static func + (a: Self, b: Self) -> Self {
+        Self(messages: a.messages + b.messages, bytes: a.bytes + b.bytes)
+    }
+
+    /// At least zero.
+    fileprivate static func - (a: Self, b: Self) -> Self {
+        Self(
+            messages: a.messages - min(a.messages, b.messages),
+            bytes: a.bytes - min(a.bytes, b.bytes))
+    }
+
+    fileprivate func isBelow(_ limit: Self) -> Bool {
+        self.messages < limit.messages && self.bytes < limit.bytes
+    }
+}
+
+package enum AccountQuota {
+    /// Unless it has a quota of its own, an account gets one of this many parts of the queue.
+    static let usualParts: UInt64 = 10
+    /// One of this many parts of the queue is reserved for accounts that have little in it.
+    static let reserveParts: UInt64 = 5
+    /// "Little" is less than one of this many parts.
+    static let smallParts: UInt64 = 1000
+    /// One of this many parts of a quota is kept for transactional mail.
+    static let transactionalParts: UInt64 = 10
+
+    package static func of(_ account: ManagedAccount, inQueueOf limit: AccountLoad) -> AccountLoad {
+        let usual = limit.part(Self.usualParts)
+        return AccountLoad(
+            messages: account.messagesMax ?? usual.messages, bytes: account.bytesMax ?? usual.bytes)
+    }
+}
+
+extension MailQueue {
+    /// Its own mail, of all streams.
+    package func load(ofAccount name: String) -> AccountLoad {
+        MailStream.allCases.reduce(AccountLoad()) { $0 + self.load(ofAccount: name, $1) }
+    }
+
+    package func load(ofAccount name: String, _ stream: MailStream) -> AccountLoad {
+        self.load(of: Sender(managed: name, stream))
+    }
+
+    /// What counts towards its quota.
+    package func usedQuota(ofAccount name: String) -> AccountLoad {
+        self.load(ofAccount: name, .transactional) + self.loadBesideTransactional(of: name)
+    }
+
+    private func loadBesideTransactional(of name: String) -> AccountLoad {
+        let hasStreams = self.level >= FeatureLevel.streams
+        return self.load(of: hasStreams ? Sender(managed: name, .bulk) : Sender(reportsOn: name))
+    }
+
+    private func load(of sender: Sender) -> AccountLoad {
+        self.turns.senders.find(sender).map { self.turns.senders[$0].load } ?? AccountLoad()
+    }
+
+    /// What a message's account has in the message's stream.
+    package func load(inStreamOf facts: Facts<MessageFact>) -> AccountLoad {
+        let name = facts.account.name
+        guard self.level >= FeatureLevel.streams else { return self.usedQuota(ofAccount: name) }
+        return self.load(ofAccount: name, facts.queuedStream)
+    }
+
+    /// Why a managed account may not queue another message. Nil for other mail.
+    package func accountRefusal(of facts: Facts<MessageFact>) -> CommandResult.Refusal? {
+        guard facts[number: .managedAccount] != nil else { return nil }
+        guard let account = self.managedAccount(facts.account) else { return .accountGone }
+        let limit = AccountLoad(queueLimitIn: facts)
+        let quota = AccountQuota.of(account, inQueueOf: limit)
+        let kept = quota.part(AccountQuota.transactionalParts)
+        let own = self.load(inStreamOf: facts)
+        let fits =
+            switch self.level >= FeatureLevel.streams ? facts.queuedStream : nil {
+            // Bulk can be beyond its limit: by its last message's bytes, or by a lowered quota.
+            case .transactional:
+                own.isBelow(kept) || self.usedQuota(ofAccount: account.name).isBelow(quota)
+            case .bulk:
+                (own.messages == 0 || own.isBelow(quota - kept))
+                    && self.usedQuota(ofAccount: account.name).isBelow(quota)
+            case .test: own.isBelow(quota) && own.isBelow(limit.part(AccountQuota.usualParts))
+            case nil: own.isBelow(quota)
+            }
+        return fits && self.hasSharedRoom(for: own, inQueueOf: limit) ? nil : .accountQuota
+    }
+
+    /// If an account's own domain takes no mail, its reports would pile up without this limit.
+    ///
+    /// - Parameter facts: of the report, or of the message that it is about.
+    func hasRoomForReport(on name: String, _ facts: Facts<MessageFact>) -> Bool {
+        guard self.level >= FeatureLevel.streams else { return true }
+        let limit = AccountLoad(queueLimitIn: facts)
+        let reports = self.load(of: Sender(reportsOn: name))
+        return reports.isBelow(limit.part(AccountQuota.usualParts))
+            && self.hasSharedRoom(for: reports, inQueueOf: limit)
+    }
+
+    /// False if only the queue's reserve is left, and `own` is too much for that.
+    private func hasSharedRoom(for own: AccountLoad, inQueueOf limit: AccountLoad) -> Bool {
+        var all = AccountLoad(messages: UInt64(self.messages.count), bytes: self.sums.storedBytes)
+        if self.level >= FeatureLevel.heldReports {
+            let load: (messages: Int, storedBytes: UInt64) = self.load
+            all = AccountLoad(messages: UInt64(load.messages), bytes: load.storedBytes)
+        }
+        return all.isBelow(limit - limit.part(AccountQuota.reserveParts))
+            || own.isBelow(limit.part(AccountQuota.smallParts))
+    }
+}
