@@ -81,7 +81,8 @@ def incident(rig: ConsoleRig) -> None:
     page.shows("h1", ODD)
     page.check_looks("message-delivered")
     rig.open("messages/queue", "read").shows("#queued", FULL)
-    rig.equal("a reader's buttons", page.text("#queued button"), "Refresh")
+    rig.equal("a reader's buttons", page.text("#queued button").split(),
+              ["Refresh", "Export", "CSV"])
 
 
 def beside_paused_account(rig: ConsoleRig, invoice: str) -> None:
@@ -114,8 +115,7 @@ def search(rig: ConsoleRig, failed: str) -> None:
                         (f"domain={DOMAIN}&until=2020-01-01T00:00:00Z", 0)):
         rig.equal(query, rig.open(f"messages?{query}", "read").count(ROWS), rows)
     page.shows("#found", "No mail matches", "The history begins")
-    rig.open("messages?q=invoice=4711", "read").choose("Search for this tag")
-    page.shows(ROWS, FULL)
+    rig.open("messages?q=invoice=4711", "read").shows(ROWS, FULL)
     rig.open("messages?q=jo.gone@buyer.te", "read").shows("main", "whole address", GONE)
     rig.open(f"messages?since={quote(HOSTILE)}", "read").shows("#found", "since takes", MARKUP)
     rig.equal("a page", rig.open("messages?q=@crowd.test", "read").count(ROWS), 50)

@@ -1,5 +1,6 @@
 // SearchTests.swift - searches find what a look at all events finds, wherever they pause.
 
+import API
 import Foundation
 import MailQueue
 import Primitives
@@ -103,6 +104,45 @@ import Testing
             let found = try self.rows(store) { $0.select(account, isConfined: false) }
             #expect(found == all.filter { $0.message.account.name == "shop" })
         }
+    }
+
+    @Test(arguments: ["invoice", "parcel"])
+    func `a subject makes a search by recipient read no more`(_ word: String) throws {
+        var mail = self.log.message(to: ["dana@far.example"])
+        mail.envelope.facts[text: .subject] = "Your Invoice"
+        self.log.settle(self.log.send(.enqueue(mail)), .delivered)
+        self.mixedMail()
+        let store = self.stored()
+        func search(_ text: String, subject: String = "") throws -> MailSearch {
+            var filter = EventFilter()
+            filter.subjects = .allMail
+            filter.select(subject: subject)
+            return try store.advance(MailSearch(SearchText(text), filter, limit: 50)) { false }
+        }
+        let plain = try search("dana@far.example")
+        let both = try [
+            search("dana@far.example", subject: word), search("\(word) dana@far.example"),
+        ]
+        #expect(try search(word).blocksRead > 10 * plain.blocksRead)
+        for one in both {
+            #expect(one.isAtEnd && one.blocksRead == plain.blocksRead)
+            #expect(one.rows.count == (word == "invoice" ? 1 : 0))
+        }
+    }
+
+    @Test func `nothing of the header is stored below its level`() throws {
+        var mail = self.log.message(to: ["dana@far.example"])
+        for fact in [MessageFact.author, .givenSender, .subject] {
+            mail.envelope.facts[text: fact] = "text"
+        }
+        for level in [FeatureLevel.messageRecord - 1, FeatureLevel.messageRecord] {
+            self.log.level = level
+            self.log.send(.enqueue(mail))
+        }
+        let found: [[String?]] = try self.log.events().map {
+            [$0.author, $0.message.givenSender, $0.message.subject]
+        }
+        #expect(found == [[nil, nil, nil], ["text", "text", "text"]])
     }
 
     @Test func `a whole address is a start only if no mail has it`() throws {

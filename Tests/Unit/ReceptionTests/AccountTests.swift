@@ -154,7 +154,8 @@ import Testing
         let bench = try self.bench(client: client)
         let said = try self.send("From: a@bank.example", from: "a@bank.example", on: bench)
         #expect(
-            said.hasPrefix("250") && bench.intake.messages.first?.envelope.facts.isEmpty == true)
+            said.hasPrefix("250")
+                && bench.intake.messages.first?.envelope.facts.has(.account) == false)
     }
 
     @Test(arguments: [false, true])
