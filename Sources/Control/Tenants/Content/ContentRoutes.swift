@@ -14,9 +14,13 @@ extension RouteList<ContentService> {
     package static var content: Self {
         var routes = Self()
         routes.add(API.listKept) { service, call, input in
-            try await service.inTurn(of: call) { try await service.list(input.query, for: call) }
+            if call.rules.isDev { try await service.awaitDueMail() }
+            return try await service.inTurn(of: call) {
+                try await service.list(input.query, for: call)
+            }
         }
         routes.add(API.clearKept) { service, call, _ in
+            if call.rules.isDev { try await service.awaitDueMail() }
             var answer = ClearedDocument()
             answer.messages = try await service.clear()
             await call.audit("kept content deleted", ["messages": "\(answer.messages)"])

@@ -7,6 +7,7 @@ import API
 import Cluster
 import HTTPServer
 import MailQueue
+import Networking
 import Primitives
 import SMTP
 import Tables
@@ -24,6 +25,16 @@ extension ContentService {
         var after: RowKey?
         var first: ReadableMessage?
         var examined: QueueID?
+    }
+
+    /// A message is kept a moment after its `250`. A test that lists or clears the mail of
+    /// `posthouse dev` at once must not miss it.
+    func awaitDueMail() async throws(NodeError) {
+        let end = SystemClock.bootTime() + .seconds(5)
+        while try await self.node.read({ $0.counts(at: $1).due }) > 0, SystemClock.bootTime() < end
+        {
+            try await self.node.pause()
+        }
     }
 
     func list(_ query: KeptQuery, for call: Call) async throws -> KeptListDocument {

@@ -101,7 +101,7 @@ package struct DevOptions: ParsableArguments {
         \(Settings.line("drop_folder", data + "/drop"))
 
         [delivery]
-        enabled = false
+        tls = "may"
 
         [[route]]
         domains = ["*"]

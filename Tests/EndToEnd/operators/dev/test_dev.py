@@ -41,7 +41,7 @@ def test_catching(rig: DevRig) -> None:
 
 def test_nothing_leaves(rig: DevRig) -> None:
     node = rig.dev("--data", str(rig.relay.data))
-    settings = toml({"route": node.settings["route"], "delivery": {"enabled": True}})
+    settings = toml({"route": node.settings["route"]})
     rig.refused(node.request("/v1/config/apply", {"text": settings, "force": True}), 403, "dev")
     rig.refused(node.request("/v1/config/adopt", {}), 403, "dev")
     rig.refused(node.request("/v1/accounts/dev", method="DELETE"), 403, "dev")
@@ -51,6 +51,7 @@ def test_nothing_leaves(rig: DevRig) -> None:
     node.kill()
     rig.dev("--data", str(node.data))
     node.ask("account resume shop")
+    rig.caught("a@far.test")
     again = node.request(f"/v1/messages/{sent}/resend", {}).id
     for one in (sent, again):
         event = node.wait_for_event(id=one, event="delivered")

@@ -30,8 +30,8 @@ def test_a_ticket(rig: RoleRig) -> None:
                             ({"addresses": [to]}, 200)):
         answer = anna.call("POST", "/v1/suppressions/remove", members | {"account": "shop"})
         rig.equal(f"the removal of {members}", answer.status, status)
-    rig.equal("the entries", [one["cause"] for one in shop.get("/v1/suppressions")["entries"]],
-              ["complaint"])
+    left = shop.get("/v1/suppressions")["suppressions"]
+    rig.equal("the entries", [one["cause"] for one in left], ["complaint"])
     again = anna.call("POST", f"/v1/messages/{sent}/resend", {}).id
     rig.equal("the account", node.wait_for_event(id=again, event="delivered")["account"], "shop")
 
