@@ -25,7 +25,8 @@ TRICKS = """<link rel=preconnect href=OUTSIDE><link rel=stylesheet href=OUTSIDE/
 <script>parent.hasRun = true</script><img src=x onerror="parent.hasRun = true" name=body>
 <svg onload="parent.hasRun = true"><image href="OUTSIDE/d.png"/></svg><iframe src=OUTSIDE></iframe>
 <form action=OUTSIDE><input name=removeAttribute><button>Sign in</button></form>
-<video src=OUTSIDE></video><a href="javascript:parent.hasRun = true">one</a><a href=OUTSIDE>two</a>"""
+<video src=OUTSIDE></video>
+<a href="javascript:parent.hasRun = true">one</a><a href=OUTSIDE>two</a>"""
 
 
 class KeepingRig(ConsoleRig):

@@ -12,8 +12,8 @@ extension API {
         query: KeptQuery.self, answer: KeptListDocument.self,
         errors: [.noSuchAccount] + .ofReading,
         details: """
-            A message is listed once it has left the queue. Test mail does that before its sender \
-            gets an answer, unless it is scheduled or deferred. One request looks at 10,000 \
+            A message is listed once it has left the queue. In `posthouse dev`, the request first \
+            waits for mail that is due. One request looks at 10,000 \
             messages at most, so a page may be short and still have a `next`. To find one message \
             among many, use [the search](#get-v1search).
             """)

@@ -173,7 +173,7 @@ final class NodeMembers {
 }
 
 extension NodeContext {
-    /// What is known of peers now.
+    /// What is known of peers now. It must not read `machine`, which asks for it while it changes.
     var memberPeers: MemberPeers {
         let lines = self.directory.peers.map { line in
             var peer = MemberPeer(
@@ -193,11 +193,7 @@ extension NodeContext {
         }
         var peers = MemberPeers(
             own: self.ownHolder, lines, startedAt: self.startedAt, now: SystemClock.bootTime())
-        if let done = self.handedOverContent, self.machine.queue.keptUsage.messages > 0 {
-            peers.handingOverContent = self.machine.queue.leavingHolders.filter {
-                !done.contains($0)
-            }
-        }
+        peers.handedOverContent = self.handedOverContent
         return peers
     }
 

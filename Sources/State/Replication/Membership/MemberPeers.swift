@@ -55,8 +55,8 @@ package struct MemberPeer: Hashable, Sendable {
 }
 
 package struct MemberPeers: Sendable {
-    /// Leaving members whose kept content others are still copying.
-    package var handingOverContent: [Holder] = []
+    /// Leaving members whose kept content others have copied. Nil: none waits for that.
+    package var handedOverContent: [Holder]?
     /// A peer that is silent for this long counts as unresponsive.
     package static let silenceMax = Duration.seconds(3)
     /// No vote moves to or among nodes whose link is younger: they may be failing again and again.

@@ -44,8 +44,8 @@ def test_lost_disks(rig: ContentRig) -> None:
     """Two of three disks are lost, one after the other."""
     rig.cluster()
     rig.start()
-    texts = {rig.relays[n % 3].send(SIMULATED, body=text): text
-             for n in range(18) for text in [f"Line of {n}.\r\n" * (20_000 if n < 6 else 1) + "End"]}
+    bodies = [f"Line of {n}.\r\n" * (20_000 if n < 6 else 1) + "End" for n in range(18)]
+    texts = {rig.relays[n % 3].send(SIMULATED, body=text): text for n, text in enumerate(bodies)}
     for lost in rig.relays[1:]:
         lost.kill()
         wait_for("all content", lambda: has_all(rig.relay, texts))

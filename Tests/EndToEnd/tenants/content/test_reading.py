@@ -76,7 +76,8 @@ def test_who_reads(rig: ContentRig) -> None:
     reader = Application(node, "shop", "read")
     for last, body in (("content", None), ("raw", None), ("parts/0", None), ("resend", {})):
         for app, sent, status in ((rival, real, 404), (rival, others, 404), (trial, real, 403),
-                                  (reader, real, 403), (trial, tried, 200 if body is None else 202)):
+                                  (reader, real, 403),
+                                  (trial, tried, 200 if body is None else 202)):
             rig.equal(last, app.request(f"/v1/messages/{sent}/{last}", body).status, status)
     again = node.request(f"/v1/messages/{tried}/resend", {}).id
     rig.check("test mail to stay a test", trial.get(f"/v1/messages/{again}/content")["test"])
