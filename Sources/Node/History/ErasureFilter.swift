@@ -77,7 +77,8 @@ struct ErasureFilter {
         if !new.records.contains(where: \.isEvent) {
             return Message(id: old.id, records: new.records)
         }
-        guard isErased(old.sender) || isErased((details.author ?? "").utf8) else { return new }
+        let isSender = isErased(old.sender) || isErased((details.givenSender ?? "").utf8)
+        guard isSender || isErased((details.author ?? "").utf8) else { return new }
         var bare = MessageDetails()
         bare.acceptedAt = details.acceptedAt
         bare.bytes = details.bytes
@@ -89,7 +90,7 @@ struct ErasureFilter {
         bare.simulation = details.simulation
         bare.roles = details.roles
         new.details = bare.bytesOfRecord
-        if isErased(old.sender) { new.sender = Array(Person.placeholder.utf8) }
+        if isSender { new.sender = Array(Person.placeholder.utf8) }
         return new
     }
 

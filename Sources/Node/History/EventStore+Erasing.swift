@@ -45,7 +45,7 @@ extension EventStore {
         -> [Event]
     {
         func isWanted(_ event: Event) -> Bool {
-            let names = [event.address, event.original, event.sender, event.message.author ?? ""]
+            let names = [event.address, event.original] + event.senders
             return event.index > part.range.after && event.index <= part.range.last
                 && person.covers(account: event.message.account.name)
                 && names.contains(where: person.has)

@@ -93,18 +93,25 @@ package final class AddressService: Sendable {
     }
 
     func operatorsEntries(for person: Person) async throws -> [Versioned<Suppression>] {
-        var found: [Versioned<Suppression>] = []
-        for (_, name) in try await self.names(of: person, in: Suppression.table) {
-            found += try await self.rows(Suppression.self, prefix: Suppression.key(name))
-        }
-        return found
+        try await self.entries(Suppression.self, for: person) { $0 }
     }
 
     func accountsEntries(for person: Person) async throws -> [Versioned<AccountSuppression>] {
-        var found: [Versioned<AccountSuppression>] = []
-        for (owner, name) in try await self.names(of: person, in: AccountSuppression.table) {
-            let prefix = AccountSuppression.key(owner, name)
-            found += try await self.rows(AccountSuppression.self, prefix: prefix)
+        try await self.entries(AccountSuppression.self, for: person) { $0.entry }
+    }
+
+    private func entries<Row: TableRow>(
+        _ type: Row.Type, for person: Person, entry: (Row) -> Suppression
+    ) async throws -> [Versioned<Row>] {
+        var found: [Versioned<Row>] = []
+        for (owner, name) in try await self.names(of: person, in: Row.table) {
+            // Release 0.3.0 folded only ASCII, so its spellings share only their start.
+            let start = RowKey(bytes: Array(Suppression.key(name).bytes.prefix { $0 < 0x80 }))
+            let prefix = Row.table.share == nil ? start : RowKey(owner) + start
+            let rows = try await self.rows(type, prefix: prefix) {
+                entry($0).address == name || person.has(entry($0).address)
+            }
+            for row in rows where !found.contains(row) { found.append(row) }
         }
         return found
     }

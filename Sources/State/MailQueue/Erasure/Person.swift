@@ -37,6 +37,7 @@ package struct Person: Hashable, Sendable {
 
     package func hasSent(_ envelope: Envelope) -> Bool {
         self.has(envelope.sender) || envelope.facts[text: .author].map(self.has) == true
+            || envelope.facts[text: .givenSender].map(self.has) == true
     }
 
     package func isParty(to envelope: Envelope) -> Bool {

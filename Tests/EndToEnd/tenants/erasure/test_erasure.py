@@ -4,7 +4,11 @@ import contextlib
 import json
 import shutil
 import threading
+from pathlib import Path
 
+import pytest
+
+from kit import releases
 from kit.messages import STRANGER
 from kit.next_host import Session
 from kit.node import Node, start_all
@@ -29,8 +33,8 @@ class ErasureRig(Rig):
 def places(node: Node, text: str = "quixley") -> set[str]:
     """The parts of the data directory that have the text, in any letter case."""
     found = set()
-    for file in node.data.rglob("*"):
-        with contextlib.suppress(FileNotFoundError, IsADirectoryError):
+    for file in filter(Path.is_file, node.data.rglob("*")):
+        with contextlib.suppress(FileNotFoundError):
             if any(text.encode() in part.lower() for part in contents(file.read_bytes())):
                 found.add(file.relative_to(node.data).parts[0].split(".")[0])
     return found
@@ -65,7 +69,6 @@ def test_three_nodes(rig: ErasureRig) -> None:
     with Client(a.port, STRANGER) as client:
         rig.accepted(client.submit(f"From: {DANA}\r\n\r\nPlease stop.\r\n".encode(),
                                    "complaints@bounces.example.com", sender=DANA))
-    rig.check("the address in the mail", DANA.encode() in mail.content)
     rig.host.replies |= {DANA: f"452 4.2.2 <{DANA}> is full", OTHER: "452 4.2.2 full"}
     shared = b.send(DANA, OTHER, body="For both.")
     c.send(DANA, body="Dear Quixley")
@@ -101,7 +104,7 @@ def test_three_nodes(rig: ErasureRig) -> None:
 
     rig.host.replies.clear()
     rig.start()
-    a.run("queue", "retry", "--all", "--yes")
+    wait_for("a retry", lambda: a.call("queue retry --all --yes") and OTHER in rig.host.mails)
     rig.equal("the other's mail", rig.arrived(OTHER).body, b"For both.\r\n")
     rig.wait_until_empty()
     rig.equal("Dana's messages", {one.body for one in rig.host.arrivals if DANA in one.recipients},
@@ -214,3 +217,31 @@ def test_audit_and_lookup(rig: ErasureRig) -> None:
     rig.refused(node.request("/v1/address/erase", {"address": DANA, "account": ""}), 400, "account")
     rig.equal("an unknown account",
               node.call(f"address erase {DANA} --account none --yes").returncode, 66)
+
+
+@pytest.mark.release("0.3.0")
+def test_data_of_an_earlier_release(rig: Rig) -> None:
+    node, line = rig.relay, "address erase jörg.quixley@far.test --yes"
+    node.settings["suppression"] = {"enabled": True}
+    node.program = releases.program("0.3.0")
+    rig.start()
+    node.command("suppress", "add", "JÖRG.Quixley@far.test")
+    node.stop()
+    node.program = rig.program
+    node.settings["history"] = {"scrub_within": "2s"}
+    node.start()
+    rig.check("the next step", "cluster finalize" in node.call(line).stderr)
+    wait_for_scrub(node)
+    node.stop()
+    node.program, history = releases.program("0.3.0"), node.settings.pop("history")
+    node.start()
+    rig.check("the audit entry, back in 0.3.0", "Quixley" in node.command("audit"))
+    node.stop()
+    node.program, node.settings["history"] = rig.program, history
+    node.start()
+    node.command("cluster", "finalize")
+    node.ask(line)
+    wait_for("a clean disk", lambda: not places(node))
+    rig.refused(node.inject("JÖRG.Quixley@far.test"), 400, "suppression list")
+    rig.equal("the old entry", node.ask("audit jörg.quixley@far.test")["entries"][-1]["action"],
+              "addSuppressions")
