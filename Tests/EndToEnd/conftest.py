@@ -28,6 +28,7 @@ SIZES = {
     "objects": (int, "settings: the users and keys of test_many"),
     "queued": (int, "console: the messages of test_figures"),
     "rate": (float, "history: the messages a second of test_books"),
+    "readers": (int, "campaign: of each issue"),
     "rounds": (int, "recovery: of each kind of damage; feedback: of test_cost"),
     "seconds": (int, "console: of each measurement of CPU"),
 }

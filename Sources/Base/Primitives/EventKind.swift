@@ -7,6 +7,8 @@ package enum EventKind: UInt8, Hashable, Sendable, CaseIterable {
     case suppressed = 11
     /// These follow `delivered`, which stays the recipient's final event.
     case bounced = 12, complained, unsubscribed
+    /// These concern an account, and no message.
+    case domainVerified = 15, domainLost, accountPaused
     /// The mail never entered the queue.
     case refused = 20
 
@@ -27,6 +29,9 @@ package enum EventKind: UInt8, Hashable, Sendable, CaseIterable {
         case .bounced: "bounced"
         case .complained: "complained"
         case .unsubscribed: "unsubscribed"
+        case .domainVerified: "domain_verified"
+        case .domainLost: "domain_lost"
+        case .accountPaused: "account_paused"
         case .refused: "refused"
         }
     }
@@ -41,7 +46,11 @@ package enum EventKind: UInt8, Hashable, Sendable, CaseIterable {
     package static var labels: String { Self.allCases.map(\.label).joined(separator: ", ") }
 
     /// Webhooks and readers of the stream get it only if they name it.
-    package var isOptIn: Bool { self == .refused }
+    package var isOptIn: Bool { self == .refused || self.isAboutAccount }
+
+    package var isAboutAccount: Bool {
+        self == .domainVerified || self == .domainLost || self == .accountPaused
+    }
 
     /// No attempt follows.
     package var isFinal: Bool {

@@ -25,16 +25,6 @@ extension SigningDomain.Retired {
 }
 
 extension SigningDomain {
-    /// How long an account's domain stays verified after its record has gone: a long weekend.
-    package static let grace = Duration.seconds(3 * 86_400)
-
-    /// From when the next answer without the record ends the verification; nil if none would.
-    package var endOfGrace: WallTime? {
-        let trusted = self.keys.filter { $0.kind == Key.rsaKind && self.trusts($0) }
-        guard !trusted.contains(where: \.isConfirmed) else { return nil }
-        return trusted.map { $0.since + Self.grace }.max()
-    }
-
     /// The keys that sign an account's mail: RSA, and then Ed25519.
     package var accountSigners: [KnownKey] {
         [PublicKey.Kind.rsa, .ed25519].compactMap { kind in

@@ -52,7 +52,11 @@ package struct Event: Hashable, Sendable {
         self.message.recipients > 0 || self.message.isBulk ? self.message.stream : nil
     }
 
-    var domain: String { String(Recipient(address: self.address).domain) }
+    /// The recipient's domain, or the one that was verified or lost.
+    var domain: String {
+        self.kind.isAboutAccount
+            ? String(self.sender.dropFirst()) : String(Recipient(address: self.address).domain)
+    }
 }
 
 extension EventDocument {
@@ -75,6 +79,12 @@ extension EventDocument {
         self.by = Self.known(event.details.by)
         self.reason = Self.known(event.details.reason)
         self.reportID = Self.known(event.details.report)
+        guard !event.kind.isAboutAccount else {
+            self.account = Self.known(event.message.account.name)
+            self.domain = Self.known(event.domain)
+            self.expiresAt = event.message.timing?.end?.rfc3339
+            return
+        }
         self.describeMessage(of: event)
         self.describeAttempt(of: event)
     }

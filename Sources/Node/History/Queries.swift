@@ -150,10 +150,12 @@ extension WebhookFilter {
     package func matches(_ event: Event) -> Bool {
         guard self.kinds.isEmpty ? !event.kind.isOptIn : self.kinds.contains(event.kind.label)
         else { return false }
-        guard self.lists.isEmpty || self.lists.contains(event.message.list),
-            self.tags.isEmpty || self.tags.contains(where: event.message.tags.matches)
-        else { return false }
-        guard !self.domains.isEmpty else { return true }
+        if !event.kind.isAboutAccount {
+            guard self.lists.isEmpty || self.lists.contains(event.message.list),
+                self.tags.isEmpty || self.tags.contains(where: event.message.tags.matches)
+            else { return false }
+        }
+        guard !self.domains.isEmpty, event.kind != .accountPaused else { return true }
         let domain = event.sender.split(separator: "@").last.map { $0.lowercased() } ?? ""
         return self.domains.contains { domain == $0 || domain.hasSuffix("." + $0) }
     }

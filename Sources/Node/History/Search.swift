@@ -57,7 +57,7 @@ struct Search {
         }
         self.bytes = bytes
         defer { if bytes > Self.bytesMax { self.cut() } }
-        for event in found.reversed() {
+        for event in found.reversed() where !event.kind.isAboutAccount {
             if self.events[event.id] == nil {
                 guard event.time.milliseconds >= self.since else { continue }
                 guard self.ids.count < self.limit else {

@@ -117,6 +117,7 @@ extension AdmissionSession {
         }
         let trace = self.trace(message.keyword, of: client)
         var message = message
+        if case .passingOn = self.report { message.added.insert(.forwardedTo) }
         if message.added.contains(.from) {
             message.author = self.rewriting.author(for: self.givenSender)
         }

@@ -118,6 +118,8 @@ def test_tenants(rig: Rig) -> None:
         switch(rig, program, kills)
     switch(rig, rig.program, kills=False)
     rig.equal("the level before finalize", node.get("/v1/cluster")["feature_level"], 4)
+    hook = {"account": "first", "url": "http://127.0.0.1/", "format": "ses", "enabled": False}
+    rig.refused(node.request("/v1/webhooks", hook), 409, "finalize")
     node.command("cluster", "finalize")
     switch(rig, rig.program, kills=True)
     rig.check("a higher level", node.get("/v1/cluster")["feature_level"] > 4)

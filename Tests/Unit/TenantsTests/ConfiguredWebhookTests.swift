@@ -112,12 +112,20 @@ private struct Scene {
     @Test func `a failed page is kept, and repeated after waits that double`() {
         var scene = Scene(events: 2)
         for seconds in [1, 2, 4, 8, 16, 32, 64] {
-            #expect(scene.answer(500, after: .milliseconds(20)) == .after(.seconds(seconds)))
+            #expect(scene.answer(503, after: .milliseconds(20)) == .after(.seconds(seconds)))
             scene.end += 2
-            #expect(scene.answer(500, after: .seconds(seconds) - .milliseconds(10)) == nil)
+            #expect(scene.answer(503, after: .seconds(seconds) - .milliseconds(10)) == nil)
         }
         #expect(scene.reads == 1)
         #expect(scene.requests.map(\.next.index) == Array(repeating: 4, count: 7))
+    }
+
+    @Test func `a page that is refused three times is halved until one event is left`() {
+        var scene = Scene(events: 8)
+        for status in [500, 500, 500, 200, 500, 500, 500, 500] {
+            scene.answer(status, after: .seconds(10))
+        }
+        #expect(scene.requests.map(\.events.count) == [8, 8, 8, 4, 4, 2, 1, 1])
     }
 
     @Test func `a 413 halves the page and resets the wait, but fails a single event`() {

@@ -162,7 +162,7 @@ private struct BundleBuilder {
     private func name(of secret: String, in table: WrittenTable) -> String {
         var hash = StableHash()
         for value in table.values where value.key.content == .plain { hash.add(value.toml) }
-        let host = WebURL(secret).map { "\($0.server.host)-" } ?? ""
+        let host = WebURL(secret, allowsUser: true).map { "\($0.server.host)-" } ?? ""
         while true {
             let name = "secret-\(host)\(Base32.text(hash.value >> 24))"
             if self.bundle.files[name] == nil, !self.kept.contains(name) { return name }

@@ -52,7 +52,8 @@ extension WrittenSetting {
         guard value.key.content == .secret else {
             return value.reference.map(Kind.path.print) ?? value.toml
         }
-        guard let url = content.flatMap({ WebURL(String(decoding: $0, as: UTF8.self)) }) else {
+        guard let url = WebURL(String(decoding: content ?? [], as: UTF8.self), allowsUser: true)
+        else {
             return "(secret)"
         }
         return "\"\(url.isSecure ? "https" : "http")://\(url.server)/…\""

@@ -26,6 +26,9 @@ extension Settings {
         package var secrets: [[UInt8]] = []
         /// Empty: all.
         package var events: [EventKind] = []
+        package var format = WebhookFormat.posthouse
+        /// Event ids.
+        package var skip: [String] = []
         package var batch = 500
         package var timeout = Duration.seconds(15)
         /// "": the system's authorities.
@@ -34,22 +37,28 @@ extension Settings {
     }
 }
 
-/// An http or https URL without user and fragment (RFC 9110 §4.2).
+/// An http or https URL without a fragment (RFC 9110 §4.2).
 package struct WebURL: Hashable, Sendable, CustomStringConvertible {
     package var isSecure = true
     package var server = Endpoint(host: "", port: 443)
     /// With the query.
     package var path = "/"
+    /// What stood before the `@`, with its % escapes. `description` leaves it out.
+    package private(set) var userInfo: String?
 
     init() {}
 
-    package init?(_ text: String) {
+    package init?(_ text: String, allowsUser: Bool = false) {
         self.isSecure = text.lowercased().hasPrefix("https://")
         guard self.isSecure || text.lowercased().hasPrefix("http://"), text.utf8.count <= 2000,
             text.utf8.allSatisfy({ $0 > 0x20 && $0 < 0x7F && $0 != UInt8(ascii: "#") })
         else { return nil }
         let rest = text.dropFirst(self.isSecure ? 8 : 7)
-        let authority = rest.prefix { $0 != "/" && $0 != "?" }
+        var authority = rest.prefix { $0 != "/" && $0 != "?" }
+        if allowsUser, let at = authority.lastIndex(of: "@") {
+            self.userInfo = String(authority[..<at])
+            authority = authority[at...].dropFirst()
+        }
         guard let server = Syntax.endpoint(authority, defaultPort: self.isSecure ? 443 : 80),
             server.port > 0
         else { return nil }
@@ -111,8 +120,12 @@ extension Catalogue {
     private static func webhookKeys(_ initial: Settings.Webhook) -> [Key<Settings.Webhook>] {
         let example = "\"https://app.example/hooks/mail\""
         let url = Kind<WebURL>.text(
-            "URL", like: example, rule: "an http or https URL without a user, spaces or #",
-            { WebURL($0) }, print: { $0.description })
+            "URL", like: example, rule: "an http or https URL without spaces or #",
+            { WebURL($0, allowsUser: true) }, print: { $0.description })
+        let format = Kind<WebhookFormat>.text(
+            "format", like: "\"ses\"", rule: WebhookFormat.rule,
+            { WebhookFormat(rawValue: $0.lowercased()) }, print: { $0.rawValue })
+        let eventID = Kind<String>.plain("event id", like: "\"35C9Z5CRTZPD5.4.3-1.0.returned\"")
         let event = Kind<EventKind>.text(
             "event", like: "\"delivered\"", rule: "one of \(EventKind.labels)",
             { EventKind(label: $0) }, print: { $0.label })
@@ -128,7 +141,7 @@ extension Catalogue {
         return [
             Key(
                 "url", url, \.url, of: initial, required: true, example: example, effect: .reload,
-                "Where events are posted."
+                "Where events are posted. USER:PASSWORD@ before the host is Basic authentication."
             ).secret,
             Key(
                 "secret_file", .file, \.secretFile, of: initial, required: true,
@@ -138,7 +151,13 @@ extension Catalogue {
             Key(
                 "events", .list(of: event, limit: 100, name: "list of events"), \.events,
                 of: initial, example: "[\"delivered\", \"returned\"]", effect: .reload,
-                "The events that it gets; empty: all."),
+                "The events that it gets; empty: the usual ones of its format."),
+            Key(
+                "format", format, \.format, of: initial, effect: .reload,
+                "Whose requests it sends: posthouse, ses or postmark."),
+            Key(
+                "skip", .list(of: eventID, limit: 100, name: "list of event ids"), \.skip,
+                of: initial, effect: .reload, "Events that are not sent, since it refuses them."),
             Key(
                 "name", name, \.name, of: initial, effect: .reload,
                 "Its name in logs and metrics. The cluster keeps its position under this name; "
@@ -186,6 +205,9 @@ extension Check {
             var hash = StableHash()
             hash.add(webhook.url.description)
             webhook.name = "\(webhook.url.server.host.prefix(50))-\(Base32.text(hash.value >> 34))"
+        }
+        if let objection = webhook.format.objection(to: webhook.events) {
+            self.fault("\(path).events", objection, "leave it out")
         }
         if !webhook.ca.isEmpty { self.pem(webhook.ca, "\(path).ca", holds: "CERTIFICATE") }
         self.files.noteSecret(webhook.secretFile)

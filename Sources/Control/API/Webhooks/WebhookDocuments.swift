@@ -35,6 +35,8 @@ package struct WebhookChange: Document {
     package var lists: [String]?
     package var domains: [String]?
     package var isEnabled: Bool?
+    package var format: String?
+    package var basicAuth: String?
 
     package init() {}
 
@@ -45,7 +47,14 @@ package struct WebhookChange: Document {
 
     fileprivate mutating func visitOptions(_ visitor: inout MemberVisitor) {
         visitor.visitIfPresent("description", &self.description, "One line, for people.")
-        visitor.visitIfPresent("events", &self.kinds, "[Kinds](Events.md#kinds); empty: all.")
+        visitor.visitIfPresent(
+            "format", &self.format,
+            "`posthouse` (the default), [`ses` or `postmark`](Applications.md#formats).")
+        visitor.visitIfPresent(
+            "basic_auth", &self.basicAuth,
+            "`USER:PASSWORD`, which `url` may have instead; empty: none. It is never shown.")
+        visitor.visitIfPresent(
+            "events", &self.kinds, "[Kinds](Events.md#kinds); empty: the format's usual ones.")
         visitor.visitIfPresent(
             "tags", &self.tags, "Only mail with one of these tags, each `NAME` or `NAME=VALUE`.")
         visitor.visitIfPresent("lists", &self.lists, "Only mail that names one of these lists.")
@@ -95,6 +104,19 @@ package struct WebhookReplay: Document {
     }
 }
 
+package struct WebhookSkip: Document {
+    package static let mayBeLeftOut = true
+
+    package var eventID: String?
+
+    package init() {}
+
+    package mutating func visitMembers(_ visitor: inout MemberVisitor) {
+        visitor.visitIfPresent(
+            "event_id", &self.eventID, "By default the event whose request has just failed.")
+    }
+}
+
 package struct WebhookDocument: Document {
     package var id = ""
     package var account = ""
@@ -104,6 +126,9 @@ package struct WebhookDocument: Document {
     package var tags: [String] = []
     package var lists: [String] = []
     package var domains: [String] = []
+    package var format = "posthouse"
+    package var hasBasicAuth = false
+    package var skipped: [String] = []
     package var isEnabled = true
     package var state = ""
     package var created = ""
@@ -126,6 +151,9 @@ package struct WebhookDocument: Document {
         visitor.visit("tags", &self.tags)
         visitor.visit("lists", &self.lists)
         visitor.visit("domains", &self.domains)
+        visitor.visit("format", &self.format)
+        visitor.visit("has_basic_auth", &self.hasBasicAuth)
+        visitor.visit("skipped", &self.skipped, "The ids of skipped events, the newest last.")
         visitor.visit("enabled", &self.isEnabled)
         visitor.visit("state", &self.state, "`active`, `failing`, `disabled`, or `gone` after 410.")
         visitor.visit("created", &self.created)
@@ -163,6 +191,7 @@ package struct WebhookAttemptDocument: Document {
     package var answer: String?
     package var requestID = ""
     package var events = 0
+    package var eventID: String?
     package var isTest = false
 
     package init() {}
@@ -177,6 +206,7 @@ package struct WebhookAttemptDocument: Document {
         visitor.visit("answer", &self.answer, "The first 256 bytes of the answer's body.")
         visitor.visit("request_id", &self.requestID, "Its header field `webhook-id`.")
         visitor.visit("events", &self.events, "How many it had.")
+        visitor.visit("event_id", &self.eventID, "If it had only one.")
         visitor.visit("test", &self.isTest)
     }
 }

@@ -64,6 +64,17 @@ extension API {
         summary: "Lists a webhook's last 20 requests.", parameters: WebhookPath.self,
         answer: WebhookAttemptsDocument.self, errors: [.noSuchWebhook] + .ofReading)
 
+    package static let skipWebhookEvent = HTTPEndpoint(
+        .post, "/v1/webhooks/{id}/skip", name: "skipWebhookEvent", topic: webhookTopic,
+        permission: .operateAccount, isForAccounts: true, testKeys: .noWebhookChanges,
+        summary: "Skips one event that the endpoint refuses.", parameters: WebhookPath.self,
+        request: WebhookSkip.self, answer: WebhookDocument.self,
+        errors: [.noSuchWebhook] + .ofChanging,
+        details: """
+            Later events go on at once, and a replay sends the skipped one again. Without \
+            `event_id`, the answer is 409 unless the last request had one event and has failed.
+            """)
+
     package static let replayWebhook = HTTPEndpoint(
         .post, "/v1/webhooks/{id}/replay", name: "replayWebhook", topic: webhookTopic,
         permission: .operateAccount, isForAccounts: true, testKeys: .noWebhookChanges,

@@ -2,7 +2,6 @@
 //
 // Never     connects to an address that WebhookAddressPolicy forbids, or follows a redirect.
 
-import API
 import Cluster
 import MailQueue
 import NIOCore
@@ -31,21 +30,26 @@ struct AccountWebhookClient: Sendable {
     }
 
     /// Nil while this node waits for the seal key.
-    func post(_ events: EventsDocument, to hook: AccountWebhook) async -> WebhookAttempt? {
-        let request = WebhookRequest(events)
+    func post(_ request: WebhookRequest, to hook: AccountWebhook) async -> WebhookAttempt? {
         let began = SystemClock.bootTime()
         var attempt = WebhookAttempt(time: SystemClock.wallTime())
-        attempt.requestID = request.id
-        attempt.events = events.events.count
+        attempt.describe(request)
         let secrets: [[UInt8]]
+        var basicAuth: [UInt8]?
+        var loss = "the secret was lost with the cluster's seal key; rotate it"
         do {
             secrets = try self.secrets(of: hook, at: attempt.time)
+            loss = "the password was lost with the cluster's seal key; set basic_auth again"
+            if let sealed = hook.basicAuth {
+                basicAuth = try self.seal.open(sealed, for: AccountWebhook.table, hook.key)
+            }
         } catch {
-            attempt.failure = "the secret was lost with the cluster's seal key; rotate it"
+            attempt.failure = loss
             return error == .lost ? attempt : nil
         }
         do {
-            let response = try await self.send(request, to: hook.url, signedWith: secrets)
+            let response = try await self.send(
+                request, to: hook.url, signedWith: secrets, basicAuth: basicAuth)
             attempt.record(response)
         } catch {
             let start = error.reason.utf8.prefix(WebhookProgress.failureBytesMax)
@@ -66,7 +70,8 @@ struct AccountWebhookClient: Sendable {
     }
 
     private func send(
-        _ request: WebhookRequest, to text: String, signedWith secrets: [[UInt8]]
+        _ request: WebhookRequest, to text: String, signedWith secrets: [[UInt8]],
+        basicAuth: [UInt8]?
     ) async throws(HTTPFailure) -> HTTPClient.Response {
         guard let url = WebURL(text) else { throw HTTPFailure("the URL is not valid") }
         if let objection = self.addressPolicy.objection(to: url) { throw HTTPFailure(objection) }
@@ -78,7 +83,8 @@ struct AccountWebhookClient: Sendable {
         let client = HTTPClient(
             host: url.server.host, port: url.server.port, time: self.addressPolicy.settings.timeout,
             tls: url.isSecure ? try await self.trust.context() : nil)
-        var post = request.post(to: url, signedWith: secrets, at: SystemClock.wallTime())
+        var post = request.post(
+            to: url, signedWith: secrets, basicAuth: basicAuth, at: SystemClock.wallTime())
         post.bytesMax = WebhookAttempt.answerBytesMax
         post.wantsOnlyStart = true
         return try await client.send(post, to: addresses, on: self.loop)

@@ -37,7 +37,7 @@ actor AccountWebhookTransport: WebhookTransport {
         var filter = EventFilter()
         filter.select(self.service.accounts.id(named: hook.account), isConfined: false)
         filter.accounts = [hook.account]
-        filter.webhook = hook.filter
+        filter.webhook = hook.selection
         let read = Task { [filter, earlier = self.lastRead] in
             _ = await earlier?.value
             return await self.page(after: cursor.position, filter, limit: limit)
@@ -56,8 +56,11 @@ actor AccountWebhookTransport: WebhookTransport {
         frame.events = []
         var body = EventsDocument(frame, of: cluster)
         body.events = page.events.compactMap { self.service.history.document(of: $0, for: account) }
-        guard !body.events.isEmpty || !body.gaps.isEmpty else { return .hidden(upTo: page.next) }
-        guard let attempt = await self.service.post(body, to: hook), !Task.isCancelled
+        guard
+            let request = WebhookRequest(
+                body, of: page.events, as: hook.format, skipping: hook.skipped)
+        else { return .hidden(upTo: page.next) }
+        guard let attempt = await self.service.post(request, to: hook), !Task.isCancelled
         else { return .postponed }
         if attempt.status == 410 { await self.service.noteGone(hook) }
         return .attempted(page, attempt, random: Secrets.randomWord())

@@ -62,6 +62,12 @@ final class ConfiguredWebhookStatus: Sendable {
         if page.isAtEnd, page.events.isEmpty { self.recordLag(since: nil) }
     }
 
+    /// Other providers' formats cannot name a gap.
+    func noteUntoldGap() {
+        self.node.logger.warning(
+            "a webhook may have missed events", metadata: ["webhook": "\(self.name)"])
+    }
+
     func noteRequest(_ page: EventPage) {
         let oldest = page.events.first?.time
         self.state.withLock { $0.oldestEvent = oldest }
@@ -76,8 +82,8 @@ final class ConfiguredWebhookStatus: Sendable {
         switch next {
         case .atOnce: self.clearFailure()
         case .after(let wait):
-            self.noteFailure(attempt.failure, retry: "in \((wait.inMilliseconds + 500) / 1000) s")
-        case .afterReload: self.noteFailure(attempt.failure, retry: "after a reload")
+            self.noteFailure(attempt, retry: "in \((wait.inMilliseconds + 500) / 1000) s")
+        case .afterReload: self.noteFailure(attempt, retry: "after a reload")
         }
     }
 
@@ -96,11 +102,14 @@ final class ConfiguredWebhookStatus: Sendable {
         self.recordLag(since: nil)
     }
 
-    private func noteFailure(_ reason: String, retry: String) {
+    private func noteFailure(_ attempt: WebhookAttempt, retry: String) {
+        let reason = attempt.failure
+        var facts: Logger.Metadata = [
+            "webhook": "\(self.name)", "reason": "\(reason)", "retry": "\(retry)",
+        ]
+        facts["event_id"] = attempt.eventID.map { .string($0) }
         self.failures.increment()
-        self.node.logger.warning(
-            "a webhook has failed",
-            metadata: ["webhook": "\(self.name)", "reason": "\(reason)", "retry": "\(retry)"])
+        self.node.logger.warning("a webhook has failed", metadata: facts)
         self.state.withLock { $0.failure = reason }
         self.refresh()
     }

@@ -52,7 +52,8 @@ struct ConfiguredWebhookStore: WebhookStore {
         let now = SystemClock.bootTime()
         self.schedule = WebhookSaveSchedule(saved: start, now: now)
         let hook = ConfiguredWebhook(
-            id: name, url: self.settings.url.description, batchEventsMax: self.settings.batch,
+            id: name, url: self.settings.url.description,
+            batchEventsMax: self.settings.format.hasBatches ? self.settings.batch : 1,
             createdAt: self.configuredAt, start: start)
         var engine = WebhookEngine<ConfiguredWebhook>(head: start, now: now, perLane: 1)
         engine.use(hook, at: start)

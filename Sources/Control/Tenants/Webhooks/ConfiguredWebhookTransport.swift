@@ -2,6 +2,7 @@
 //
 // Never     follows a redirect, or checks an address: the operator has chosen the URL.
 
+import API
 import Cluster
 import History
 import NIOCore
@@ -41,6 +42,7 @@ struct ConfiguredWebhookTransport: WebhookTransport {
         guard await self.service.node.state().webhookTerm != nil else { return nil }
         var filter = EventFilter()
         filter.kinds = self.settings.events
+        if filter.kinds.isEmpty { filter.kinds = self.settings.format.defaultKinds }
         do {
             let page = try await self.service.history.events(
                 .after(cursor), filter, limit: limit, wait: Self.readWait
@@ -56,11 +58,19 @@ struct ConfiguredWebhookTransport: WebhookTransport {
     func post(_ page: EventPage, of cluster: ClusterID, to hook: ConfiguredWebhook) async
         -> WebhookOutcome
     {
+        let format = self.settings.format
+        if !format.hasBatches, !page.gaps.isEmpty { self.status.noteUntoldGap() }
+        let batch = EventsDocument(page, of: cluster)
+        guard
+            let request = WebhookRequest(
+                batch, of: page.events, as: format, skipping: self.settings.skip)
+        else { return .hidden(upTo: page.next) }
         self.status.noteRequest(page)
         let began = SystemClock.bootTime()
-        var attempt = WebhookAttempt(time: SystemClock.wallTime(), events: page.events.count)
+        var attempt = WebhookAttempt(time: SystemClock.wallTime())
+        attempt.describe(request)
         do {
-            attempt.record(try await self.send(WebhookRequest(page, of: cluster)))
+            attempt.record(try await self.send(request))
         } catch {
             attempt.failure = error.reason
         }
@@ -81,7 +91,8 @@ struct ConfiguredWebhookTransport: WebhookTransport {
             host: url.server.host, port: url.server.port, time: self.settings.timeout,
             tls: try self.tls.get())
         let post = request.post(
-            to: url, signedWith: self.settings.secrets, at: SystemClock.wallTime())
+            to: url, signedWith: self.settings.secrets,
+            basicAuth: url.basicAuth.map { Array($0.utf8) }, at: SystemClock.wallTime())
         return try await client.send(post, to: addresses, on: self.loop)
     }
 

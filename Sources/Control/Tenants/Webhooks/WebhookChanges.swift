@@ -5,6 +5,7 @@
 import API
 import Cluster
 import Directories
+import HTTPServer
 import History
 package import MailQueue
 import Networking
@@ -28,7 +29,7 @@ extension WebhookService {
     /// - Parameter fill: sets what the request has asked for.
     package func createWebhook(
         _ id: String, of name: String, secret: [UInt8], audit: AuditRow,
-        fill: (inout AccountWebhook) throws -> Void
+        fill: (inout AccountWebhook) async throws -> Void
     ) async throws -> AccountWebhook {
         guard self.node.history != nil else { throw HistoryFailure.off }
         try await self.node.readBarrier()
@@ -50,7 +51,8 @@ extension WebhookService {
             var hook = AccountWebhook(
                 account: name, slot: slot, id: id, createdAt: SystemClock.wallTime(), secret: sealed
             )
-            try fill(&hook)
+            try await fill(&hook)
+            try await self.requireLevel(for: hook)
             var batch = TableBatch()
             batch.put(hook, if: .absent)
             // So that it cannot fall to a later account of the name.
@@ -72,12 +74,42 @@ extension WebhookService {
             else { throw APIError(.noSuchWebhook, "no webhook has this id") }
             var batch = TableBatch()
             let changed = try await edit(found.row)
+            if let changed { try await self.requireLevel(for: changed) }
             batch.add(
                 AccountWebhook.table.id, hook.key, changed?.value, if: .version(found.version),
                 else: .refuseBatch)
             if try await self.commitUnlessConflict(batch, audit) { return changed ?? found.row }
         }
         throw APIError(.conflict, "too many other changes came first; try again")
+    }
+
+    private func requireLevel(for hook: AccountWebhook) async throws {
+        guard hook.hasOptions else { return }
+        let level = try await self.node.read { queue, _ in queue.level }
+        guard level >= FeatureLevel.webhookOptions else { throw NodeError.notFinalized }
+    }
+
+    /// The event that a request to skip means.
+    func eventToSkip(_ named: String?, of hook: AccountWebhook) async throws(APIError) -> String {
+        if let named {
+            let parts = named.split(separator: ".")
+            guard parts.count == 5, EventKind(label: parts[4]) != nil,
+                named.utf8.count <= AccountWebhook.eventIDBytesMax,
+                named.utf8.allSatisfy({ $0 > 0x20 && $0 < 0x7F })
+            else { throw .invalid("event_id takes the `event_id` of an event") }
+            return named
+        }
+        let attempts = await self.attempts(of: hook).attempts
+        guard let last = attempts.first(where: { !$0.isTest }), !last.isConfirmed else {
+            throw APIError(.conflict, "the last request has not failed, so nothing is skipped")
+        }
+        guard let id = last.eventID else {
+            throw APIError(
+                .conflict,
+                "the failed request had \(last.events) events; name one, or try again when the "
+                    + "retries have singled out the refused one")
+        }
+        return id
     }
 
     /// False if another change came first.

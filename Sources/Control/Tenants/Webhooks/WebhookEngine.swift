@@ -87,13 +87,17 @@ struct WebhookEngine<Hook: WebhookSubscription> {
             if old.hook.epoch != hook.epoch {
                 stream = fresh
                 stream.lane = old.lane
-            } else if old.hook.filter != hook.filter || !hook.isEnabled {
+            } else if old.hook.selection != hook.selection || !hook.isEnabled {
                 stream.dropBuffer()
                 stream.failedBatch = nil
             }
             if old.hook.url != hook.url {
                 stream.lane = .untried
                 stream.limit = fresh.limit
+            }
+            if old.hook.batchEventsMax != hook.batchEventsMax {
+                stream.limit = fresh.limit
+                stream.failedBatch = nil
             }
             stream.hook = hook
             stream.retry = HTTPBackoff()
@@ -124,7 +128,7 @@ struct WebhookEngine<Hook: WebhookSubscription> {
                 case .gap: self.streams.keys.sorted()
                 case .event(let event):
                     (self.keys[event.message.account.name] ?? []).filter {
-                        self.streams[$0]?.hook.filter.matches(event) == true
+                        self.streams[$0]?.hook.selection.matches(event) == true
                     }
                 }
             for key in keys where self.streams[key]?.isLive == true {
@@ -178,7 +182,7 @@ struct WebhookEngine<Hook: WebhookSubscription> {
             stream.hook.isEnabled, stream.hasWork
         else { return nil }
         return stream.batch().map(Step.post)
-            ?? .read(after: stream.readTo, limit: stream.failedBatch?.count ?? stream.limit.events)
+            ?? .read(after: stream.readTo, limit: stream.readLimit)
     }
 
     mutating func take(_ page: EventPage, for job: Job) {

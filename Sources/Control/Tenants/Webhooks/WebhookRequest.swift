@@ -1,40 +1,62 @@
 // WebhookRequest.swift - a batch of events as a signed request.
 //
-// Standard  Standard Webhooks 1.0.0.
+// Standard  Standard Webhooks 1.0.0; RFC 7617 (Basic authentication).
 
 import API
 import History
+import MailQueue
 import Networking
 import OpenSSL
 import Primitives
+import SMTP
 import Settings
 
 struct WebhookRequest {
     /// A function of the body, so a retry has the same one.
     let id: String
     let body: [UInt8]
+    let eventIDs: [String]
+    private let formatHeaders: [(String, String)]
 
-    init(body: [UInt8]) {
+    /// Nil if nothing is left to send.
+    ///
+    /// - Parameter events: those from which `batch` was made.
+    init?(
+        _ batch: EventsDocument, of events: [Event], as format: WebhookFormat,
+        skipping skipped: [String] = []
+    ) {
+        var page = batch
+        page.events.removeAll { skipped.contains($0.eventID) }
+        invariant(format.hasBatches || page.events.count <= 1, "the format has single events")
+        let isDead = events.first?.details.verdict?.saysDeadAddress == true
+        let notice = page.events.first.flatMap { ProviderNotice($0, isDead: isDead) }
+        var headers = [("Content-Type", "application/json")]
+        let json: JSON?
+        switch format {
+        case .posthouse:
+            let isEmpty = page.events.isEmpty && page.gaps.isEmpty
+            json = isEmpty ? nil : JSON.merged(["type": "posthouse.events"], page.json)
+        case .ses:
+            json = notice?.snsNotification
+            headers = notice?.snsHeaders ?? []
+        case .postmark: json = notice?.postmarkRecord
+        }
+        guard let body = json?.bytes else { return nil }
         let digest = SHA256.digest(body)
         self.id = "msg_" + Base32.text(digest.a) + Base32.text(digest.b)
         self.body = body
+        self.eventIDs = page.events.map(\.eventID)
+        self.formatHeaders = headers
     }
 
-    init(_ page: EventPage, of cluster: ClusterID) { self.init(EventsDocument(page, of: cluster)) }
-
-    init(_ events: EventsDocument) {
-        let type = JSON.Member(name: "type", value: "posthouse.events")
-        guard case .object(let members) = events.json else {
-            unreachable("a document is an object")
-        }
-        self.init(body: JSON.object([type] + members).bytes)
-    }
-
-    func post(to url: WebURL, signedWith secrets: [[UInt8]], at time: WallTime)
+    func post(to url: WebURL, signedWith secrets: [[UInt8]], basicAuth: [UInt8]?, at time: WallTime)
         -> HTTPClient.Request
     {
         var post = HTTPClient.Request("POST", url.path, bytesMax: nil)
-        post.headers = self.headers(signedWith: secrets, at: time)
+        post.headers = self.formatHeaders + self.headers(signedWith: secrets, at: time)
+        if let basicAuth {
+            post.headers.append(("Authorization", "Basic " + Base64.text(basicAuth)))
+        }
         post.body = self.body
         return post
     }
@@ -45,8 +67,7 @@ struct WebhookRequest {
             Self.signature(of: self.body, id: self.id, seconds: seconds, secret: $0)
         }
         return [
-            ("Content-Type", "application/json"), ("webhook-id", self.id),
-            ("webhook-timestamp", seconds),
+            ("webhook-id", self.id), ("webhook-timestamp", seconds),
             ("webhook-signature", signatures.joined(separator: " ")),
         ]
     }
@@ -56,4 +77,18 @@ struct WebhookRequest {
         let signed = Array("\(id).\(seconds).".utf8) + body
         return "v1," + Base64.text(HMACSHA256.authenticate(signed, key: secret).bytes)
     }
+}
+
+extension WebURL {
+    /// `USER:PASSWORD`. A user alone has an empty password.
+    var basicAuth: String? {
+        self.userInfo.map { percentDecoded($0[...]) + ($0.contains(":") ? "" : ":") }
+    }
+}
+
+extension JSON {
+    /// Empty unless it is an object.
+    var objectMembers: [Member] { if case .object(let members) = self { members } else { [] } }
+
+    static func merged(_ objects: JSON...) -> JSON { .object(objects.flatMap(\.objectMembers)) }
 }

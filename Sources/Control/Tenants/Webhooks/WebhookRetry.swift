@@ -1,6 +1,7 @@
 // WebhookRetry.swift - whether and when a request to a webhook of either kind is retried.
 //
 // Rule      a batch is repeated until the endpoint confirms it. No number of failures ends that.
+//           One that it keeps refusing is halved, until the event at fault stands alone.
 // Standard  RFC 9110 §10.2.3 (Retry-After).
 
 import History
@@ -19,6 +20,7 @@ enum WebhookNextJob: Equatable {
 extension WebhookStream {
     /// An endpoint that takes this long to confirm counts as unhealthy.
     private static var slowAnswer: Duration { .seconds(5) }
+    private static var refusalsToHalve: Int { 3 }
 
     /// - Parameter hook: the webhook as it was when the job began.
     mutating func decide(after outcome: WebhookOutcome, of hook: Hook) -> WebhookNextJob {
@@ -48,6 +50,11 @@ extension WebhookStream {
         -> WebhookNextJob
     {
         if attempt.status == 413, self.halve(page) { return .atOnce }
+        if attempt.mayBlameContent {
+            let count = (self.refusals?.count ?? 0) + 1
+            self.refusals = (count, page.next)
+            if count >= Self.refusalsToHalve, self.halve(page) { return .atOnce }
+        }
         self.lane = .unhealthy
         self.failedBatch = (page.next, page.isAtEnd, page.events.count + page.gaps.count)
         self.progress.failingSince = self.progress.failingSince ?? attempt.time

@@ -1,6 +1,6 @@
 // WebhookRoutes.swift - the webhooks of accounts.
 //
-// Never     writes a URL's path into the audit log, since it may hold a token.
+// Never     writes a URL's user or path into the audit log, since they may hold secrets.
 
 import API
 import Cluster
@@ -31,7 +31,7 @@ extension RouteList<WebhookService> {
             try await service.change(call, input.parameters, "webhook changed", url: input.body.url)
             { old in
                 var hook = old
-                try input.body.apply(to: &hook, service)
+                try await input.body.apply(to: &hook, service)
                 return hook
             }
         }
@@ -46,6 +46,9 @@ extension RouteList<WebhookService> {
         }
         routes.add(API.listWebhookAttempts) { service, call, input in
             await service.attempts(of: try await service.webhook(call, input.parameters))
+        }
+        routes.add(API.skipWebhookEvent) { service, call, input in
+            try await service.skipEvent(call, input.parameters, input.body)
         }
         routes.add(API.replayWebhook) { service, call, input in
             let now = SystemClock.wallTime()
@@ -82,7 +85,7 @@ extension WebhookService {
 
     private static func facts(_ id: String, _ account: String, _ url: String?) -> Logger.Metadata {
         var facts: Logger.Metadata = ["id": "\(id)", "account": "\(account)"]
-        facts["server"] = url.flatMap { WebURL($0) }.map { "\($0.server)" }
+        facts["server"] = url.flatMap { WebURL($0, allowsUser: true) }.map { "\($0.server)" }
         return facts
     }
 
@@ -100,7 +103,7 @@ extension WebhookService {
         let facts = Self.facts(id, account, request.url)
         let hook = try await call.audit("webhook created", facts) { row in
             try await self.createWebhook(id, of: account, secret: secret.bytes, audit: row) {
-                try options.apply(to: &$0, self)
+                try await options.apply(to: &$0, self)
             }
         }
         var answer = WebhookDocument(hook, nil)
@@ -117,6 +120,23 @@ extension WebhookService {
             try await self.changeWebhook(old, audit: row, edit: edit)
         }
         return try await self.documents(of: [hook])[0]
+    }
+
+    fileprivate func skipEvent(_ call: Call, _ path: WebhookPath, _ request: WebhookSkip)
+        async throws -> WebhookDocument
+    {
+        let old = try await self.webhook(call, path)
+        let id = try await self.eventToSkip(request.eventID, of: old)
+        var facts = Self.facts(old.id, old.account, nil)
+        facts["event_id"] = .string(id)
+        let changed = try await call.audit("webhook's event skipped", facts) { row in
+            try await self.changeWebhook(old, audit: row) { found in
+                var hook = found
+                hook.skip(id)
+                return hook
+            }
+        }
+        return try await self.documents(of: [changed])[0]
     }
 
     fileprivate func rotateWebhook(_ call: Call, _ path: WebhookPath, _ request: WebhookRotation)
@@ -168,10 +188,15 @@ extension WebhookService {
 }
 
 extension WebhookChange {
-    fileprivate func apply(to hook: inout AccountWebhook, _ service: WebhookService) throws {
-        if let url {
-            if let why = service.objection(to: url) { throw APIError.invalid("url: \(why)") }
-            hook.url = url
+    private static let basicAuthBytesMax = 1000
+
+    fileprivate func apply(to hook: inout AccountWebhook, _ service: WebhookService) async throws {
+        try await self.applyEndpoint(to: &hook, service)
+        if let format {
+            guard let known = WebhookFormat(rawValue: format.lowercased()) else {
+                throw APIError.invalid("format takes \(WebhookFormat.rule)")
+            }
+            hook.format = known
         }
         if let description {
             guard description.utf8.count <= AccountWebhook.descriptionBytesMax,
@@ -183,7 +208,40 @@ extension WebhookChange {
             hook.description = description
         }
         try self.apply(to: &hook.filter)
+        let kinds = hook.filter.kinds.compactMap { EventKind(label: $0) }
+        if let why = hook.format.objection(to: kinds) { throw APIError.invalid("events: \(why)") }
         if let isEnabled { hook.state = isEnabled ? .enabled : .disabled }
+    }
+
+    private func applyEndpoint(to hook: inout AccountWebhook, _ service: WebhookService)
+        async throws
+    {
+        let given = self.url.flatMap { WebURL($0, allowsUser: true) }
+        if let url {
+            if let why = service.objection(to: url) { throw APIError.invalid("url: \(why)") }
+            // Otherwise whoever may change the URL could have the password sent to them.
+            let old = WebURL(hook.url)
+            if old?.server != given?.server || old?.isSecure != given?.isSecure {
+                hook.basicAuth = nil
+            }
+            hook.url =
+                given?.userInfo.map { url.replacing("//\($0)@", with: "//", maxReplacements: 1) }
+                ?? url
+        }
+        guard let text = self.basicAuth ?? given?.basicAuth else { return }
+        guard text == given?.basicAuth ?? text else {
+            throw APIError.invalid("basic_auth differs from the user and password in url")
+        }
+        hook.basicAuth = nil
+        guard !text.isEmpty else { return }
+        guard text.contains(":"), text.utf8.count <= Self.basicAuthBytesMax,
+            !text.unicodeScalars.contains(where: \.isControlling)
+        else {
+            throw APIError.invalid(
+                "basic_auth takes USER:PASSWORD, in one line of \(Self.basicAuthBytesMax) bytes")
+        }
+        hook.basicAuth = try await service.node.seal.seal(
+            Array(text.utf8), for: AccountWebhook.table, hook.key)
     }
 
     private func apply(to filter: inout WebhookFilter) throws(APIError) {
@@ -230,6 +288,9 @@ extension WebhookDocument {
         (self.description, self.created) = (hook.description, hook.createdAt.rfc3339)
         (self.kinds, self.tags) = (hook.filter.kinds, hook.filter.tags)
         (self.lists, self.domains) = (hook.filter.lists, hook.filter.domains)
+        self.format = hook.format.rawValue
+        self.hasBasicAuth = hook.basicAuth != nil
+        self.skipped = hook.skipped
         self.isEnabled = hook.state == .enabled
         self.state =
             switch hook.state {

@@ -59,7 +59,7 @@ package final class WebhookService: Sendable {
 
     /// Why an account may not have this URL.
     package func objection(to text: String) -> String? {
-        guard let url = WebURL(text) else { return Self.fault(ofURL: text) }
+        guard let url = WebURL(text, allowsUser: true) else { return Self.fault(ofURL: text) }
         return (self.client.withLock { $0?.addressPolicy } ?? WebhookAddressPolicy()).objection(
             to: url)
     }
@@ -69,19 +69,17 @@ package final class WebhookService: Sendable {
         if text.utf8.contains(where: { $0 <= 0x20 || $0 >= 0x7F || $0 == UInt8(ascii: "#") }) {
             return "write blanks, # and other scripts with % escapes, and a host name as xn--…"
         }
-        let authority = text.split { $0 == "/" || $0 == "?" }.dropFirst().first
-        return authority?.contains("@") == true
-            ? "it cannot have a user or password; verify the requests' signature instead"
-            : "it takes the form https://HOST[:PORT]/PATH"
+        return "it takes the form https://[USER:PASSWORD@]HOST[:PORT]/PATH, with % escapes for / "
+            + "and ? in a password"
     }
 
     // MARK: Requests.
 
     /// Nil if this node cannot sign yet.
-    func post(_ events: EventsDocument, to hook: AccountWebhook, isTest: Bool = false) async
+    func post(_ request: WebhookRequest, to hook: AccountWebhook, isTest: Bool = false) async
         -> WebhookAttempt?
     {
-        guard var attempt = await self.client.withLock({ $0 })?.post(events, to: hook) else {
+        guard var attempt = await self.client.withLock({ $0 })?.post(request, to: hook) else {
             return nil
         }
         attempt.isTest = isTest
@@ -131,7 +129,10 @@ package final class WebhookService: Sendable {
         event.isTest = true
         page.events = [event]
         page.next = EventCursor(cluster: cluster, position: position).text
-        guard let attempt = await self.post(page, to: hook, isTest: true) else {
+        guard let request = WebhookRequest(page, of: [], as: hook.format) else {
+            unreachable("each format has a test event")
+        }
+        guard let attempt = await self.post(request, to: hook, isTest: true) else {
             throw APIError(.catchingUp, "this node waits for the seal key; try again")
         }
         return WebhookAttemptDocument(attempt)
@@ -176,6 +177,7 @@ extension WebhookAttemptDocument {
         (self.time, self.milliseconds) = (attempt.time.rfc3339, attempt.duration.inMilliseconds)
         (self.isConfirmed, self.isTest) = (attempt.isConfirmed, attempt.isTest)
         (self.requestID, self.events) = (attempt.requestID, attempt.events)
+        self.eventID = attempt.eventID
         self.status = attempt.status == 0 ? nil : attempt.status
         self.answer = attempt.status == 0 ? nil : attempt.answer
         self.failure = attempt.isConfirmed ? nil : attempt.failure

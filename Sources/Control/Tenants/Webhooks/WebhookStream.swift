@@ -52,6 +52,7 @@ struct WebhookItem: Equatable, Sendable {
 struct WebhookStream<Hook: WebhookSubscription> {
     private static var batchBytesMax: Int { 512 << 10 }
     private static var bytesMax: Int { 4 << 20 }
+    private static var readEventsMin: Int { 50 }
     /// Such a stream is never live.
     static var postsWholePages: Bool { Hook.policy.batching == .wholePages }
 
@@ -74,6 +75,8 @@ struct WebhookStream<Hook: WebhookSubscription> {
     var delay = Duration.zero
     /// The extent of the batch that has failed, so that a retry has the same body.
     var failedBatch: (next: EventPosition, isAtEnd: Bool, count: Int)?
+    /// How often the endpoint has refused batches, and where the last of them ends.
+    var refusals: (count: Int, upTo: EventPosition)?
     private(set) var items: [WebhookItem] = []
     private(set) var bytes = 0
     private(set) var isLive: Bool
@@ -99,6 +102,12 @@ struct WebhookStream<Hook: WebhookSubscription> {
     }
 
     var hasWork: Bool { !self.items.isEmpty || !self.isLive }
+
+    /// How many events it reads at once. Small batches share a read.
+    var readLimit: Int {
+        self.failedBatch?.count
+            ?? max(self.limit.events, Self.postsWholePages ? 1 : Self.readEventsMin)
+    }
 
     /// The endpoint has confirmed all events up to here.
     func position(head: EventPosition) -> EventPosition {
@@ -172,6 +181,7 @@ struct WebhookStream<Hook: WebhookSubscription> {
         self.confirmed = position
         self.readTo = max(self.readTo, position)
         self.failedBatch = nil
+        if let refusals, position >= refusals.upTo { self.refusals = nil }
         self.retry = HTTPBackoff()
         self.progress.failingSince = nil
         self.progress.failure = ""

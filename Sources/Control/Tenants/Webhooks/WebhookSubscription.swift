@@ -19,9 +19,9 @@ protocol WebhookSubscription: Equatable, Sendable {
     var url: String { get }
     var isEnabled: Bool { get }
     var batchEventsMax: Int { get }
-    /// The shared pass offers the webhook those events of this account that match `filter`.
+    /// The shared pass offers the webhook those events of this account that match `selection`.
     var account: String { get }
-    var filter: WebhookFilter { get }
+    var selection: WebhookFilter { get }
 }
 
 struct WebhookPolicy {
@@ -51,7 +51,14 @@ extension AccountWebhook: WebhookSubscription {
         timerResolution: .milliseconds(250), suspendsWhenGone: false, drainsRequests: false)
 
     var isEnabled: Bool { self.state == .enabled }
-    var batchEventsMax: Int { 250 }
+    var batchEventsMax: Int { self.format.hasBatches ? 250 : 1 }
+
+    var selection: WebhookFilter {
+        guard self.format != .posthouse, self.filter.kinds.isEmpty else { return self.filter }
+        var filter = self.filter
+        filter.kinds = self.format.defaultKinds.map(\.label)
+        return filter
+    }
 }
 
 /// A `[[webhook]]` of the settings. It never changes: a reload makes a new engine.
@@ -72,5 +79,5 @@ struct ConfiguredWebhook: WebhookSubscription {
     var isEnabled: Bool { true }
     /// It takes no part in the shared pass; its transport selects the events.
     var account: String { "" }
-    var filter: WebhookFilter { WebhookFilter() }
+    var selection: WebhookFilter { WebhookFilter() }
 }

@@ -26,7 +26,7 @@ enum WebhookOutcome: Sendable {
     case nothing
     /// This node cannot read events or open the secret now.
     case postponed
-    /// The account may see none of the batch.
+    /// The batch has only what is skipped, or hidden from the account, or unknown to the format.
     case hidden(upTo: EventPosition)
     case attempted(EventPage, WebhookAttempt, random: UInt64)
 }
@@ -44,9 +44,22 @@ struct WebhookAttempt: Equatable, Sendable {
     var retryAfter: String?
     var requestID = ""
     var events = 0
+    /// That of the only event.
+    var eventID: String?
     var isTest = false
 
     var isConfirmed: Bool { self.status / 100 == 2 }
+
+    /// Handlers and their firewalls answer so to an event that they cannot take.
+    var mayBlameContent: Bool {
+        [400, 403, 404, 406, 409, 422, 500].contains(self.status) && self.retryAfter == nil
+    }
+
+    mutating func describe(_ request: WebhookRequest) {
+        self.requestID = request.id
+        self.events = request.eventIDs.count
+        self.eventID = self.events == 1 ? request.eventIDs.first : nil
+    }
 
     mutating func record(_ response: HTTPClient.Response) {
         self.status = response.status

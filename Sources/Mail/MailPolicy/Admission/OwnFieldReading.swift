@@ -64,6 +64,7 @@ extension AdmissionPolicy {
         try fields.readSES(into: &envelope)
         try fields.readTags(.tags, into: &envelope)
         try fields.readMeta(into: &envelope)
+        fields.labels.add(to: &envelope.facts)
     }
 }
 

@@ -188,7 +188,7 @@ extension Node {
 extension Envelope {
     /// Members of an earlier release would ignore what its sender has asked for.
     fileprivate var needsFinalizing: Bool {
-        self.hasTiming || self.facts.has(.list) || self.facts.has(.tags) || self.facts.has(.skipped)
+        self.hasTiming || self.facts.has(.list) || self.facts.has(.skipped)
     }
 }
 

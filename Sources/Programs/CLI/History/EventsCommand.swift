@@ -97,6 +97,9 @@ package struct EventsCommand: CLICommand {
         case .json: return String(decoding: event.json.bytes + [10], as: UTF8.self)
         case .csv: return MailCSV.lines([EventDocument(reading: event.json)])
         case .postfix: return log.lines(of: event)
+        case .table where event.kind?.isAboutAccount == true:
+            let words = [event["event"], event["account"], event["domain"], event["reason"]]
+            return ([event.time, "-"] + words.compactMap { $0 }).joined(separator: "  ") + "\n"
         case .table:
             let route = "<\(event["from"] ?? "")> -> <\(event["to"] ?? "")>"
             return [event.time, event["id"] ?? "-", event["event"] ?? "-", route, event.details]

@@ -36,6 +36,7 @@ struct PostfixLog {
         case .dropped, .suppressed, .possibleDuplicate, .refused, nil: break
         // Postfix logs nothing of these, and a second result would count the recipient twice.
         case .bounced, .complained, .unsubscribed: break
+        case .domainVerified, .domainLost, .accountPaused: break
         }
         if event.kind?.isFinal == true, let left = self.open[id] {
             self.open[id] = left > 1 ? left - 1 : nil

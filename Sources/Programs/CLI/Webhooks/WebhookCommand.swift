@@ -12,12 +12,16 @@ package struct WebhookCommand: ParsableCommand, CommandWithExamples {
         subcommands: [
             WebhookCreate.self, WebhookList.self, WebhookShow.self, WebhookUpdate.self,
             WebhookTest.self, WebhookAttempts.self, WebhookReplayCommand.self, WebhookRotate.self,
-            WebhookDelete.self,
+            WebhookSkipCommand.self, WebhookDelete.self,
         ])
     package static let examples = [
         CommandExample(
             "Make a webhook for failed mail.",
             "webhook create https://shop.example/hooks --account shop --events returned,expired"),
+        CommandExample(
+            "Feed a bounce handler that was written for SES.",
+            "webhook create https://me:secret@shop.example/ses --account shop --format ses"),
+        CommandExample("Go on without the event that it refuses.", "webhook skip wh_C3P0R2D2BB8K2"),
         CommandExample("See which endpoints fail.", "webhook list"),
         CommandExample("Let its events wait.", "webhook update wh_C3P0R2D2BB8K2 --disable"),
         CommandExample("Send a day's events again.", "webhook replay wh_C3P0R2D2BB8K2 --since 1d"),
@@ -33,7 +37,7 @@ package struct WebhookCommand: ParsableCommand, CommandWithExamples {
 }
 
 struct WebhookOptions: ParsableArguments {
-    @Option(help: "Only these kinds of event, with commas between them; '' for all.")
+    @Option(help: "Only these kinds of event, with commas between them; '' for the usual ones.")
     var events: String?
     @Option(help: "Only mail with this tag, NAME or NAME=VALUE. Repeat it for more; '' for all.")
     var tag: [String] = []
@@ -41,8 +45,11 @@ struct WebhookOptions: ParsableArguments {
     @Option(help: "Only mail from these domains and their subdomains; '' for all.")
     var domains: String?
     @Option(help: "One line, for people.") var description: String?
+    @Option(help: "Whose requests it sends: posthouse, ses or postmark.") var format: String?
+    @Option(help: "A file with USER:PASSWORD for Basic authentication; '' for none.")
+    var basicAuthFile: String?
 
-    var change: WebhookChange {
+    func change() throws(CommandFailure) -> WebhookChange {
         func words(_ text: String?) -> [String]? {
             text?.split { $0 == "," || $0 == " " }.map(String.init)
         }
@@ -50,6 +57,11 @@ struct WebhookOptions: ParsableArguments {
         (change.kinds, change.lists) = (words(self.events), words(self.lists))
         (change.domains, change.description) = (words(self.domains), self.description)
         change.tags = self.tag.isEmpty ? nil : self.tag.filter { !$0.isEmpty }
+        change.format = self.format
+        if let basicAuthFile {
+            change.basicAuth =
+                basicAuthFile.isEmpty ? "" : try AdminOptions.secret(in: basicAuthFile)
+        }
         return change
     }
 }
@@ -75,7 +87,7 @@ struct WebhookCreate: APICommand {
     func perform(_ api: APISession) throws(CommandFailure) {
         var request = NewWebhookRequest()
         (request.account, request.url) = (self.account, self.url)
-        request.options = self.options.change
+        request.options = try self.options.change()
         try api.callAndShow(API.createWebhook, body: request) { $0.text }
     }
 }
@@ -132,7 +144,7 @@ struct WebhookUpdate: APICommand {
     }
 
     func perform(_ api: APISession) throws(CommandFailure) {
-        var change = self.options.change
+        var change = try self.options.change()
         change.url = self.url
         change.isEnabled = self.enable || self.disable ? self.enable : nil
         try api.callAndShow(API.updateWebhook, self.webhook.path, body: change) { $0.text }
@@ -175,7 +187,7 @@ struct WebhookAttempts: APICommand {
         var table = TextTable(["TIME", "EVENTS", "TOOK", "RESULT", "ANSWER"].map { ($0, .left) })
         table.rows = attempts.map { one in
             let result = one.failure ?? "HTTP status \(one.status ?? 0)"
-            let events = one.isTest ? "test" : "\(one.events)"
+            let events = one.isTest ? "test" : one.eventID ?? "\(one.events)"
             return [one.time, events, "\(one.milliseconds) ms", result].map { Human.safe($0) }
                 + [Human.safe(one.answer ?? "", limit: 60)]
         }
@@ -197,6 +209,23 @@ struct WebhookReplayCommand: APICommand {
         request.since = WallTime(milliseconds: max(0, now - age)).rfc3339
         try api.callAndShow(API.replayWebhook, self.webhook.path, body: request) {
             Human.safe("\($0.id) gets the events since \(request.since) again") + "\n"
+        }
+    }
+}
+
+struct WebhookSkipCommand: APICommand {
+    static let configuration = CommandConfiguration(
+        commandName: "skip", abstract: "Skip one event that the endpoint refuses.",
+        discussion: "A replay sends it again.")
+    @OptionGroup var server: AdminOptions
+    @OptionGroup var webhook: WebhookArgument
+    @Argument(help: "By default the event whose request has just failed.") var eventID: String?
+
+    func perform(_ api: APISession) throws(CommandFailure) {
+        var request = WebhookSkip()
+        request.eventID = self.eventID
+        try api.callAndShow(API.skipWebhookEvent, self.webhook.path, body: request) {
+            Human.safe("skipped \(self.eventID ?? $0.skipped.last ?? "")") + "\n"
         }
     }
 }
@@ -249,10 +278,12 @@ extension WebhookDocument {
         let lines: [(String, String?)] = [
             ("id", self.id), ("account", self.account), ("url", self.url),
             ("description", self.description.isEmpty ? nil : self.description),
-            ("events", joined(self.kinds) ?? "all"), ("tags", joined(self.tags)),
+            ("format", self.format), ("authentication", self.hasBasicAuth ? "Basic" : nil),
+            ("events", joined(self.kinds) ?? "the usual ones"), ("tags", joined(self.tags)),
             ("lists", joined(self.lists)), ("domains", joined(self.domains)), ("state", self.state),
             ("waiting since", self.waitingSince), ("failing since", self.failingSince),
             ("failure", self.failure), ("events lost until", self.lostUntil),
+            ("last skipped", self.skipped.last),
             ("old secret until", self.oldSecretUntil), ("secret", self.secret),
         ]
         return lines.compactMap { name, value in

@@ -153,6 +153,11 @@ extension Envelope {
             envelope.facts[number: .keepsContent] = nil
             return envelope.reduced(to: level) ?? envelope
         }
+        if level < FeatureLevel.messageOptions, self.facts.has(.tags) {
+            var envelope = self
+            envelope.facts[text: .tags] = nil
+            return envelope.reduced(to: level) ?? envelope
+        }
         let losesTrust = self.isTrusted && level < FeatureLevel.signing
         let losesWaiver = self.waivesTLSPolicy && level < FeatureLevel.tlsPolicies
         let losesFacts = !self.facts.isEmpty && level < FeatureLevel.facts

@@ -143,7 +143,9 @@ extension MailQueue {
             senders += slots
         }
         let entry = EntryStamp(index: self.applied, time: self.time)
+        let states = self.reportedStates(in: batch)
         let result = self.tables.apply(batch, level: self.entryLevel, in: entry)
+        self.recordChanges(since: states)
         for owner in resumed where self.accountRow(owner.name)?.pause == nil {
             self.releaseBrake(of: owner)
         }

@@ -4,7 +4,7 @@
 // See       BounceSuppression; Docs/Reference/Deliverability.md#what-adds-an-address.
 
 import Primitives
-import SMTP
+package import SMTP
 
 struct AddressRefusal {
     enum Cause {
@@ -39,6 +39,8 @@ extension Verdict {
 
     /// The next host has blamed the address itself, and not us or the message.
     var saysNoSuchMailbox: Bool { self.deadAddressCause == .unknownMailbox }
+
+    package var saysDeadAddress: Bool { self.deadAddressCause != nil }
 
     var deadAddressCause: AddressRefusal.Cause? {
         guard self.kind == .failed, self.reply.code / 100 == 5,

@@ -36,6 +36,7 @@ package enum Measure: Int, Sendable {
         case .complained: self = .complained
         case .unsubscribed: self = .unsubscribed
         case .held, .released, .reportSent, .possibleDuplicate, .refused: return nil
+        case .domainVerified, .domainLost, .accountPaused: return nil
         }
     }
 }

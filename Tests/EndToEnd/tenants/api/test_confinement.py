@@ -22,6 +22,7 @@ BODIES: dict[str, Table] = {
     "addSuppressions": {"addresses": ["a@far.test"]},
     "removeSuppressions": {"addresses": ["reader@rival.test"]},
     "createWebhook": {"url": "https://hook.shop.test/", "enabled": False},
+    "skipWebhookEvent": {"event_id": "1.1.1-1.0.held"},
     "replayWebhook": {"since": "2020-01-01T00:00:00Z"}, "updateWebhook": {"description": "x"}}
 
 

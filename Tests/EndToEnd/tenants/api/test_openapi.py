@@ -170,6 +170,7 @@ def account_examples(shop: Application, is_operator: bool) -> dict[str, Table]:
         "createWebhook": body(hook | {"account": shop.account}), "deleteWebhook": gone,
         **dict.fromkeys(("showWebhook", "testWebhook", "listWebhookAttempts"), kept),
         "updateWebhook": kept | body({"description": "Orders"}), "rotateWebhook": kept | body({}),
+        "skipWebhookEvent": kept | body({"event_id": "1.1.1-1.0.held"}),
         "replayWebhook": kept | body({"since": since}), "cancelMessage": cancelled}
     if is_operator:
         return shared | {"showAccount": {"path_parameters": {"name": shop.account}}}

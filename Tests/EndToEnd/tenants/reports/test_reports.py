@@ -29,6 +29,8 @@ def test_bounces(rig: ReportRig) -> None:
                   len(app.get("/v1/events?event=bounced")["events"]), count)
     (passed,) = rig.passed_on(shop)
     rig.check("the bounce as it came", passed.sender == "" and passed.content.endswith(first))
+    rig.check("the sender's own address", b"\r\nX-Forwarded-To: app@shop.example.com\r\n"
+              in passed.content.removesuffix(first))
     rig.check("no signature", b"DKIM-Signature" not in passed.content.removesuffix(first))
     with rig.case("what is no failure"):
         quiet = rig.sent(shop)

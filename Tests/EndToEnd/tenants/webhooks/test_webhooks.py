@@ -116,7 +116,7 @@ def test_managing(rig: WebhookRig) -> None:
             ("tags", [""]), ("tags", ["x" * 4001]), ("tags", list(map(str, range(51)))),
             ("lists", ["a b"]), ("domains", ["a b"]), ("description", "x" * 201)):
         rig.refused(shop.request("/v1/webhooks", {"url": endpoint.url, member: value}), 400, member)
-    for url, words in (("ftp://a.test/", "the form"), ("https://u:p@a.test/", "password"),
+    for url, words in (("ftp://a.test/", "the form"), ("https://u:p/q@a.test/", "password"),
                        ("https://ü.test/", "xn--"), ("https://a.test/" + "x" * 2000, "2000")):
         rig.refused(shop.request("/v1/webhooks", {"url": url}), 400, words)
     for since in ("2020-01-01T25:00:00", "2999-01-01T00:00:00Z"):

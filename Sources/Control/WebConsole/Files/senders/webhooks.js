@@ -14,13 +14,16 @@ import { PAGE_ROWS, SLOW_MS, pager, words } from "./owner.js";
 
 const PAUSE_MS = 10000;
 const KINDS = ["accepted", "delivered", "deferred", "returned", "expired", "bounced", "complained",
-  "unsubscribed", "suppressed", "held", "released", "dropped"];
+  "unsubscribed", "suppressed", "held", "released", "dropped", "refused", "domain_verified", "domain_lost",
+  "account_paused"];
+/** @type {[string, string][]} */
+const FORMATS = [["posthouse", "Posthouse"], ["ses", "Amazon SES"], ["postmark", "Postmark"]];
 /** Member, title and hint. */
 const FILTERS = [["tags", "Tags", "NAME or NAME=VALUE"], ["lists", "Lists", ""],
   ["domains", "Sender domains", ""]];
 
 /** @param {any} webhook */
-const kindsText = webhook => webhook.events.join(", ") || "all";
+const kindsText = webhook => webhook.events.join(", ") || "the usual ones";
 /** @param {any} webhook */
 const placeOf = ({ account, id }) => url(["senders", "account", account, "webhooks", id]);
 
@@ -59,13 +62,17 @@ function edit(title, old, store) {
   /** @param {string} name */
   const joined = name => (old[name] ?? []).join(", ");
   return dialog({ title, verb: "Save",
-    body: [field("URL", "url", { required: true, value: old.url, placeholder: "https://shop.example/mail" }),
+    body: [field("URL", "url", { required: true, value: old.url, placeholder: "https://shop.example/mail",
+      hint: "For Basic authentication, put USER:PASSWORD@ before the host. They are not shown again." }),
+      old.has_basic_auth && field("Remove the user and password", "anonymous", { type: "checkbox" }),
+      field("Format", "format", { options: FORMATS, value: old.format }),
       field("Description", "description", { value: old.description }),
-      h("fieldset.senders-kinds", h("legend.quiet", "Events; none means all"), kinds.map(kind =>
+      h("fieldset.senders-kinds", h("legend.quiet", "Events; none means the usual ones"), kinds.map(kind =>
         field(kind, `kind-${kind}`, { type: "checkbox", checked: chosen.includes(kind) }))),
       h("details", { open: FILTERS.some(([name]) => joined(name)) }, h("summary", "Only some mail"),
         FILTERS.map(([name, label, hint]) => field(label, name, { value: joined(name), hint })))],
-    act: given => store({ url: given.url, description: given.description ?? "",
+    act: given => store({ url: given.url, description: given.description ?? "", format: given.format,
+      ...given.anonymous ? { basic_auth: "" } : {},
       events: kinds.filter(kind => given[`kind-${kind}`]),
       // A tag's value may have blanks and commas, so a filter that is not edited is not read again.
       ...Object.fromEntries(FILTERS.filter(([name]) => (given[name] ?? "") !== joined(name))
@@ -96,29 +103,33 @@ export function showWebhook(owner, id) {
     const webhook = await view.get(target);
     if (webhook.account !== owner.account) return location.replace(placeOf(webhook));
     const { attempts, complete } = await view.get(`${target}/attempts`);
+    const last = attempts.find((/** @type {any} */ one) => !one.test);
+    const refused = last && !last.confirmed && !webhook.skipped.includes(last.event_id) && last.event_id;
     const acts = owner.mayChange ? actions(owner, webhook, target) : undefined;
     update(content,
       owner.itemTop("Webhook", { beside: stateBadge(webhook.state), below: webhook.url, actions: acts?.top }),
-      h("div.stack", standing(webhook, acts?.enable)),
+      h("div.stack", standing(webhook, acts && [acts.enable, " ", refused && acts.skip(refused)])),
       card({ id: "attempts", title: "Last attempts",
         hint: !complete && "A node has not answered, so some may be missing." }, attemptsTable(attempts)),
       card({ id: "members", title: "Settings", actions: acts?.settings }, facts([
         ["Id", h("code", webhook.id)], ["Description", webhook.description], ["Events", kindsText(webhook)],
         ...FILTERS.map(([name, title]) => /** @type {[string, string]} */ ([title, webhook[name].join(", ")])),
+        ["Format", new Map(FORMATS).get(webhook.format)], ["Authentication", webhook.has_basic_auth ? "Basic" : ""],
+        ["Skipped events", webhook.skipped.join(", ")],
         ["The old secret signs until", webhook.old_secret_until && time(webhook.old_secret_until)],
         ["Created", time(webhook.created)]])));
   });
 }
 
-/** @param {any} webhook @param {HTMLElement} [enable] */
-function standing({ state, failure, failing_since: since, waiting_since: waiting, lost_until: lost }, enable) {
+/** @param {any} webhook @param {any[]} [remedies] */
+function standing({ state, failure, failing_since: since, waiting_since: waiting, lost_until: lost }, remedies) {
   const text = {
     failing: [h("b", "Failing"), since && [" since ", time(since)], `: ${failure}`],
     gone: [h("b", "Gone"), ": the endpoint has answered 410, so nothing more is sent."],
     disabled: [h("b", "Disabled"), ": its events wait."],
   }[String(state)];
   return [text && notice(state === "disabled" ? "info" : "bad", h("div.senders-lines", h("p", text),
-    waiting && h("p", "The oldest event that waits is from ", time(waiting), "."), enable && h("p", enable))),
+    waiting && h("p", "The oldest event that waits is from ", time(waiting), "."), remedies && h("p", remedies))),
   lost && notice("warn", "Events before ", time(lost), " may have left the history before they were sent.")];
 }
 
@@ -171,7 +182,13 @@ function actions(owner, { id, state }, target) {
     body: h("p", "Events that wait for it are not sent. This cannot be undone."),
     command: `posthouse webhook delete ${shellWord(id)}`,
     act: () => request("DELETE", target) }) && go(owner.url("webhooks"));
+  /** @param {string} event */
+  const skip = event => button("Skip this event", shown(() => dialog({ title: "Skip the event?", verb: "Skip",
+    body: h("p", "The endpoint does not get ", h("code", event), ", and later events go on. A replay sends it again."),
+    command: `posthouse webhook skip ${shellWord(id)} ${shellWord(event)}`,
+    act: () => post(`${target}/skip`, { event_id: event }) })), "small");
   return {
+    skip,
     top: [button("Send a test", shown(test), "main"), button("Replay", shown(replay))],
     enable: button(state === "failing" ? "Retry now" : "Enable", shown(() => patch({ enabled: true })), "small"),
     settings: [

@@ -195,7 +195,8 @@ extension HeaderEditor {
         else { return }
         let value = UnsafeRawBufferPointer(rebasing: bytes[name.valueStart...])
         switch name.kind {
-        case .other, .signature: return
+        case .signature: return
+        case .other: self.ownFields.labels.note(bytes, at: at, valueStart: name.valueStart)
         case .hidden: edits.replace(at..<bytes.count, by: "")
         case .own(let own):
             self.ownFields.add(own, value)

@@ -38,10 +38,11 @@ package struct OwnFields: Equatable, Sendable {
     private var values: [Name: String] = [:]
     /// The first one.
     package private(set) var fault: Fault?
+    package internal(set) var labels = ProviderLabels()
 
     package init() {}
 
-    package var isEmpty: Bool { self.values.isEmpty && self.fault == nil }
+    package var isEmpty: Bool { self.values.isEmpty && self.fault == nil && self.labels.isEmpty }
 
     /// Unfolded, decoded, and without the blanks around it.
     package subscript(name: Name) -> String? { self.values[name] }

@@ -150,6 +150,10 @@ package struct TraceHead: Sendable {
             if let replyTo { writer.out.writeString("\r\nReply-To: \(replyTo)") }
             writer.out.writeStaticString("\r\n")
         }
+        if added.contains(.forwardedTo), let recipient {
+            writer.out.writeString(
+                "X-Forwarded-To: \(recipient)\r\nX-Original-To: \(recipient)\r\n")
+        }
         if added.contains(.emptyLine) { writer.out.writeStaticString("\r\n") }
         return writer.out
     }
@@ -185,6 +189,9 @@ package struct AddedFields: OptionSet, Hashable, Sendable {
     /// Separates headerless content, whose first line would otherwise be read as a field.
     package static let emptyLine = AddedFields(rawValue: 4)
     package static let from = AddedFields(rawValue: 8)
+    /// Names the recipient of a report whose To has our return address. Another To would break the
+    /// report's DKIM signature, and Postfix would take Delivered-To for a loop.
+    package static let forwardedTo = AddedFields(rawValue: 16)
 
     /// What `header` lacks.
     ///

@@ -3,6 +3,7 @@
 // Rule      admission and the signer both ask here, and only the account's own rows are read.
 // See       DKIM/Rotation.swift (when a key counts); Docs/Internals/Secrets.md#dkim.
 
+package import Primitives
 package import Tables
 
 package struct VerifiedDomains: Sendable {
@@ -40,6 +41,16 @@ extension SigningDomain.Key {
 }
 
 extension SigningDomain {
+    /// How long an account's domain stays verified after its record has gone: a long weekend.
+    package static let grace = Duration.seconds(3 * 86_400)
+
+    /// From when the next answer without the record ends the verification; nil if none would.
+    package var endOfGrace: WallTime? {
+        let trusted = self.keys.filter { $0.kind == Key.rsaKind && self.trusts($0) }
+        guard !trusted.contains(where: \.isConfirmed) else { return nil }
+        return trusted.map { $0.since + Self.grace }.max()
+    }
+
     package var isVerified: Bool {
         self.keys.contains { $0.kind == Key.rsaKind && self.trusts($0) }
     }

@@ -50,6 +50,8 @@ package struct WebhookFilter: Hashable, Sendable {
 package struct AccountWebhook: Hashable, Sendable {
     package static let slotsMax = 20
     package static let descriptionBytesMax = 200
+    package static let skippedMax = 50
+    package static let eventIDBytesMax = 100
 
     package enum State: UInt8, Sendable {
         case enabled, disabled
@@ -69,6 +71,11 @@ package struct AccountWebhook: Hashable, Sendable {
     /// It signs too, until `oldSecretEnd`.
     package var oldSecret: Sealed?
     package var oldSecretEnd = WallTime(milliseconds: 0)
+    package var format = WebhookFormat.posthouse
+    /// `USER:PASSWORD`.
+    package var basicAuth: Sealed?
+    /// The ids of the events that it does not get, the newest last.
+    package private(set) var skipped: [String] = []
     /// The log entry of its creation or last replay. 0: the entry that stores this row.
     package private(set) var epoch: UInt64 = 0
     /// Where the last replay begins.
@@ -95,6 +102,17 @@ package struct AccountWebhook: Hashable, Sendable {
 
     package mutating func replay(after position: EventPosition) {
         (self.epoch, self.replayStart) = (0, position)
+        self.skipped = []
+    }
+
+    package mutating func skip(_ eventID: String) {
+        guard !self.skipped.contains(eventID) else { return }
+        self.skipped = Array(self.skipped.suffix(Self.skippedMax - 1)) + [eventID]
+    }
+
+    /// Such a row needs `FeatureLevel.webhookOptions`.
+    package var hasOptions: Bool {
+        self.format != .posthouse || self.basicAuth != nil || !self.skipped.isEmpty
     }
 }
 
@@ -105,11 +123,12 @@ extension AccountWebhook: SealedRow {
 
     package var key: RowKey { Self.key(self.account, slot: self.slot) }
 
-    package var secrets: [Sealed] { [self.secret] }
+    package var secrets: [Sealed] { [self.secret, self.basicAuth].compactMap { $0 } }
 
     package var lossNotice: String {
         "the secret of a webhook of the account \(self.account): its events wait until it has a "
             + "new one (posthouse webhook rotate \(self.id))"
+            + (self.basicAuth == nil ? "" : ", and its password again (posthouse webhook update)")
     }
 
     package func stored(over old: Self?, in entry: EntryStamp) -> Self? {
@@ -132,6 +151,11 @@ extension AccountWebhook: SealedRow {
         writer.varint(self.epoch)
         writer.optional(self.replayStart) { $1.encode(into: &$0) }
         writer.varint(self.revision)
+        guard self.hasOptions else { return }
+        writer.string(self.format.rawValue)
+        writer.optional(self.basicAuth) { $1.encode(into: &$0) }
+        writer.varint(self.skipped.count)
+        for id in self.skipped { writer.string(id) }
     }
 
     package init(key: inout KeyReader, from reader: inout ByteReader) throws(CodecError) {
@@ -152,6 +176,15 @@ extension AccountWebhook: SealedRow {
             try EventPosition(from: &r)
         }
         self.revision = try reader.varint()
+        guard reader.remaining > 0 else { return }
+        guard let format = WebhookFormat(rawValue: try reader.string(atMost: 64)) else {
+            throw .unknown("format")
+        }
+        self.format = format
+        self.basicAuth = try reader.optional { r throws(CodecError) in try Sealed(from: &r) }
+        for _ in 0..<(try reader.count(atMost: Self.skippedMax)) {
+            self.skipped.append(try reader.string(atMost: Self.eventIDBytesMax))
+        }
     }
 
     package static func sample(_ number: Int, _ generator: inout Generator) -> Self {

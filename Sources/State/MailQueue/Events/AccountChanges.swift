@@ -1,0 +1,87 @@
+// AccountChanges.swift - the events of a verified or lost domain, and of a paused account.
+//
+// Why       they follow from the change of a row, so they do not depend on who has made it.
+// Format    as an event of mail that has left, without an address. The sender is `@DOMAIN`, the
+//           expiry is the end of the grace time, and the queue id only makes the event's id unique.
+
+import Primitives
+import SMTP
+import Tables
+
+/// What events tell of a domain or an account.
+enum ReportedState {
+    case unverified, verified, inGrace, running, paused
+
+    fileprivate init(domain: SigningDomain?) {
+        guard let domain, domain.isVerified else {
+            self = .unverified
+            return
+        }
+        self = domain.endOfGrace == nil ? .verified : .inGrace
+    }
+}
+
+extension MailQueue {
+    /// Call before the batch is applied, and give the result to `recordChanges` afterwards.
+    func reportedStates(in batch: TableBatch) -> [(RowKey, ReportedState)] {
+        guard self.events.isOn, self.events.isApplying,
+            self.entryLevel >= FeatureLevel.accountEvents
+        else { return [] }
+        var states: [(RowKey, ReportedState)] = []
+        for change in batch.changes where change.value != nil {
+            if change.table == SigningDomain.table.id {
+                let row = self.tables.row(SigningDomain.self, change.key, at: self.time)
+                states.append((change.key, ReportedState(domain: row)))
+            } else if change.table == ManagedAccount.table.id {
+                let row = self.tables.row(ManagedAccount.self, change.key, at: self.time)
+                states.append((change.key, row?.pause == nil ? .running : .paused))
+            }
+        }
+        return states
+    }
+
+    mutating func recordChanges(since states: [(RowKey, ReportedState)]) {
+        for (key, old) in states {
+            switch old {
+            case .paused: continue
+            case .running:
+                guard let account = self.tables.row(ManagedAccount.self, key, at: self.time),
+                    let pause = account.pause
+                else { continue }
+                self.events.add(
+                    .accountPaused, EventDetails(reason: pause.reason),
+                    of: SentCopy(about: account.id, sender: ""))
+            case .unverified, .verified, .inGrace:
+                guard let domain = self.tables.row(SigningDomain.self, key, at: self.time),
+                    ReportedState(domain: domain) != old
+                else { continue }
+                self.recordState(of: domain)
+            }
+        }
+    }
+
+    private mutating func recordState(of domain: SigningDomain) {
+        let owner = self.managedAccount(named: domain.account)?.id ?? .noAccount
+        var subject = SentCopy(about: owner, sender: "@" + domain.name)
+        var details = EventDetails(reason: domain.isVerified ? "" : "unverified")
+        if let end = domain.endOfGrace {
+            var facts = Facts<MessageFact>()
+            facts[number: .expiresIn] = 0
+            subject.message.timing = Timing(facts, acceptedAt: end)
+            details.reason = "record_gone"
+        }
+        self.events.add(
+            details.reason.isEmpty ? .domainVerified : .domainLost, details, of: subject)
+    }
+}
+
+extension SentCopy {
+    fileprivate init(about account: AccountID, sender: String) {
+        var hash = StableHash()
+        hash.add(account.name + sender)
+        self.init(
+            id: QueueID(session: .none, sequence: hash.value >> 16), recipient: 0, reference: 0)
+        self.sender = sender
+        self.message.account = account
+    }
+}
