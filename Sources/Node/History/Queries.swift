@@ -152,6 +152,7 @@ extension WebhookFilter {
         else { return false }
         if !event.kind.isAboutAccount {
             guard self.lists.isEmpty || self.lists.contains(event.message.list),
+                self.streams.isEmpty || self.streams.contains(event.stream?.rawValue ?? ""),
                 self.tags.isEmpty || self.tags.contains(where: event.message.tags.matches)
             else { return false }
         }

@@ -92,7 +92,7 @@ package enum FeatureLevel {
     package static let roles: UInt8 = 5
     /// The cluster keeps the webhooks of accounts, and their progress.
     package static let accountWebhooks: UInt8 = 4
-    /// An account's webhook can have a format, Basic authentication and skipped events.
+    /// An account's webhook can have a format, streams, Basic authentication and skipped events.
     package static let webhookOptions: UInt8 = 5
     /// The events `domain_verified`, `domain_lost` and `account_paused`.
     package static let accountEvents: UInt8 = 5

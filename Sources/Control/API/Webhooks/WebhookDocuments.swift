@@ -33,6 +33,7 @@ package struct WebhookChange: Document {
     package var kinds: [String]?
     package var tags: [String]?
     package var lists: [String]?
+    package var streams: [String]?
     package var domains: [String]?
     package var isEnabled: Bool?
     package var format: String?
@@ -58,6 +59,8 @@ package struct WebhookChange: Document {
         visitor.visitIfPresent(
             "tags", &self.tags, "Only mail with one of these tags, each `NAME` or `NAME=VALUE`.")
         visitor.visitIfPresent("lists", &self.lists, "Only mail that names one of these lists.")
+        visitor.visitIfPresent(
+            "streams", &self.streams, "Only mail in one of these: `transactional`, `bulk`, `test`.")
         visitor.visitIfPresent(
             "domains", &self.domains, "Only mail whose envelope sender is in or below one of these."
         )
@@ -125,6 +128,7 @@ package struct WebhookDocument: Document {
     package var kinds: [String] = []
     package var tags: [String] = []
     package var lists: [String] = []
+    package var streams: [String] = []
     package var domains: [String] = []
     package var format = "posthouse"
     package var hasBasicAuth = false
@@ -150,6 +154,7 @@ package struct WebhookDocument: Document {
         visitor.visit("events", &self.kinds)
         visitor.visit("tags", &self.tags)
         visitor.visit("lists", &self.lists)
+        visitor.visit("streams", &self.streams)
         visitor.visit("domains", &self.domains)
         visitor.visit("format", &self.format)
         visitor.visit("has_basic_auth", &self.hasBasicAuth)

@@ -253,6 +253,9 @@ extension WebhookChange {
             return isPlain && !text.isEmpty && !text.hasPrefix("=") ? text : nil
         }
         try Self.read("lists", self.lists, MailList.rule, into: &filter.lists, MailList.name)
+        try Self.read("streams", self.streams, MailStream.rule, into: &filter.streams) {
+            MailStream(rawValue: $0.lowercased())?.rawValue
+        }
         try Self.read("domains", self.domains, "domains", into: &filter.domains) {
             Syntax.domain(String($0.trimmingPrefix("@")))
         }
@@ -288,6 +291,7 @@ extension WebhookDocument {
         (self.description, self.created) = (hook.description, hook.createdAt.rfc3339)
         (self.kinds, self.tags) = (hook.filter.kinds, hook.filter.tags)
         (self.lists, self.domains) = (hook.filter.lists, hook.filter.domains)
+        self.streams = hook.filter.streams
         self.format = hook.format.rawValue
         self.hasBasicAuth = hook.basicAuth != nil
         self.skipped = hook.skipped

@@ -42,6 +42,7 @@ struct WebhookOptions: ParsableArguments {
     @Option(help: "Only mail with this tag, NAME or NAME=VALUE. Repeat it for more; '' for all.")
     var tag: [String] = []
     @Option(help: "Only mail that names one of these lists; '' for all.") var lists: String?
+    @Option(help: "Only mail in one of these streams; '' for all.") var streams: String?
     @Option(help: "Only mail from these domains and their subdomains; '' for all.")
     var domains: String?
     @Option(help: "One line, for people.") var description: String?
@@ -57,6 +58,7 @@ struct WebhookOptions: ParsableArguments {
         (change.kinds, change.lists) = (words(self.events), words(self.lists))
         (change.domains, change.description) = (words(self.domains), self.description)
         change.tags = self.tag.isEmpty ? nil : self.tag.filter { !$0.isEmpty }
+        change.streams = words(self.streams)
         change.format = self.format
         if let basicAuthFile {
             change.basicAuth =
@@ -280,6 +282,7 @@ extension WebhookDocument {
             ("description", self.description.isEmpty ? nil : self.description),
             ("format", self.format), ("authentication", self.hasBasicAuth ? "Basic" : nil),
             ("events", joined(self.kinds) ?? "the usual ones"), ("tags", joined(self.tags)),
+            ("streams", joined(self.streams)),
             ("lists", joined(self.lists)), ("domains", joined(self.domains)), ("state", self.state),
             ("waiting since", self.waitingSince), ("failing since", self.failingSince),
             ("failure", self.failure), ("events lost until", self.lostUntil),

@@ -29,7 +29,8 @@ def test_events(rig: WebhookRig) -> None:
         "list@far.test": rig.hook(shop, events=["delivered"], lists=["News"]),
         "from@far.test": rig.hook(shop, events=["delivered"], domains=["News.Second.test"])}
     parent = rig.hook(shop, events=["delivered"], domains=["second.test"])
-    for_one = [*filtered.items(), ("from@far.test", parent)]
+    bulk = rig.hook(shop, events=["delivered"], streams=["bulk"])
+    for_one = [*filtered.items(), ("from@far.test", parent), ("list@far.test", bulk)]
     rig.host.replies["gone@far.test"] = "550 5.1.1 No such user"
     node.send("operator@far.test")
     send(rival, "theirs@far.test")

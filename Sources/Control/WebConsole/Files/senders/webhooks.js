@@ -20,7 +20,7 @@ const KINDS = ["accepted", "delivered", "deferred", "returned", "expired", "boun
 const FORMATS = [["posthouse", "Posthouse"], ["ses", "Amazon SES"], ["postmark", "Postmark"]];
 /** Member, title and hint. */
 const FILTERS = [["tags", "Tags", "NAME or NAME=VALUE"], ["lists", "Lists", ""],
-  ["domains", "Sender domains", ""]];
+  ["streams", "Streams", "transactional, bulk or test"], ["domains", "Sender domains", ""]];
 
 /** @param {any} webhook */
 const kindsText = webhook => webhook.events.join(", ") || "the usual ones";

@@ -20,6 +20,8 @@ package struct WebhookFilter: Hashable, Sendable {
     package var lists: [String] = []
     /// The domains of the envelope's sender, in lower case.
     package var domains: [String] = []
+    /// Labels of `MailStream`. The row stores them with its options.
+    package var streams: [String] = []
 
     package init() {}
 
@@ -113,6 +115,7 @@ package struct AccountWebhook: Hashable, Sendable {
     /// Such a row needs `FeatureLevel.webhookOptions`.
     package var hasOptions: Bool {
         self.format != .posthouse || self.basicAuth != nil || !self.skipped.isEmpty
+            || !self.filter.streams.isEmpty
     }
 }
 
@@ -156,6 +159,7 @@ extension AccountWebhook: SealedRow {
         writer.optional(self.basicAuth) { $1.encode(into: &$0) }
         writer.varint(self.skipped.count)
         for id in self.skipped { writer.string(id) }
+        writer.string(self.filter.streams.joined(separator: " "))
     }
 
     package init(key: inout KeyReader, from reader: inout ByteReader) throws(CodecError) {
@@ -185,6 +189,7 @@ extension AccountWebhook: SealedRow {
         for _ in 0..<(try reader.count(atMost: Self.skippedMax)) {
             self.skipped.append(try reader.string(atMost: Self.eventIDBytesMax))
         }
+        self.filter.streams = try reader.string(atMost: 64).split(separator: " ").map { String($0) }
     }
 
     package static func sample(_ number: Int, _ generator: inout Generator) -> Self {
