@@ -1,8 +1,8 @@
 // ColumnSurvey.swift - finds the columns that are not understood and divide the rows, and asks.
 //
 // Takes     all rows before any is sent, since a file may be sorted by just such a column.
-// Rule      a column divides the rows if it has a few different values. Nothing is asked if known
-//           columns give each row a reason to be stopped.
+// Rule      a column divides the rows if it has a few different values. If known columns give each
+//           row a cause, only a column of yes and no is asked about.
 // Limits    `Limit`.
 
 import CommandIO
@@ -71,10 +71,12 @@ struct ColumnSurvey {
         if !self.isEmpty, let title = Set(rules.stopping.keys).subtracting(self.ruledTitles).min() {
             throw CommandFailure(.badData, "the file has no column \(Human.safe(title))")
         }
-        guard self.hasUnexplainedRow else { return }
         var hasOpenQuestion = false
         for column in self.columns {
             guard let groups = column.groups(of: self.rows) else { continue }
+            guard self.hasUnexplainedRow || groups.allSatisfy({ ExportRow.isFlag($0.key) }) else {
+                continue
+            }
             let shown = groups.map { "\"\(Human.safe($0.key))\" in \(Human.count($0.value))" }
             let start = "the column \"\(Human.safe(column.title))\" divides the rows:"
             guard mayAsk else {

@@ -197,7 +197,7 @@ def test_page(rig: MarksRig) -> None:
     with webdriver.Chrome(service=Service("/usr/bin/chromedriver"), options=options) as browser:
         browser.get(link(mail))
         text = browser.execute_script("return document.body.innerText")
-        rig.check("the list and the sender", "weekly-news from shop.test" in text, text)
+        rig.check("the list and the sender", "weekly-news · shop.test" in text, text)
         rig.equal("the entries before", rig.entries(shop), [])
         ActionChains(browser).send_keys(Keys.TAB, Keys.ENTER).perform()
         wait_for("the answer", lambda: browser.title == "You are unsubscribed")

@@ -9,6 +9,7 @@ struct SuppressColumnTests {
         ("Name,Email,Accepts Ads\nCy,cy@a.example,yes\nAnn,ann@a.example,No", "Accepts Ads=no"),
         ("email;Austritt\ncy@a.example;\nann@a.example;14.03.2026", "Austritt=date"),
         ("email,type\ncy@a.example,weich\nann@a.example,hart", "type=hart"),
+        ("email,reason,lifted\ncy@a.example,bounce,t\nann@a.example,bounce,f", "lifted=f"),
         ("cy@a.example,x\nann@a.example", "2="),
         (#"[{"email":"cy@a.example"},{"email":"ann@a.example","left":true}]"#, "left=true"),
     ])
