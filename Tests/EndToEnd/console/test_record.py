@@ -20,8 +20,9 @@ def test_record(rig: ConsoleRig) -> None:
     mail = {"from": "billing@shop.test", "return_path": "b-17@shop.test", "text": "Hi"}
     for subject in SUBJECTS:
         last = shop.request("/v1/messages", mail | {"to": [DANA], "subject": subject}).id
-    shop.request("/v1/messages/batch", [
-        mail | {"to": [f"r{number}.{one}@crowd.test" for one in range(9)]} for number in range(23)])
+    shop.request("/v1/messages/batch", {"messages": [
+        mail | {"to": [f"r{number}.{one}@crowd.test" for one in range(9)]}
+        for number in range(23)]})
     shop.request("/v1/messages", mail | {"to": [DANA], "from": "a@other.test", "subject": "Reset"})
     refused = node.wait_for_event(event="refused")["id"]
 

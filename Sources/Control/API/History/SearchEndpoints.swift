@@ -30,6 +30,8 @@ package struct SearchQuery: Document {
     package var tag: String?
     package var subject: String?
     package var meta: String?
+    package var stream: String?
+    package var list: String?
     package var outcomes: [String]?
     package var since: String?
     package var until: String?
@@ -58,6 +60,8 @@ package struct SearchQuery: Document {
         visitor.visitIfPresent("domain", &self.domain, "The recipients' domain.")
         visitor.visitIfPresent("account", &self.account, "An account's mail.")
         visitor.visitIfPresent("tag", &self.tag, "`NAME=VALUE`, or `NAME` for any value.")
+        visitor.visitIfPresent("stream", &self.stream, "`transactional`, `bulk` or `test`.")
+        visitor.visitIfPresent("list", &self.list, "Mail that names this list.")
         visitor.visitIfPresent(
             "outcome", &self.outcomes,
             "Kinds of events; commas separate them too. `failed` is `returned` and `expired`; "

@@ -98,6 +98,8 @@ extension SearchQuery {
         var same = EventsQuery()
         (same.id, same.from, same.to) = (self.id, self.from, self.to)
         (same.domain, same.tag) = (self.domain, self.tag)
+        same.stream = self.stream
+        same.list = self.list
         var filter = try same.filter()
         filter.takesAnySender = true
         filter.select(

@@ -16,6 +16,10 @@ struct TraceSearch: ParsableArguments {
     var subject: String?
     @Option(help: "Search mail with this member of meta: NAME=VALUE, or NAME for any value.")
     var meta: String?
+    @Option(help: "Search mail of this stream: transactional, bulk or test.")
+    var stream: String?
+    @Option(help: "Search mail that names this list.")
+    var list: String?
     @Option(help: "Search these outcomes, such as delivered, bounced, failed, refused or waiting.")
     var outcome: [String] = []
     @Option(help: "Search mail with an event up to then; as --since.")
@@ -25,7 +29,8 @@ struct TraceSearch: ParsableArguments {
 
     var isEmpty: Bool {
         [self.from, self.domain, self.tag, self.until, self.after].allSatisfy { $0 == nil }
-            && self.outcome.isEmpty && self.subject == nil && self.meta == nil
+            && self.outcome.isEmpty
+            && [self.subject, self.meta, self.stream, self.list].allSatisfy { $0 == nil }
     }
 
     /// Prints all pages as CSV, the newest row first.
@@ -85,6 +90,8 @@ struct TraceSearch: ParsableArguments {
         (query.outcomes, query.after) = (self.outcome.isEmpty ? nil : self.outcome, self.after)
         query.subject = self.subject
         query.meta = self.meta
+        query.stream = self.stream
+        query.list = self.list
         query.limit = trace.limit.map { min($0, SearchQuery.limits.upperBound) }
         let time = { (age: Int64) in WallTime(milliseconds: max(1, terminal.now() - age)).rfc3339 }
         query.since = trace.sinceMilliseconds.map(time)

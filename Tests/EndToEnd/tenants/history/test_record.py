@@ -170,12 +170,11 @@ def test_refusal_in_cluster(rig: HistoryRig) -> None:
     rig.cluster()
     hook = rig.add_webhook(events=["refused"])
     rig.start()
-    rig.relay.ask(f"suppress add {DANA}")
 
     def is_posted() -> bool:
         """An election may lose a refusal, and a webhook begins only with the leader's term."""
         with Client(rig.relay.port) as client:
-            client.envelope([DANA])
+            client.envelope(["dana@.far.test"])
         return bool(hook.events)
 
     wait_for("the webhook", is_posted)

@@ -60,7 +60,7 @@ function factsCard(about) {
     ["Size", about.size && bytes(about.size)],
     ["Account", !session.caller.account && about.account && link(url(["senders", "account", about.account]), about.account)],
     ["Stream", about.stream === "bulk" && "bulk"],
-    ["List", about.list], ["Tags", tags.length > 0 && tags.map(tag => h("div", search({ tag }, tag)))],
+    ["List", about.list && search({ list: about.list }, about.list)], ["Tags", tags.length > 0 && tags.map(tag => h("div", search({ tag }, tag)))],
     ["Meta", about.meta && h("code", JSON.stringify(about.meta))],
     ["Queue id", [h("code", about.id), copyButton(about.id)]],
     ["Message-ID", about.message_id && [h("code", about.message_id), copyButton(about.message_id)]],

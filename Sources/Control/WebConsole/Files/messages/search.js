@@ -12,7 +12,7 @@ import { commonFields, gapNotice, including, mailColumn, pick, top, words } from
 
 /** The pause of a search that follows is this many times as long as the search, within these ends. */
 const FOLLOW = { factor: 30, minMs: 3000, maxMs: 60000 };
-const FILTERS = ["subject", "meta", "from", "domain", "account", "tag", "outcome", "since", "until"];
+const FILTERS = ["subject", "meta", "stream", "list", "from", "domain", "account", "tag", "outcome", "since", "until"];
 /** @type {[string, string][]} */
 const OUTCOMES = [["", "Any"], ["failed,bounced,suppressed,dropped,refused,waiting", "Not arrived"],
   ["delivered", "Delivered"], ["waiting", "Waiting"], ["returned,bounced,expired", "Failed"],
@@ -76,7 +76,10 @@ function searchForm(filter) {
   h("button.main", "Search"),
   h("details.filters", { open: isOpen }, h("summary", "Filters"), h("div.fields",
     may("read_content") && field("Subject", "subject", { value: filter.subject }), commonFields(filter),
-    filter.meta && field("Meta", "meta", { value: filter.meta }),
+    ["Meta", "Stream", "List"].map(title => {
+      const name = title.toLowerCase();
+      return filter[name] && field(title, name, { value: filter[name] });
+    }),
     field("Outcome", "outcome", { value: filter.outcome, options: including(OUTCOMES, filter.outcome) }),
     field("Time", "period", { value: period, options: including(PERIODS, period),
       onchange: (/** @type {any} */ { target }) => reveal(target.value) }), ends)));
