@@ -32,7 +32,8 @@ TRICKS = """<link rel=preconnect href=OUTSIDE><link rel=stylesheet href=OUTSIDE/
 class KeepingRig(ConsoleRig):
     def configure(self, relay: Node) -> None:
         super().configure(relay)
-        relay.settings["history"] = {"keep_content": "7d", "subjects": True}
+        relay.settings["history"] = {"keep_content": "7d", "subjects": True,
+                                     "enabled": relay.name != "c"}
 
 
 def send(rig: ConsoleRig, app: Application, subject: str, html: str) -> str:
@@ -75,6 +76,9 @@ def test_content(rig: KeepingRig) -> None:
     rig.open(f"messages/{invoice}", "read").shows("#timeline", "delivered")
     rig.check("no content for a reader", not page.count("#content") and "4711" not in page.text())
     rig.open(f"messages/{invoice}", "manage", rival.account, rig.api_url).shows("h1", "No such")
+    forgetful = rig.relays[2].admin
+    rig.open(f"messages/{invoice}", url=rig.front(forgetful, forgetful))
+    page.shows("main", "has no events", "Resend")
     rig.open("messages/inbox").choose("Delete all…")
     page.choose("Delete all")
     page.shows("#inbox", "No mail yet")

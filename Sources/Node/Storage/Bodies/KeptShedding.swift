@@ -1,4 +1,4 @@
-// KeptShedding.swift - when a disk gives up its copies of kept content, and which files go first.
+// KeptShedding.swift - what kept content changes for compaction; above all, when it must go.
 //
 // Why       the compactor decides alone: mail gets its space without a quorum or a log entry, and
 //           one full disk does not cost the other nodes' copies.
@@ -23,6 +23,7 @@ package struct KeptSpace: Equatable, Sendable {
 struct KeptShedding {
     /// Files that one step visits at most, so that the journal gets its spare segments in time.
     static let filesPerStep = 16
+    private static let rescansSkipped = 60
 
     private let core: StorageCore
     /// Whether kept bodies count as garbage now.
@@ -30,13 +31,32 @@ struct KeptShedding {
     /// Files up to this number have been visited.
     private var visited: UInt64 = 0
     private var idleSteps = 0
+    private var rescans = 0
 
     init(_ core: StorageCore) { self.core = core }
+
+    private var hasKeptBodies: Bool { self.core.hasKeptBodies.load(ordering: .relaxed) }
+
+    /// Each file is held open, so weeks of small segments would use up the descriptors.
+    func mayAdopt(_ segment: SealedSegment) -> Bool {
+        !self.hasKeptBodies || segment.bytes >= self.core.pool.options.bodyFileBytes / 4
+    }
+
+    /// Files of kept bodies are many, and hints tell of their garbage, so they are seldom searched.
+    /// A search of the file that still grows would end it early.
+    mutating func planRescan(of files: [RecordFileID], in old: OldFiles) {
+        self.rescans += 1
+        if !self.hasKeptBodies {
+            old.unseen = files
+        } else if self.rescans % Self.rescansSkipped == 0, old.unseen.isEmpty {
+            old.unseen = files.filter { $0 != old.current }
+        }
+    }
 
     /// The oldest file that may have kept bodies, if space is short.
     mutating func nextFile() throws(FileFault) -> DataFile? {
         self.isShedding = false
-        guard self.core.hasKeptBodies.load(ordering: .relaxed) else { return nil }
+        guard self.hasKeptBodies else { return nil }
         let room = try self.core.measureSpace() - self.core.pool.keptWaterBytes
         let visited = self.visited
         self.isShedding = room < 0

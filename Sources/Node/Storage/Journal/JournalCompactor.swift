@@ -198,7 +198,7 @@ final class JournalCompactor: @unchecked Sendable {
     private func isWorthAdopting(_ segment: SealedSegment, _ records: [Survivor]) -> Bool {
         let live = records.reduce(0) { $0 + Int($1.extent.length) }
         let options = self.pool.options
-        return self.old.canAdopt && self.core.level == .normal
+        return self.old.canAdopt && self.core.level == .normal && self.shedding.mayAdopt(segment)
             && live * 100 >= segment.bytes * options.adoptedPercentLeast
     }
 
@@ -267,7 +267,7 @@ final class JournalCompactor: @unchecked Sendable {
         self.roundsLeft -= 1
         if self.roundsLeft <= 0 {
             self.roundsLeft = self.pool.options.rescanRounds
-            self.old.unseen = self.oldFileIDs
+            self.shedding.planRescan(of: self.oldFileIDs, in: self.old)
         }
         var mayLookAtUnseen = true
         // Visit each file once, so that the round ends even if a file cannot be emptied.

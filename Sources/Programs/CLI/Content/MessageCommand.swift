@@ -148,6 +148,8 @@ struct MessageClear: APICommand {
         if !self.yes {
             try api.terminal.confirm("Delete the kept content of all accounts?", hint: "add --yes")
         }
-        try api.callAndShow(API.clearKept) { "deleted \(Human.plural($0.messages, "message"))\n" }
+        try api.callAndShow(API.clearKept) {
+            "deleted \($0.messages) \(Human.plural($0.messages, "message"))\n"
+        }
     }
 }

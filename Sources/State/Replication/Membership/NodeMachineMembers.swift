@@ -199,8 +199,11 @@ extension NodeMachine {
         let isThere = peers.answers(holder.node, holder.incarnation)
         // Wait for its deliveries to finish, unless it is unreachable and cannot finish them.
         if isThere, self.queue.leaseCount(of: holder.node) > 0 { return false }
-        let awaitsCopies = isThere && peers.handedOverContent?.contains(holder) == false
-        if awaitsCopies, self.queue.keptUsage.messages > 0 { return false }
+        if isThere, self.queue.keptUsage.messages > 0, self.queue.leavingHolders.contains(holder),
+            peers.handedOverContent?.contains(holder) == false
+        {
+            return false
+        }
         if founders.isElastic, !self.mayDepart(holder, peers) { return false }
         let cost = self.costOfLeaving(holder, peers)
         guard cost.lost == 0, cost.below == 0 else { return false }

@@ -11,6 +11,7 @@ from kit.smtp_client import Client
 from kit.system import wait_for
 
 PDF = random.Random(1).randbytes(200_001)
+DISCARDED = "reader@void.test"
 
 
 def invoice() -> EmailMessage:
@@ -38,6 +39,7 @@ def listed(node: Node, query: str = "limit=1000") -> list[str]:
 class ContentRig(Rig):
     def configure(self, relay: Node) -> None:
         relay.add_api()
+        relay.settings["route"].insert(0, {"domains": ["void.test"], "via": "discard"})
         relay.settings["dkim"] = {"check_dns": False}
         relay.settings["history"] = {"keep_content": "7d", "subjects": True}
 

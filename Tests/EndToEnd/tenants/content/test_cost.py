@@ -22,7 +22,7 @@ def begin(rig: ContentRig, text_bytes: int) -> None:
     rig.callback(Daemon("env", "-C", "/", "smtp-sink", *user, f"{LOOPBACK}:{port}", "2048").kill)
     wait_for("the start of smtp-sink", lambda: is_listening(port))
     for node in rig.relays:
-        node.settings["route"][0]["via"] = f"smtp://{LOOPBACK}:{port}"
+        node.settings["route"][-1]["via"] = f"smtp://{LOOPBACK}:{port}"
         node.settings["delivery"]["messages_per_connection"] = 1000
     rig.start()
 

@@ -9,9 +9,7 @@ from cluster.small.test_disk import noise
 from kit.node import Node, form_cluster
 from kit.smtp_client import Client
 from kit.system import run, wait_for
-from tenants.content.content_rig import ContentRig, download, listed
-
-SIMULATED = "delivered@simulator.posthouse.test"
+from tenants.content.content_rig import DISCARDED, ContentRig, download, listed
 
 
 def has_all(node: Node, texts: dict[str, str]) -> bool:
@@ -23,17 +21,18 @@ def test_time_and_size(rig: ContentRig) -> None:
     node = rig.relay
     node.settings["history"]["content_size"] = "20KB"
     rig.start()
-    mail = {"from": "app@shop.test", "to": [SIMULATED], "text": "Your invoice."}
+    mail = {"from": "app@shop.test", "to": [DISCARDED], "text": "Your invoice."}
     early = rig.customer().request("/v1/messages", mail).id
-    news = [node.send(SIMULATED) for _ in range(60)]
+    news = [rig.keep(b"\r\nNews\r\n"), *(node.send(DISCARDED) for _ in range(60))]
+    rig.wait_until_empty()
     left = wait_for("the size limit", lambda: news[0] not in (ids := listed(node)) and ids)
     rig.check("the newest, and the other account's", {early, news[-1]} <= set(left), left)
     wait_for("the gauge", lambda: 15_000 < node.metric("kept_bytes") <= 20_000)
-    node.command("account", "edit", "shop", "--keep-content", "1d")
+    node.command("account", "update", "shop", "--keep-content", "1d")
     node.settings["history"]["keep_content"] = "1s"
     node.reload()
     wait_for("the new time", lambda: listed(node) == [early])
-    # A start saves the last rows, which would take up to a minute.
+    # A stop saves the last rows, which would take up to a minute.
     node.stop()
     node.start()
     node.wait_for_metric("kept_messages", 1)
@@ -45,7 +44,8 @@ def test_lost_disks(rig: ContentRig) -> None:
     rig.cluster()
     rig.start()
     bodies = [f"Line of {n}.\r\n" * (20_000 if n < 6 else 1) + "End" for n in range(18)]
-    texts = {rig.relays[n % 3].send(SIMULATED, body=text): text for n, text in enumerate(bodies)}
+    texts = {rig.relays[n % 3].send(DISCARDED, body=text): text for n, text in enumerate(bodies)}
+    rig.wait_until_kept(*texts)
     for lost in rig.relays[1:]:
         lost.kill()
         wait_for("all content", lambda: has_all(rig.relay, texts))
@@ -58,14 +58,15 @@ def test_lost_disks(rig: ContentRig) -> None:
     wait_for("all content on new disks", lambda: has_all(rig.relays[1], texts))
 
 
+@pytest.mark.long
 def test_a_leaving_node_hands_over(rig: ContentRig) -> None:
     *_, worker = map(rig.add_relay, "bcd")
     form_cluster(rig.relays, rig.folder, voters=3)
     for node in rig.relays:
         node.settings["cluster"]["copies"] = 1
     rig.start()
-    texts = {worker.send(SIMULATED, body=f"Text {n}"): f"Text {n}" for n in range(10)}
-    worker.daemon.expected_codes |= {0, 78}
+    texts = {worker.send(DISCARDED, body=f"Text {n}"): f"Text {n}" for n in range(10)}
+    rig.wait_until_kept(*texts)
     rig.relay.ask("cluster remove d --yes")
     worker.kill()
     wait_for("all content", lambda: has_all(rig.relay, texts))
@@ -91,11 +92,11 @@ def test_gives_way_on_disk(rig: ContentRig) -> None:
 
     queued = [rig.recipient() for _ in range(32)]
     send(queued[0], "held@far.test")
-    kept = [send(SIMULATED) for _ in range(20)]
+    kept = [send(DISCARDED) for _ in range(20)]
     wait_for("compaction", lambda: len(list(node.data.glob("bodies/*.seg"))) > 5)
     node.restart()
     rig.check("compacted content", download(node, f"{kept[0]}/raw")[0].endswith(content))
-    kept += [send(SIMULATED) for _ in range(45)]
+    kept += [send(DISCARDED) for _ in range(45)]
     wait_for("the oldest to go", lambda: kept[0] not in listed(node))
     rig.check("the newest", download(node, f"{kept[-1]}/raw")[0].endswith(content))
     wait_for("the warning", lambda: "disk space" in node.notes("content_gives_way"))
@@ -112,7 +113,8 @@ def test_gives_way_in_memory(rig: BacklogRig) -> None:
     node.settings["delivery"]["enabled"] = False
     rig.parameters = LONG_ORCPT
     rig.start()
-    node.send(SIMULATED)
+    node.send(DISCARDED)
+    node.ask("queue drop --all --yes")
     node.wait_for_metric("kept_messages", 1)
     rig.fill(node, 100)
     node.wait_for_metric("kept_messages", 0)

@@ -64,25 +64,31 @@ def test_who_reads(rig: ContentRig) -> None:
     rig.relay.settings["history"] = {}
     rig.start()
     node, shop, rival = rig.relay, rig.customer("shop"), rig.customer("rival")
-    node.command("account", "edit", "shop", "--keep-content", "1d")
+    node.command("account", "update", "shop", "--keep-content", "1d")
     trial = Application(node, "shop", "manage", "--test")
     to = rig.recipient()
     rig.expect_mail(to)
     real, others = send(shop, to), send(rival, "delivered@simulator.posthouse.test")
     rig.wait_until_kept(real)
     tried = send(trial, "nobody@far.test")
+    rig.wait_until_kept(tried)
+    rig.wait_until_empty()
     for app, ids in ((shop, [tried, real]), (trial, [tried]), (rival, [])):
         rig.equal("a key's list", [one["id"] for one in app.get("/v1/messages")["messages"]], ids)
-    reader = Application(node, "shop", "read")
+    sender = Application(node, "shop", "send")
     for last, body in (("content", None), ("raw", None), ("parts/0", None), ("resend", {})):
         for app, sent, status in ((rival, real, 404), (rival, others, 404), (trial, real, 403),
-                                  (reader, real, 403),
+                                  (sender, real, 403),
                                   (trial, tried, 200 if body is None else 202)):
             rig.equal(last, app.request(f"/v1/messages/{sent}/{last}", body).status, status)
     again = node.request(f"/v1/messages/{tried}/resend", {}).id
     rig.check("test mail to stay a test", trial.get(f"/v1/messages/{again}/content")["test"])
+    rig.wait_until_empty()
     node.command("account", "delete", "shop", "--yes")
     rig.equal("a deleted account's content", node.request(f"/v1/messages/{real}/raw").status, 404)
+    # A stop saves the last rows, which would take up to a minute.
+    node.stop()
+    node.start()
     node.wait_for_metric("kept_messages", 0)
 
 
@@ -97,7 +103,8 @@ def test_resend(rig: ContentRig) -> None:
     path = f"/v1/messages/{sent}/resend"
     rig.refused(node.request(path, {"to": [slow]}), 409, "still waits")
     del rig.host.replies[slow]
-    wait_for("its delivery", lambda: node.retry() or sent in listed(node))
+    wait_for("its delivery", lambda: node.run("queue", "retry", "--all", "--yes")
+             and sent in listed(node))
     for to in ([], ["other@far.test"], [fine, "other@far.test"]):
         rig.refused(node.request(path, {"to": to}), 400, "recipients of the original")
     rig.equal("the command without --yes", node.run("message", "resend", sent).returncode, 77)
@@ -141,8 +148,8 @@ def test_pages_and_clear(rig: ContentRig) -> None:
     for _ in range(2):
         node.start()
         with Client(node.port) as client:
-            ids += [client.submit(b"\r\nHi\r\n", f"delivered+{n}@simulator.posthouse.test").queue_id
-                    for n in range(4)]
+            ids += [client.submit(b"\r\nHi\r\n", f"r{n}@void.test").queue_id for n in range(4)]
+        rig.wait_until_kept(*ids)
         node.kill()
     node.start()
     found, after = [], ""
@@ -151,7 +158,7 @@ def test_pages_and_clear(rig: ContentRig) -> None:
         found += [one["id"] for one in page["messages"]]
         after = f"&after={page['next']}"
     rig.equal("the pages", (found, page["next"]), (ids[::-1], None))
-    rig.equal("by recipient", listed(node, "to=Delivered+3@simulator.posthouse.test"), ids[::-4])
+    rig.equal("by recipient", listed(node, "to=R3@void.test"), ids[::-4])
     rig.equal("the command", node.command("message", "clear", "--yes"), "deleted 8 messages\n")
     rig.equal("afterwards", (listed(node), node.request(f"/v1/messages/{ids[0]}/raw").status),
               ([], 404))

@@ -80,8 +80,16 @@ function loaded(content, about, waits) {
   return card({ id: "content", title: "Content", hint: content.kept_until && ["Kept until ", time(content.kept_until), "."],
     actions: [button("Download .eml", () => download(path`/v1/messages/${content.id}/raw`, `${content.id}.eml`)),
       may("resend") && !waits && all.length > 0 && button("Resend…", () => resend(content, to, news), "main")] },
-  news, facts(["Subject", "From", "Reply-To", "To", "Cc"].map(pair)), attachments(content), forms(content));
+  news, facts([...["Subject", "From", "Reply-To", "To", "Cc"].map(pair), ["Attached", attachments(content)]]),
+  forms(content));
 }
+
+/**
+ * Content may be kept for longer than its events. Resolves with null if it is not.
+ * @param {import("../core/view.js").View} view @param {string} id
+ */
+export const contentAlone = (view, id) => view.get(path`/v1/messages/${id}/content`)
+  .then(content => loaded(content, {}, false), error => [403, 404].includes(error.status) ? null : Promise.reject(error));
 
 /**
  * Each read is audited. Who opens a waiting message may only want to know why it waits, so its

@@ -5,7 +5,7 @@ import { fill, h, update } from "../core/dom.js";
 import { bytes, count, sentence, shellWord, time } from "../core/format.js";
 import { card, copyButton, copyable, empty, facts, heading, link, stateBadge } from "../core/parts.js";
 import { url } from "../core/view.js";
-import { contentCard } from "./content.js";
+import { contentAlone, contentCard } from "./content.js";
 import { gapNotice, sender } from "./shared.js";
 import { timeline, verdict } from "./story.js";
 import { reasonText, verbButtons } from "./verbs.js";
@@ -125,6 +125,11 @@ export async function showMessage(view, id) {
     if (!isFirst && way?.about.recipients > 1) rows = await recipients();
     [mayChange, isFirst] = [Boolean(way?.waiting), false];
     if (!way) {
+      const kept = may("read_content") && await contentAlone(view, id);
+      if (kept) {
+        fill(head, heading(id, { above: ABOVE, below: "The history has no events of this message." }), kept);
+        return [left, right, content].forEach(part => fill(part));
+      }
       fill(head, heading("No such message", { above: ABOVE }), card("", empty("Neither the history nor the queue has ",
         h("code", id), ". It may be too old. ", link(url(["messages"], { q: id }), "Search for it"))));
       return [left, right, content].forEach(part => fill(part));
@@ -132,7 +137,7 @@ export async function showMessage(view, id) {
     const { events, waiting, about, gaps } = way;
     const isAlone = about.recipients === 1;
     update(head, heading(about.to ?? id, { above: ABOVE,
-      below: [about.subject && h("b.subject", { id: "subject", dir: "auto" }, about.subject),
+      below: [about.subject && h("b.subject.clipped", { id: "subject", dir: "auto" }, about.subject),
         "From ", h("span", sender(about.header_from ?? about.from)),
         !isAlone && waiting && may("operate_account") && ". The buttons act on this recipient only."],
       actions: waiting && verbButtons(VERBS[waiting.cause] ?? VERBS[waiting.state] ?? ["hold", "bounce", "drop"],

@@ -6,7 +6,7 @@
 import { fill, h } from "../core/dom.js";
 import { counted } from "../core/format.js";
 
-const REMOVED = "script, link, meta, base, iframe, frame, frameset, object, embed, template, source, track, set, animate";
+const REMOVED = "script, link, meta, base, iframe, frame, frameset, object, embed, template, video, audio, source, track, set, animate";
 const ADDRESSES = ["href", "xlink:href", "src", "srcset", "background", "poster", "action", "formaction", "ping", "autofocus"];
 const LINKS_MAX = 200;
 const HEIGHT = { least: 120, most: 1200 };
