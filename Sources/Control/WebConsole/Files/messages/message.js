@@ -62,7 +62,7 @@ function factsCard(about) {
     ["Stream", about.stream === "bulk" && "bulk"],
     ["List", about.list && search({ list: about.list }, about.list)], ["Tags", tags.length > 0 && tags.map(tag => h("div", search({ tag }, tag)))],
     ["Meta", about.meta && h("code", JSON.stringify(about.meta))],
-    ["Queue id", [h("code", about.id), copyButton(about.id)]],
+    [about.event === "refused" ? "Id" : "Queue id", [h("code", about.id), copyButton(about.id)]],
     ["Message-ID", about.message_id && [h("code", about.message_id), copyButton(about.message_id)]],
   ]), copyable(`posthouse trace ${shellWord(about.id)}`));
 }

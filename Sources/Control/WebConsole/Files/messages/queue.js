@@ -20,8 +20,6 @@ const RECIPIENTS_MAX = 3;
 const STATES = [["", "Any"], ["due", "Due"], ["leased", "Sending"], ["deferred", "Deferred"],
   ["held", "Held"], ["held-report", "Held reports"], ["scheduled", "Scheduled"]];
 /** @type {[string, string][]} */
-const STREAMS = [["", "Any"], ["transactional", "Transactional"], ["bulk", "Bulk"], ["test", "Test"]];
-/** @type {[string, string][]} */
 const AGES = [["", "Any"], ["600000", "Over 10 minutes"], ["3600000", "Over 1 hour"], ["86400000", "Over 1 day"]];
 
 /** @param {string | null} reply */
@@ -36,7 +34,8 @@ const columns = rows => [
   { title: "State", kind: "tight", cell: row => stateBadge(row.state) },
   { title: "Accepted", kind: "tight", cell: row => ago(row.message.accepted_at) },
   { title: "Next attempt", kind: "tight", cell: row => ago(row.next_attempt) },
-  mailColumn(rows, row => row.message),
+  // The queue's filter and actions go by the envelope's sender, so that is the one shown.
+  mailColumn(rows, row => ({ ...row.message, header_from: null })),
   { title: "Last reply", kind: "text", cell: row => replyCell(row.last_reply) }];
 
 /** @param {{ages: string[], sites: any[]}} summary */
@@ -50,7 +49,7 @@ function sitesCard({ ages, sites }) {
     { title: isOperator ? "Provider" : "Domain",
       cell: ({ site }) => site.startsWith("(") ? site : link(target(site), site.replace(/^smtps?:|;.*/g, "")) },
     ...["Due", "Sending", "Deferred", "Held"].map(title => ({ title, kind: "number",
-      cell: (/** @type {any} */ site) => count(site[title.toLowerCase()]) })),
+      cell: (/** @type {any} */ site) => count(site[title === "Sending" ? "leased" : title.toLowerCase()]) })),
     { title: "Oldest", kind: "tight", cell: site => ages[site.by_age.map(Boolean).lastIndexOf(true)] },
     { title: "Last reply", kind: "text", cell: site => replyCell(site.last_reply) },
   ], sites.slice(0, SITES_MAX)));
@@ -115,8 +114,6 @@ export async function showQueue(view) {
     h("button.main", "List"),
     h("details.filters", { open: isOpen }, h("summary", "Filters"), h("div.fields", commonFields(filter),
       filter.id && field("Queue id", "id", { value: filter.id }),
-      field("Stream", "stream", { value: filter.stream, options: including(STREAMS, filter.stream) }),
-      field("Mailing list", "list", { value: filter.list }),
       field("State", "state", { value: filter.state, options: including(STATES, filter.state) }),
       field("Age", "older_ms", { value: filter.older_ms, options: including(AGES, filter.older_ms) }))));
   const unlisted = h("div", { role: "status", id: "unlisted", hidden: true },

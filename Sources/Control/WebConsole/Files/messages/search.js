@@ -76,10 +76,7 @@ function searchForm(filter) {
   h("button.main", "Search"),
   h("details.filters", { open: isOpen }, h("summary", "Filters"), h("div.fields",
     may("read_content") && field("Subject", "subject", { value: filter.subject }), commonFields(filter),
-    ["Meta", "Stream", "List"].map(title => {
-      const name = title.toLowerCase();
-      return filter[name] && field(title, name, { value: filter[name] });
-    }),
+    field("Meta", "meta", { value: filter.meta, placeholder: "name=value" }),
     field("Outcome", "outcome", { value: filter.outcome, options: including(OUTCOMES, filter.outcome) }),
     field("Time", "period", { value: period, options: including(PERIODS, period),
       onchange: (/** @type {any} */ { target }) => reveal(target.value) }), ends)));

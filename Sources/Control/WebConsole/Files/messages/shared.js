@@ -17,18 +17,23 @@ export const pick = (query, names) =>
  * @param {string} current @param {Filter} query
  */
 export function top(current, query) {
-  const common = pick(query, ["from", "domain", "account", "tag"]);
+  const common = pick(query, ["from", "domain", "account", "tag", "stream", "list"]);
   const hasInbox = Boolean(session.caller.dev) || current === "Inbox";
   return [heading("Messages"), tabs([hasInbox && ["Inbox", url(["messages", "inbox"])], ["History", url(["messages"], common)],
     ["Queue", url(["messages", "queue"], common)]], current)];
 }
+
+/** @type {[string, string][]} */
+const STREAMS = [["", "Any"], ["transactional", "Transactional"], ["bulk", "Bulk"], ["test", "Test"]];
 
 /** @param {Filter} filter */
 export const commonFields = filter => [
   field("From", "from", { value: filter.from, placeholder: "@example.com" }),
   field("To domain", "domain", { value: filter.domain, placeholder: "example.org" }),
   !session.caller.account && field("Account", "account", { value: filter.account }),
-  field("Tag", "tag", { value: filter.tag, placeholder: "name=value" })];
+  field("Tag", "tag", { value: filter.tag, placeholder: "name=value" }),
+  field("Stream", "stream", { value: filter.stream, options: including(STREAMS, filter.stream) }),
+  field("Mailing list", "list", { value: filter.list })];
 
 /**
  * A value from a URL stays in its list, so that the form shows what was asked.

@@ -109,7 +109,9 @@ export function verdict(events, waiting) {
     h("p", isSuppressed ? SUPPRESSIONS[last.reason] : CLASSES[last.class], last.actor && ` By ${last.actor}.`,
       last.event === "refused" && last.reason && `${last.reason}.`,
       last.test && " This is test mail: nothing has left Posthouse."),
-    isSuppressed ? suppressionLink(last) : quote(words(last)), advice && !last.test && h("p.quiet", advice));
+    isSuppressed ? suppressionLink(last) : quote(words(last)),
+    last.event === "refused" && last.to && /suppress/.test(words(last)) && suppressionLink(last),
+    advice && !last.test && h("p.quiet", advice));
 }
 
 /** @param {any} event @returns {Child[]} */
