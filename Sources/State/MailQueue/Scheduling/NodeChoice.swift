@@ -76,8 +76,11 @@ struct NodeChoice {
         offers.prefer { !$0.isSaturated }
         offers.prefer { $0.isUnderused }
         if let shared, shared.connections < offers.count {
-            if !self.isBusy, offers.contains(nearest) { return nearest }
+            // The nodes with the most leases hold the connections. Mail on others would wait.
+            let areTaken = offers.count { $0.siteLeases > 0 } >= shared.connections
+            if !self.isBusy, !areTaken, offers.contains(nearest) { return nearest }
             offers.sort { $0.rank(for: shared.key) > $1.rank(for: shared.key) }
+            if areTaken { offers.sort { $0.siteLeases > $1.siteLeases } }
             offers.removeLast(offers.count - max(1, shared.connections))
         }
         let longest = self.longestLine(among: offers)

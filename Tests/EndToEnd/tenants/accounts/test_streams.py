@@ -192,7 +192,8 @@ def test_waiting_bounces_leave_the_quota_free(rig: StreamRig) -> None:
 
 
 @pytest.mark.measurement
-@pytest.mark.parametrize("limit", ["connections", "provider_rate", "account_rate", "no_account"])
+@pytest.mark.parametrize("limit", [
+    "connections", "one_connection", "provider_rate", "account_rate", "no_account"])
 def test_code_behind_newsletter(rig: StreamRig, limit: str) -> None:
     """On three nodes. Each limit gives several turns a second."""
     attempted: dict[str, float] = {}
@@ -200,13 +201,15 @@ def test_code_behind_newsletter(rig: StreamRig, limit: str) -> None:
     def note(stage: str, session: Session) -> None:
         if stage == "rcpt":
             attempted.setdefault(session.recipient, time.monotonic())
-        elif stage == "dot" and limit == "connections":
-            time.sleep(1)
+        elif stage == "dot" and "connection" in limit:
+            time.sleep(0.1 if limit == "one_connection" else 1)
 
     rig.host.script = note
     rig.cluster()
     for node in rig.relays:
         node.settings["node"]["log"] = "notice"
+        if limit == "one_connection":
+            node.settings["delivery"]["connections_per_destination"] = 1
         if limit in ("provider_rate", "no_account"):
             node.settings["site"] = [{"name": "big", "domains": ["example.test"], "rate": "600/m"}]
     rig.start()

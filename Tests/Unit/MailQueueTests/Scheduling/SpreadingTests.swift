@@ -245,6 +245,16 @@ struct SpreadingTests {
         #expect(fleet.move() == 0)
     }
 
+    @Test func `new mail goes to the node that holds a site's only connection`() {
+        let fleet = Fleet(2)
+        fleet.rules.spreading?.connections["big.example"] = 1
+        fleet.rules.spreading?.routes["n1"] = nil
+        fleet.accept(3)
+        fleet.rules.spreading?.routes["n1"] = 1
+        fleet.accept(1)
+        #expect(fleet.leases == [4, 0])
+    }
+
     @Test func `a site with one connection does not wait for a node that has none free`() {
         let fleet = Fleet(3, credit: 12)
         fleet.rules.spreading?.connections["big.example"] = 1
