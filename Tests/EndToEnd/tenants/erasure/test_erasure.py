@@ -74,7 +74,7 @@ def test_three_nodes(rig: ErasureRig) -> None:
     c.send(DANA, body="Dear Quixley")
     wait_for("deferrals", lambda: len({one["id"] for one in a.events(to=DANA)
                                        if one["event"] == "deferred"}) == 2)
-    a.ask(f"suppress add {DANA} --list news --reason Quixley")
+    a.ask(f"suppress add {DANA} --list news --reason {DANA}")
     wait_for("all kinds of data", lambda: kinds(c) == list(LISTS))
     c.stop()
     rig.equal("the places before", places(c), {"journal", "history", "queue"})
