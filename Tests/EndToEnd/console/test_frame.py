@@ -5,6 +5,7 @@ import json
 import pytest
 from selenium.webdriver import Keys
 
+from console.browser import DESKTOP
 from console.console_rig import HOSTILE, HOSTILE_SHOWN, ConsoleRig
 from console.file_server import FILES, file_server
 from kit.http_client import request
@@ -60,6 +61,7 @@ def other_tabs(rig: ConsoleRig) -> None:
     page.shows("h1", "Messages")
     first = page.driver.current_window_handle
     page.driver.switch_to.new_window("tab")
+    page.look(DESKTOP, "light")
     page.driver.get(f"{rig.url}#/messages")
     page.shows("#who", "support")
     page.choose("Sign out")

@@ -50,7 +50,7 @@ export function showKeys(owner) {
       { title: "State", cell: key => stateBadge(key.state) },
       { title: "Ends", kind: "tight", cell: key => key.revoked || key.expires
         ? time(key.revoked ?? key.expires) : "never" },
-      { title: "Last used", kind: "tight", cell: key => key.last_used ? time(key.last_used) : h("span.quiet", "not yet") },
+      { title: "Last used", kind: "tight", cell: key => key.last_used ? time(key.last_used) : h("span.quiet", "no use known") },
       { title: "Made", kind: "text", cell: key => [time(key.created), ` by ${key.created_by}`] },
       { title: "", kind: "actions", cell: key => key.state === "active" && (key.test || !session.caller.test)
         && about(button("Revoke", () => revoke(owner, key), "small.danger"), key.name) },
