@@ -58,7 +58,8 @@ struct ColumnSurvey {
                 continue
             }
             self.columns[place].counts?[ColumnRules.kind(of: value), default: 0] += 1
-            if self.columns[place].counts?.count ?? 0 > Limit.values || TableLayout.hasAt(value) {
+            let isText = value.utf8.count > ColumnRules.wordBytesMax || TableLayout.hasAt(value)
+            if self.columns[place].counts?.count ?? 0 > Limit.values || isText {
                 self.columns[place].counts = nil
             }
         }

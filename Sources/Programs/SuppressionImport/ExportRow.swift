@@ -170,11 +170,7 @@ struct ExportRow {
         if let (name, stopping) = rules.rule(for: title) {
             self.ruledTitles.append(name)
             guard !stopping.isEmpty else { return }
-            if stopping.contains(ColumnRules.kind(of: value)) {
-                (self.isStopped, self.seemsStopped) = (true, true)
-            } else {
-                (self.seemsActive, self.isPassing) = (true, true)
-            }
+            self.decide(isStopped: stopping.contains(ColumnRules.kind(of: value)))
             switch field {
             case .status?: self.imply(value)
             case .stopped?, .active?, nil: break
@@ -184,6 +180,22 @@ struct ExportRow {
         }
         if field == nil || field == .type { self.unknownCells.append((title, value)) }
         if let field { self.set(field, to: value) }
+    }
+
+    /// Call after the last cell. A column that the row lacks counts as empty.
+    mutating func finish(by rules: ColumnRules) {
+        for (name, stopping) in rules.stopping
+        where !stopping.isEmpty && !self.ruledTitles.contains(name) {
+            self.decide(isStopped: stopping.contains(""))
+        }
+    }
+
+    private mutating func decide(isStopped: Bool) {
+        if isStopped {
+            (self.isStopped, self.seemsStopped) = (true, true)
+        } else {
+            (self.seemsActive, self.isPassing) = (true, true)
+        }
     }
 
     private mutating func imply(_ value: String) {

@@ -129,6 +129,7 @@ struct JSONExport: ExportReader {
             if let rank, rank < best { (row.address, best) = (value, rank) }
             if rank == nil { row.take(value, titled: title, as: field, by: self.rules) }
         }
+        row.finish(by: self.rules)
         let isPage = isMember || members.contains { JSONScanner($0.value).isAtContainer }
         return best == .max && row.fault == nil && isPage ? nil : (row, end)
     }

@@ -93,6 +93,7 @@ struct TableExport: ExportReader {
             if value.first == "'" { value.removeFirst() }
             row.take(value, titled: self.layout.titles[place], as: field, by: self.rules)
         }
+        row.finish(by: self.rules)
         return row
     }
 }
