@@ -44,6 +44,7 @@ def test_anymail(rig: HandlerRig) -> None:
             rig.equal(f"the labels of {kind} as {name}",
                       [event["message_id"], event["tags"], event["metadata"]], [own["id"], *labels])
         rig.check("the reply", "550 5.1.1 No such user" in event["mta_response"], event)
+        handled(rig, name, "late@far.test", "delivered")
         rig.equal("the number of events", len(rig.handled(name)), 8)
         path = f"/v1/webhooks/{hooks[name]['id']}"
         rig.equal("the test", shop.request(f"{path}/test", method="POST").json["status"], 200)

@@ -102,7 +102,7 @@ def test_account_events(rig: WebhookRig) -> None:
         rig.equal("events of others", [one for one in endpoint.events if not one["to"]], [])
     fetched = shop.get(f"/v1/events?event={','.join(kinds)}")["events"][1:]
     rig.equal("the events", [
-        (one["event"], one["domain"], one["reason"], one["expires_at"]) for one in fetched], [
+        (one["event"], one["domain"], one["reason"], one.get("expires_at")) for one in fetched], [
         ("domain_verified", domain, None, None), ("domain_lost", domain, "record_gone", ends[1]),
         ("domain_verified", domain, None, None), ("account_paused", None, "Unpaid", None)])
     wait_for("the same by the webhook", lambda: named.events == fetched)
