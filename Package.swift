@@ -162,7 +162,7 @@ let package = Package(
             ]),
 
         // Mail: the protocols and rules of mail.
-        library("Mail/SMTP", ["Primitives", "CLines", "CText", nio]),
+        library("Mail/SMTP", ["Primitives", "CLines", nio]),
         library("Mail/Milter", ["Primitives", "SMTP", nio]),
         library("Mail/Pace", ["Primitives", "MailQueue", "SMTP", "Settings"]),
         library("Mail/ReportReader", ["Primitives", "SMTP", "Pace", nio]),

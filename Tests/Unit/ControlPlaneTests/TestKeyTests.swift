@@ -13,6 +13,7 @@ extension AdminServerTests {
         "listDomains", "showDomain", "verifyDomain", "showCaller", "listKeys", "sesQuery",
         "sesSendEmail", "sesGetAccount", "sesListSuppressedDestinations",
         "sesGetSuppressedDestination", "sesListEmailIdentities", "sesGetEmailIdentity",
+        "getMessage",
     ]
     private static let forTestData: Set<String> = [
         "cancelMessage", "getMessageContent", "createKey", "revokeKey",

@@ -2,7 +2,7 @@
 //
 // Never     runs inside `apply`: the tables are those of this machine's C library.
 
-import CText
+import Primitives
 
 extension Charset {
     /// Names that senders give to a larger charset, or that the C library spells differently.
@@ -21,17 +21,11 @@ extension Charset {
         let isName =
             !name.isEmpty && name != "us-ascii"
             && name.utf8.allSatisfy { Syntax.isAlphanumeric($0) || "-_.".utf8.contains($0) }
-        if isName, let text = Self.convert(bytes, from: Self.meant[name] ?? name) { return text }
-        return String(validating: bytes, as: UTF8.self) ?? Self.convert(bytes, from: "cp1252")
-            ?? String(decoding: bytes, as: UTF8.self)
-    }
-
-    private static func convert(_ bytes: [UInt8], from name: String) -> String? {
-        var written = 0
-        let text = String(unsafeUninitializedCapacity: 3 * bytes.count + 16) { out in
-            written = posthouse_to_utf8(name, bytes, bytes.count, out.baseAddress, out.count)
-            return max(0, written)
+        if isName, let text = SystemCharsets.text(bytes, from: Self.meant[name] ?? name) {
+            return text
         }
-        return written < 0 ? nil : text
+        return String(validating: bytes, as: UTF8.self) ?? SystemCharsets.text(
+            bytes, from: "cp1252")
+            ?? String(decoding: bytes, as: UTF8.self)
     }
 }

@@ -115,11 +115,7 @@ struct CommandDice {
         case .replicasLost:
             return .replicasLost(
                 self.holder(), (0..<self.dice.below(4)).map { _ in self.queueID() })
-        case .removeNode:
-            let holder = self.holder()
-            return .removeNode(
-                RemoveNode(
-                    node: holder.node, incarnation: holder.incarnation, force: self.flag()))
+        case .removeNode: return .removeNode(self.removal())
         case .admit: return self.admitAction()
         case .setDesired:
             let desired = DesiredState.allCases[self.dice.below(DesiredState.allCases.count)]
@@ -149,6 +145,10 @@ struct CommandDice {
         case .announceSources: return .announceSources(self.sources())
         case .drain: return .drain(node: self.text(), draining: self.flag())
         }
+    }
+    mutating func removal() -> RemoveNode {
+        let holder = self.holder()
+        return RemoveNode(node: holder.node, incarnation: holder.incarnation, force: self.flag())
     }
     mutating func refusedMail() -> RefusedMail {
         let envelope = Envelope(sender: self.text(), recipients: [Recipient(address: self.text())])
