@@ -262,7 +262,8 @@ package enum MetricCatalogue {
         entry(
             "kept_lacking_copies", .gauge,
             "Those of which this node's last count found fewer than `cluster.copies` copies."),
-        entry("kept_bytes", .gauge, "The size of kept content, as `history.content_size` counts it."),
+        entry(
+            "kept_bytes", .gauge, "The size of kept content, as `history.content_size` counts it."),
         entry(
             "memory_limit_bytes", .gauge,
             "This node's memory: node.memory, else its cgroup's limit, else the machine's."),

@@ -76,6 +76,12 @@ def test_content(rig: KeepingRig) -> None:
     rig.open(f"messages/{invoice}", "read").shows("#timeline", "delivered")
     rig.check("no content for a reader", not page.count("#content") and "4711" not in page.text())
     rig.open(f"messages/{invoice}", "manage", rival.account, rig.api_url).shows("h1", "No such")
+    rig.token("platform")
+    rig.relay.ask("account update ledger --platform platform")
+    rig.open("", "platform").use("input", "ledger", Keys.ENTER)
+    page.shows("#who", "ledger")
+    rig.open(f"messages/{invoice}", "platform").shows("#content", "Resend")
+    page.choose("Sign out")
     forgetful = rig.relays[2].admin
     rig.open(f"messages/{invoice}", url=rig.front(forgetful, forgetful))
     page.shows("main", "has no events", "Resend")

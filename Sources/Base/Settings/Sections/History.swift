@@ -101,7 +101,7 @@ extension Catalogue {
             Key(
                 "keep_content", .duration(.zero ... .seconds(3650 * 86_400)), \.keepContent,
                 of: initial, effect: .reload,
-                "How long a message's content is kept after it has left the queue; 0s: never."),
+                "How long content is kept after its message has left the queue; 0s: never."),
             Key(
                 "content_size", .size(10_000...100_000_000_000_000), \.contentBytes, of: initial,
                 effect: .reload,
