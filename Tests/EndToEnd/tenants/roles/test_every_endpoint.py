@@ -60,7 +60,7 @@ class World:
     def requests(self, name: str, value: str,
                  account: str) -> Iterator[tuple[str, str, Table | None]]:
         method, path, operation = self.operations[name]
-        path = path.replace("{part}", "1")
+        path = path.replace("{part}", "0")
         for target, body, _ in variants(method, path, operation, value, account, self.schemas):
             yield method, "/v1/trace?q=x" if target == "/v1/trace" else target, body
 

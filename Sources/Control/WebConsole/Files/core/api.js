@@ -1,6 +1,6 @@
 // Requests to the node that served the console, and who makes them.
 
-import { storedToken } from "./token.js";
+import { storedToken } from "./storage.js";
 
 /** @typedef {Record<string, string | number | boolean | null | undefined>} Query */
 /**

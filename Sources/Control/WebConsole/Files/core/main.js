@@ -5,7 +5,7 @@ import { fill, h } from "./dom.js";
 import { sentence } from "./format.js";
 import { button, card, empty, field, form, heading, icon, link, notice, toasts } from "./parts.js";
 import { SECTIONS } from "./sections.js";
-import { storeToken, storedToken, watchToken } from "./token.js";
+import { storeToken, storedToken, watchToken } from "./storage.js";
 import { View, go, url } from "./view.js";
 
 const main = h("main", { tabindex: -1 });
