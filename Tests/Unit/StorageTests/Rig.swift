@@ -76,6 +76,7 @@ final class Told: Sendable {
         var alarms: [StorageAlarm] = []
         var live = 0
         var garbage: Set<QueueID> = []
+        var kept: Set<QueueID> = []
         var asked: [QueueID] = []
     }
     let monitor = Monitor(State())
@@ -99,7 +100,9 @@ final class Told: Sendable {
                     return (queueIDs.map { s.garbage.contains($0) }, s.live)
                 }
                 self.monitor.signal()
-                answer(GarbageAnswer(mayDelete: may, live: live))
+                var proof = GarbageAnswer(mayDelete: may, live: live)
+                proof.kept = self.monitor.withLock { s in queueIDs.filter { s.kept.contains($0) } }
+                answer(proof)
             })
     }
 

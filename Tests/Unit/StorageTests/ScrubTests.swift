@@ -99,4 +99,29 @@ struct ScrubTests {
         }
         Issue.record("no scrub came to its end")
     }
+
+    @Test(arguments: [14, 16])
+    func `the checkpoint's copy leaves the history its space`(freeMiB: Int) throws {
+        let files = FaultyFiles()
+        files.free = freeMiB << 20
+        var options = smallOptions()
+        options.lowWaterBytes = 10 << 20
+        let rig = try Rig(options: options, files: files)
+        #expect(rig.durable(rig.entry(1)))
+        #expect(rig.checkpoint([], index: 1) == nil)
+        #expect(self.scrub(rig) == (freeMiB == 16))
+    }
+
+    @Test func `kept bodies outlast a scrub, and give way to a snapshot`() throws {
+        let files = FaultyFiles()
+        files.free = 10 << 20
+        let rig = try self.filled(files)
+        rig.told.change { $0.kept = [queueID(5)] }
+        rig.storage.expectKeptBodies(true)
+        #expect(self.scrub(rig))
+        rig.expectBody(5, Self.bodyBytes)
+        #expect(throws: SnapshotError.self) { try rig.begin(11 << 20).get() }
+        #expect(rig.told.until { _ in !rig.storage.lacking([queueID(5)]).isEmpty })
+        rig.expectBody(7, Self.bodyBytes)
+    }
 }

@@ -79,11 +79,10 @@ extension AddressService {
         }
     }
 
-    /// Waits for attempts that are under way.
+    /// Waits for attempts that are under way. Mail from the person stays, but will not be kept.
     private func eraseQueued(_ request: ErasureRequest) async throws {
         let person = request.person
-        var ids = try await self.queued(for: person, before: request.index) { $0.isRecipient }
-            .map(\.id)
+        var ids = try await self.queued(for: person, before: request.index).map(\.id)
         while !ids.isEmpty {
             var left: [QueueID] = []
             for start in stride(from: 0, to: ids.count, by: ErasureStep.messagesMax) {

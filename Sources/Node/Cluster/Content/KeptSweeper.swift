@@ -67,7 +67,6 @@ final class KeptSweeper {
 
     private static func look(_ node: Node) -> Look? {
         let total = node.context.machine.queue.keptUsage
-        node.storage.expectKeptBodies(total.messages > 0)
         guard total.messages > 0 else { return nil }
         let decides = node.context.machine.isReadyLeader && node.context.betterLeaders.isEmpty
         let budget = node.memory.smallest.limit.queueBytes
@@ -81,6 +80,10 @@ final class KeptSweeper {
     }
 
     private func round() async throws {
+        // A node may need their space to become ready.
+        await self.access.onLoop {
+            $0.storage.expectKeptBodies($0.context.machine.queue.keptUsage.messages > 0)
+        }
         let look = try await self.access.whenReady { Self.look($0) }
         let space = self.access.node.storage.keptSpace
         self.report(look, space)

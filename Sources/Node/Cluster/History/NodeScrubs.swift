@@ -11,14 +11,14 @@ import Storage
 
 /// `@unchecked Sendable`: confined to the node's loop.
 final class NodeScrubs: @unchecked Sendable {
-    /// After a start, which does not know when the last scrub was, and after a failure.
+    /// After a start, which does not know when the last scrub was.
     private static let shortWait = Duration.seconds(900)
 
     private let context: NodeContext
     private var begunAt = SystemClock.bootTime()
     /// When the last complete scrub began, or the process.
     private var cleanAt = SystemClock.bootTime()
-    private var hasSucceeded = false
+    private var hasRun = false
     private var isRunning = false
     private var hasWarned = false
 
@@ -31,7 +31,7 @@ final class NodeScrubs: @unchecked Sendable {
             self.context.logger.warning(
                 "deleted text stays on the disk beyond history.scrub_within: check the free space")
         }
-        let wait = self.hasSucceeded ? limit / 2 : min(limit / 2, Self.shortWait)
+        let wait = self.hasRun ? limit / 2 : min(limit / 2, Self.shortWait)
         guard !self.isRunning, now - self.begunAt >= wait, self.context.phase == .ready,
             !FileQuota.isExhausted
         else { return }
@@ -42,15 +42,15 @@ final class NodeScrubs: @unchecked Sendable {
 
     private func ended(_ result: Result<Void, SnapshotError>) {
         self.isRunning = false
+        // A failure is not retried sooner: each scrub may copy most of the queue's bodies.
+        self.hasRun = true
         switch result {
         case .success, .failure(.absent):
-            self.hasSucceeded = true
             self.hasWarned = false
             self.cleanAt = self.begunAt
             self.context.logger.info("deleted text is scrubbed from the disk")
         case .failure(.closed): break
         case .failure(let error):
-            self.hasSucceeded = false
             self.context.logger.warning(
                 "the checkpoint cannot be scrubbed", metadata: ["error": "\(error)"])
         }

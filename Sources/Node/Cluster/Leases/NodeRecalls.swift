@@ -10,6 +10,7 @@
 
 import Logging
 package import MailQueue
+import NIOCore
 import NodeAPI
 import Primitives
 import Replication
@@ -82,7 +83,9 @@ final class NodeRecalls {
     /// How many local leases have been recalled.
     private var askedCount: UInt64 = 0
     /// Local leases with a recipient who has been suppressed since.
-    private var stopped: [DeliveryID] = []
+    private var stopped: [DeliveryID: UInt16] = [:]
+    /// Local leases that may have one. A timer runs while there are any.
+    private var unchecked: [DeliveryID] = []
     /// The `suppressionDigest` at the last `stopSuppressed`.
     private var checkedDigest: UInt64 = 0
 
@@ -119,11 +122,31 @@ final class NodeRecalls {
     /// - Parameter address: empty for any.
     func stop(mailTo address: String) {
         let session = self.context.machine.session
-        let known = Set(self.stopped)
-        for delivery in self.context.machine.queue.leases(of: session, stoppedFor: address) {
-            if !known.contains(delivery) { self.stopped.append(delivery) }
-            self.askedCount += 1
-            self.isWanted = true
+        var leases = self.context.machine.queue.leases(of: session, concerning: address)
+        // One reader's wish does not wait behind an import.
+        if self.unchecked.isEmpty || !address.isEmpty { leases = self.checkSome(of: leases) }
+        guard !leases.isEmpty else { return }
+        if self.unchecked.isEmpty { self.checkLater() }
+        let known = Set(self.unchecked)
+        self.unchecked += leases.filter { !known.contains($0) }
+    }
+
+    /// Returns the others.
+    private func checkSome(of leases: [DeliveryID]) -> [DeliveryID] {
+        var rest = leases
+        let session = self.context.machine.session
+        let found = self.context.machine.queue.takeStopped(from: &rest, in: session)
+        self.stopped.merge(found) { $1 }
+        self.askedCount += UInt64(found.count)
+        if !found.isEmpty { self.isWanted = true }
+        return rest
+    }
+
+    private func checkLater() {
+        self.context.loop.assumeIsolated().scheduleTask(in: .milliseconds(10)) {
+            self.unchecked = self.checkSome(of: self.unchecked)
+            if !self.unchecked.isEmpty { self.checkLater() }
+            if self.context.phase != .stopped { self.askIfWanted() }
         }
     }
 
@@ -149,8 +172,11 @@ final class NodeRecalls {
         self.isWanted = false
         let session = self.context.machine.session
         guard session != .none, let consumer = self.context.consumer else { return }
-        self.stopped.removeAll { !self.context.machine.queue.isStopped($0, in: session) }
-        let asked = self.context.machine.queue.recalledLeases(of: session) + self.stopped
+        self.stopped = self.stopped.filter {
+            self.context.machine.queue.isStopped($0.key, at: $0.value, in: session)
+        }
+        let asked =
+            self.context.machine.queue.recalledLeases(of: session) + self.stopped.keys.sorted()
         if !asked.isEmpty { consumer.recall(asked) }
     }
 }

@@ -132,7 +132,8 @@ final class CheckpointWriter: @unchecked Sendable {
                     return
                 }
                 answer(result)
-            case .copy(let path, let answer): answer(self.copy(to: path, core))
+            case .copy(let path, let answer):
+                answer(self.copy(to: path, leaving: self.pool.options.lowWaterBytes, core))
             case .rebuild(let answer): answer(self.replaceByCopy(core))
             case .scan(let scan, let answer): answer(self.scan(scan, core))
             case .install(let snapshot, let answer):
@@ -207,15 +208,16 @@ final class CheckpointWriter: @unchecked Sendable {
         try monitor.withLock { $0.copied.take() }?.get()
     }
 
-    private func copy(to path: String, _ core: StorageCore) -> Result<CheckpointMeta, SnapshotError>
-    {
+    private func copy(to path: String, leaving room: Int, _ core: StorageCore) -> Result<
+        CheckpointMeta, SnapshotError
+    > {
         do {
             guard let meta = try self.file.meta(self.connection) else {
                 return .failure(.absent)
             }
             let bytes = try self.file.byteCount(self.connection)
             let (free, _) = try self.pool.files.space(self.pool.directory)
-            guard free >= bytes + self.pool.options.lowWaterBytes else { return .failure(.full) }
+            guard free >= bytes + room else { return .failure(.full) }
             try self.copyWhileScanning(to: path, core)
             return .success(meta)
         } catch {
@@ -262,7 +264,9 @@ final class CheckpointWriter: @unchecked Sendable {
             path: core.snapshots.path("scrub"), generation: self.file.generation)
         var failure: SnapshotError?
         do {
-            let meta = try self.copy(to: copy.path, core).get()
+            // With less, the history would delete events, and then mail would be refused.
+            let room = self.pool.lowWaterBytes / 2 * 3
+            let meta = try self.copy(to: copy.path, leaving: room, core).get()
             let descriptor = try files.open(copy.path, .readWrite)
             defer { files.close(descriptor) }
             try files.sync(descriptor)

@@ -281,9 +281,11 @@ final class SnapshotFiles: Sendable {
     // MARK: Install. On the thread.
 
     func begin(byteCount: UInt64) throws -> IncomingSnapshot {
-        let (free, _) = try self.files.space(self.pool.directory)
-        guard byteCount > 0, byteCount <= UInt64(max(0, free - self.pool.options.lowWaterBytes))
-        else { throw byteCount == 0 ? SnapshotError.damaged : .full }
+        let (free, total) = try self.files.space(self.pool.directory)
+        let fits = byteCount <= UInt64(max(0, free - self.pool.options.lowWaterBytes))
+        let refused = !fits && byteCount < total ? Int(byteCount) : 0
+        self.pool.refusedSnapshotBytes.store(refused, ordering: .relaxed)
+        guard byteCount > 0, fits else { throw byteCount == 0 ? SnapshotError.damaged : .full }
         let path = self.path("new")
         let descriptor = try self.files.open(path, .create)
         do {

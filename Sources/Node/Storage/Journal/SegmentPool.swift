@@ -32,6 +32,8 @@ final class SegmentPool: Sendable {
     let options: StorageOptions
     let files: any FileSystem
     let reserve: DiskReserve
+    /// The size of the last snapshot that was offered, if it found no room.
+    let refusedSnapshotBytes = Atomic(0)
     private let monitor: Monitor<State>
 
     init(directory: String, options: StorageOptions, files: any FileSystem) {
@@ -64,7 +66,10 @@ final class SegmentPool: Sendable {
     var lowWaterBytes: Int { self.options.lowWaterBytes(checkpoint: self.checkpointBytes) }
 
     /// Kept content leaves this much free: more than the history does, and room for a snapshot.
-    var keptWaterBytes: Int { 2 * self.lowWaterBytes + self.checkpointBytes }
+    var keptWaterBytes: Int {
+        let refused = self.refusedSnapshotBytes.load(ordering: .relaxed)
+        return 2 * self.lowWaterBytes + max(self.checkpointBytes, refused)
+    }
 
     /// What the reserve should have, with segments and checkpoint of the present size.
     var fullReserveBytes: Int {

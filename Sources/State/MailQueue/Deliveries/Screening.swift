@@ -67,9 +67,9 @@ extension MailQueue {
         self.finishIfDone(message, &effects)
     }
 
-    func hasStoppedRecipient(_ slot: UInt32) -> Bool {
-        let envelope = self.messages[self.deliveries[slot].message].head.envelope
-        return !self.stopped(self.pendingEntries(of: slot), of: envelope).isEmpty
+    /// - Returns: the recipient's index in the envelope.
+    func firstStopped(among entries: [DeliveryWork.Entry], of message: UInt32) -> UInt16? {
+        self.stopped(entries, of: self.messages[message].head.envelope).first?.index
     }
 
     func mayStop(_ message: UInt32, lane: UInt32) -> Bool {

@@ -91,7 +91,7 @@ extension MailQueue {
         let own = envelope.recipients.indices.filter {
             person.receives(as: envelope.recipients[$0])
         }
-        guard !own.isEmpty else { return }
+        guard !own.isEmpty || person.hasSent(envelope) else { return }
         // An attempt that is under way must cause no report either.
         for index in own { envelope.recipients[index].notify = .never }
         envelope.facts[bytes: .keepsContent] = nil

@@ -2,6 +2,7 @@
 //
 // Why       a lease may wait long for a slow site, and `screen` runs only when one is granted.
 // Cost      a search for one address decodes only mail that has a part of it among its bytes.
+//           A node's leases can have a million recipients, so they are checked in steps.
 
 package import Primitives
 import SMTP
@@ -27,6 +28,8 @@ extension Command.Action {
 }
 
 extension MailQueue {
+    private static let checkedRecipientsMax = 2000
+
     /// Changes with everything that can stop leased mail.
     package var suppressionDigest: UInt64 {
         let tables = [
@@ -38,10 +41,10 @@ extension MailQueue {
         return digest
     }
 
-    /// The session's leases in which this address must get no attempt, in the order of its list.
+    /// The session's leases that an entry for this address might stop, in the order of its list.
     ///
     /// - Parameter address: empty for any.
-    package func leases(of session: SessionID, stoppedFor address: String) -> [DeliveryID] {
+    package func leases(of session: SessionID, concerning address: String) -> [DeliveryID] {
         guard let index = self.sessionIndex(of: session) else { return [] }
         // ASCII letters and digits are the same in each spelling of an address, and in an ORCPT.
         let local = Suppression.folded(address).utf8.prefix { $0 != UInt8(ascii: "@") }
@@ -52,7 +55,7 @@ extension MailQueue {
         while slot != Slot.none {
             let message = self.deliveries[slot].message
             if self.mayStop(message, lane: self.deliveries[slot].lane),
-                Self.has(sought, in: self.messages[message].blob), self.hasStoppedRecipient(slot)
+                Self.has(sought, in: self.messages[message].blob)
             {
                 found.append(self.id(of: slot))
             }
@@ -61,9 +64,38 @@ extension MailQueue {
         return found
     }
 
-    /// Whether the session leases the delivery, and one of its recipients must get no attempt.
-    package func isStopped(_ id: DeliveryID, in session: SessionID) -> Bool {
-        self.holder(of: id) == session && self.hasStoppedRecipient(self.slot(of: id))
+    /// Takes one step's leases from the front.
+    ///
+    /// - Returns: for those that are stopped, a recipient who must get no attempt.
+    package func takeStopped(from leases: inout [DeliveryID], in session: SessionID)
+        -> [DeliveryID: UInt16]
+    {
+        var found: [DeliveryID: UInt16] = [:]
+        var room = Self.checkedRecipientsMax
+        var rest = leases[...]
+        while room > 0, let id = rest.popFirst() {
+            guard self.holder(of: id) == session else { continue }
+            let slot = self.slot(of: id)
+            let row = self.deliveries[slot]
+            found[id] = self.firstStopped(among: self.pendingEntries(of: slot), of: row.message)
+            // The message's other recipients are only skipped.
+            room -= Int(row.pending) + self.messages[row.message].recipientCount / 64
+        }
+        leases = Array(rest)
+        return found
+    }
+
+    /// Whether a result of `takeStopped` still holds.
+    package func isStopped(_ id: DeliveryID, at recipient: UInt16, in session: SessionID) -> Bool {
+        guard self.holder(of: id) == session else { return false }
+        let message = self.deliveries[self.slot(of: id)].message
+        let row = self.messages[message]
+        guard row.status(Int(recipient)) == .pending, row.delivery(of: Int(recipient)) == id.index
+        else { return false }
+        let entries = row.recipients(at: [recipient]).map {
+            DeliveryWork.Entry(index: recipient, recipient: $0)
+        }
+        return self.firstStopped(among: entries, of: message) != nil
     }
 
     private static func has(_ sought: [UInt8], in blob: [UInt8]) -> Bool {

@@ -101,4 +101,15 @@ extension Rig {
         try rig.sweepContent { $0.name == "shop" ? small : long }
         #expect(rig.kept(shop + news) == [shop[2], news[7], news[8]])
     }
+
+    @Test func `queued mail from an erased person is delivered, and not kept`() {
+        let rig = Rig()
+        let a = rig.open("a")
+        let ids = [rig.enqueueToKeep(a), rig.enqueueToKeep(a)]
+        rig.apply(Command(.erase(ErasureStep(Rig.message().envelope.sender, messages: [ids[0]]))))
+        rig.apply(Command(.erase(ErasureStep("nobody@x.example", messages: [ids[1]]))))
+        #expect(rig.counts.messages == 2)
+        for id in ids { _ = rig.settle(a, id, .delivered) }
+        #expect(rig.kept(ids) == [ids[1]])
+    }
 }

@@ -55,7 +55,25 @@ import Testing
         mail.send(["jo@x.example"], as: nil) { $0.envelope.isTrusted = false }
         mail.dispatch()
         mail.change(Suppression("jo@x.example", since: .zero, isAutomatic: false, reason: ""))
-        let stopped = mail.rig.queue.leases(of: mail.session, stoppedFor: "JO@x.example")
+        var leases = mail.rig.queue.leases(of: mail.session, concerning: "JO@x.example")
+        let stopped = Array(mail.rig.queue.takeStopped(from: &leases, in: mail.session).keys)
         #expect(stopped == (level == FeatureLevel.wishes ? [id(waiting)] : []))
+    }
+
+    @Test func `leases of long lists are checked in steps`() {
+        let mail = ScreenedMail(level: FeatureLevel.wishes)
+        let readers = (0..<1000).map { "r\($0)@x.example" }
+        let ids = (0..<3).map { _ in id(mail.send(readers)) }
+        mail.dispatch()
+        mail.suppress(readers[700])
+        var leases = mail.rig.queue.leases(of: mail.session, concerning: "")
+        for count in [2, 1] {
+            let found = mail.rig.queue.takeStopped(from: &leases, in: mail.session)
+            #expect(Array(found.values) == [UInt16](repeating: 700, count: count))
+        }
+        let holds = [UInt16(699), 700].map {
+            mail.rig.queue.isStopped(ids[0], at: $0, in: mail.session)
+        }
+        #expect(leases.isEmpty && holds == [false, true])
     }
 }
