@@ -23,6 +23,7 @@ extension Skipping {
     /// The header is read only after the recipients. If it may name a stream, the queue decides.
     init(_ message: WholeMessage, of principal: Principal) {
         var mail = SuppressibleMail(message.envelope)
+        if principal.isTest { mail.sender = "" }
         if mail.mark == nil {
             mail.mark = Self.namesStream(message.content) ? .transactional : principal.keyStream
         }

@@ -11,12 +11,14 @@ import Testing
     private var now = Instant.zero
 
     private mutating func refuse(
-        _ count: Int, of client: String, account: String? = nil, meta: String? = nil
+        _ count: Int, of client: String, account: String? = nil, meta: String? = nil,
+        isTest: Bool = false
     ) {
         let recipients = Array(repeating: Recipient(address: "jo@far.example"), count: count)
         var envelope = Envelope(sender: "", recipients: recipients)
         envelope.facts[text: .account] = account
         envelope.facts[text: .meta] = meta
+        if isTest { envelope.simulation = .all }
         let replies = Array(repeating: Reply(550, nil, "No"), count: count)
         let mail = RefusedMail(envelope, replies: replies, client: client)
         self.backlog.add(mail, of: client, at: self.now)
@@ -46,6 +48,14 @@ import Testing
         self.refuse(1, of: "key", account: "club")
         let counts = self.drain().map(\.replies.count)
         #expect(counts == Array(repeating: Limit.client, count: Limit.accountFactor) + [1])
+    }
+
+    @Test mutating func `test keys leave the allowance of their account's real mail`() {
+        for key in 0...Limit.accountFactor {
+            self.refuse(Limit.client, of: "test \(key)", account: "shop", isTest: true)
+        }
+        self.refuse(1, of: "key", account: "shop")
+        #expect(self.drain().last?.replies.count == 1)
     }
 
     @Test mutating func `many loud clients leave room for a quiet one`() {

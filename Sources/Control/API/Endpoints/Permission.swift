@@ -50,7 +50,7 @@ package enum Permission: String, CaseIterable, Sendable {
         case .manageKeys: "Making, listing and revoking keys."
         case .administer: "Changing members, settings and users; secrets, backup and recovery."
         case .resend: "Sending a kept message again, to recipients that it had."
-        case .erase: "Erasing what is kept about a person."
+        case .erase: "Erasing what is kept about a person; exporting a list with erased addresses."
         case .liftBounces: "Lifting a suppression that came from bounces."
         }
     }

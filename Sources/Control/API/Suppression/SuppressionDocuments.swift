@@ -23,7 +23,8 @@ package struct SuppressionQuery: Document {
         visitor.visitIfPresent("address", &self.address, "Only this address.")
         visitor.visitIfPresent(
             "export", &self.isExport,
-            "True: the operator's entries are followed by those for lists without an account.")
+            "True: the operator's entries are followed by those for lists without an account. "
+                + "Erased addresses come with the key of their hashes, which needs `erase`.")
         visitor.visitIfPresent("after", &self.after, "The `next` of the page before.")
         visitor.visitAge("since_ms", &self.sinceMilliseconds, "Only entries of at most this age.")
         visitor.visitIfPresent(

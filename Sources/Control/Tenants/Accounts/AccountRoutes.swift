@@ -30,6 +30,10 @@ extension RouteList<AccountService> {
             if input.body.platform != nil, await !call.has(.administer) {
                 throw APIError(.forbidden, "platform: to assign an account needs the role admin")
             }
+            // Like `[history]`, these decide how much content the caller's own role can read.
+            if input.body.changesWhatIsKept, !call.isConfined, await !call.has(.administer) {
+                throw APIError(.forbidden, "only the role admin decides what content is kept")
+            }
             return try await call.change("account changed", input.body.facts(of: name)) {
                 try await service.updateAccount(name, input.body, of: $0, audit: $1)
             }
@@ -104,6 +108,11 @@ extension Call {
 }
 
 extension AccountRequest {
+    fileprivate var changesWhatIsKept: Bool {
+        self.keepsSubjects != nil || self.keepContent != nil || self.keepContentBytes != nil
+            || self.usesDefaultHistory == true
+    }
+
     /// For the audit log.
     fileprivate func facts(of name: String) -> Logger.Metadata {
         var facts: Logger.Metadata = ["account": "\(name)"]

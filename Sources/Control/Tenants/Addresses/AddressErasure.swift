@@ -167,7 +167,7 @@ extension AddressService {
 }
 
 extension Suppression {
-    var isHashed: Bool { AddressKey(ofPseudonym: self.address) != nil }
+    var isHashed: Bool { AddressKey.isPseudonym(self.address) }
 
     /// An entry that can end must not replace a lasting one from an earlier erasure.
     fileprivate var replacement: TableBatch.Condition {

@@ -20,11 +20,12 @@ extension RouteList<ReportService> {
             if let account, answer.reports.isEmpty { try await service.accounts.require(account) }
             return answer
         }
-        routes.add(API.showReport) { service, _, input in
+        routes.add(API.showReport) { service, call, input in
             let report = try await service.reportForReview(input.parameters)
             var answer = ReportDocument(report)
             let content = try await service.node.tables.row(ReportForReviewContent.self, report.key)
             answer.content = Base64.text(content?.row.bytes ?? [])
+            await call.audit("content read", ["report": "\(answer.id)"])
             return answer
         }
         routes.add(API.dropReports) { service, call, input in

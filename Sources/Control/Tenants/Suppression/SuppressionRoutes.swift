@@ -77,7 +77,27 @@ extension SuppressionService {
             entry.importID = found.batch == 0 ? nil : String(found.batch, radix: 16)
             return entry
         }
+        if query.isExport == true { try await self.addKeys(to: &answer, of: list, call) }
         return answer
+    }
+
+    /// With the key, a list of likely addresses tells whom the erased entries stand for.
+    private func addKeys(
+        to page: inout SuppressionsDocument, of list: SuppressionList, _ call: Call
+    ) async throws(APIError) {
+        let keys = await self.node.addressKeys(of: list.accountName)
+        guard !keys.isEmpty else { return }
+        guard await call.has(.erase), !call.hasTestKey else {
+            throw APIError(
+                .forbidden,
+                "this list has erased addresses, so its export needs the permission erase and no "
+                    + "test key; `suppress list -o csv` shows it")
+        }
+        for (index, entry) in page.entries.enumerated() where AddressKey.isPseudonym(entry.address)
+        {
+            let names = keys.compactMap { $0.exported(entry.address) }
+            page.entries[index].address = names.first ?? entry.address
+        }
     }
 
     fileprivate func undo(_ call: Call, _ request: SuppressionRequest) async throws

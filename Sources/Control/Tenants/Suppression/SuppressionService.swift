@@ -200,7 +200,8 @@ package final class SuppressionService: Sendable {
         let start = await self.node.wallTime(of: .zero)
         let usesWishRules = await self.node.peek { queue, _ in queue.usesWishRules }
         let addresses = try Self.canonical(entries.map(\.address))
-        try await self.node.learnKeys(in: addresses, of: list.accountName)
+        try await self.node.learnKeys(
+            in: entries.compactMap { Path.pastedAddress($0.address) }, of: list.accountName)
         for (entry, address) in zip(entries, addresses) {
             var row = Suppression(
                 usesWishRules ? Suppression.folded(address) : address, since: .zero,
@@ -316,7 +317,7 @@ package final class SuppressionService: Sendable {
     static func canonical(_ addresses: [String]) throws(NodeError) -> [String] {
         try addresses.map { text throws(NodeError) in
             guard let address = Path.pastedAddress(text) else { throw .badAddress(text) }
-            return address
+            return AddressKey.stored(address)
         }
     }
 }

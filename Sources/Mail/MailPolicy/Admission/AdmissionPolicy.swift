@@ -104,7 +104,9 @@ package final class AdmissionPolicy: Sendable {
 
     /// Whether our Received field leaves the client out. Strangers are always named.
     package func hides(_ principal: Principal) -> Bool {
-        principal.mayRelay && principal.listener?.settings.hidesClient ?? self.hidesClients
+        // Who resends a message is a person at a desk, and not its origin.
+        if principal.resendsFor != nil { return true }
+        return principal.mayRelay && principal.listener?.settings.hidesClient ?? self.hidesClients
     }
 
     // MARK: Sender and recipients
@@ -214,6 +216,7 @@ package final class AdmissionPolicy: Sendable {
     package func annotate(_ envelope: inout Envelope, of principal: Principal, limit: UserLimit?) {
         envelope.isTrusted = principal.mayRelay
         if let key = principal.key, !principal.isRelay { envelope.user = key }
+        if principal.isHiddenOperator { envelope.user = "operator" }
         if let account = principal.account { self.annotate(&envelope, for: account) }
         limit?.annotate(&envelope)
         if principal.account?.options.keepContent ?? self.keepContent > .zero, !principal.isRelay {

@@ -49,6 +49,8 @@ package struct Principal: Sendable {
     package private(set) var isRelay = false
     /// It sends a message of this account again.
     private(set) var resendsFor: AccountID?
+    /// It acts for a managed account, which must not learn operators' names or addresses.
+    private(set) var isHiddenOperator = false
     package internal(set) var account: Account?
 
     private init(_ wayIn: SubmissionMethod, _ caller: Caller?) {
@@ -84,6 +86,7 @@ package struct Principal: Sendable {
     /// The new message belongs where the original did, whoever asks for it.
     package mutating func resend(for account: AccountID, isTest: Bool) {
         self.resendsFor = account
+        self.isHiddenOperator = self.keyAccount == nil && account.isManaged
         self.keyAccount = account.managedName
         self.isTest = isTest
         self.keyStream = nil
@@ -136,6 +139,8 @@ package struct Principal: Sendable {
 
     /// Without an account or a signed-in user, each origin takes its own turns in delivery.
     package var origin: MessageOrigin {
-        MessageOrigin(self.wayIn, address: self.caller?.address, localUser: self.localUser?.name)
+        MessageOrigin(
+            self.wayIn, address: self.isHiddenOperator ? nil : self.caller?.address,
+            localUser: self.localUser?.name)
     }
 }

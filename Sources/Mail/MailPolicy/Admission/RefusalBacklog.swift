@@ -42,7 +42,8 @@ package struct RefusalBacklog: Sendable {
     /// - Parameter client: its name, or else its network.
     package mutating func add(_ given: RefusedMail, of client: String, at now: Instant) {
         let facts = given.envelope.facts
-        let name = facts.account.name
+        // A test key can make further test keys, and must not hide the refusals of real mail.
+        let name = facts.account.name + (given.envelope.simulation == .all ? "/test" : "")
         var own = self.allowance(of: "\(name) \(client)", factor: 1, at: now)
         var account = self.allowance(of: name, factor: Limit.accountFactor, at: now)
         var bytes = 0

@@ -6,7 +6,7 @@ package import Primitives
 
 package struct SuppressibleMail: Sendable {
     package var account: AccountID
-    /// The envelope's.
+    /// The envelope's. Empty for a test: it may name any domain, and would read that one's entries.
     package var sender = ""
     package var list: String?
     /// The list's name is that of an SES contact list, a dot and a topic.
@@ -18,7 +18,7 @@ package struct SuppressibleMail: Sendable {
 
     package init(_ envelope: Envelope) {
         self.account = envelope.facts.account
-        self.sender = envelope.sender
+        if envelope.simulation != .all { self.sender = envelope.sender }
         self.list = envelope.facts[text: .list]
         self.hasTopic = self.list != nil && envelope.facts.has(.hasTopic)
         self.mark = envelope.facts.streamMark

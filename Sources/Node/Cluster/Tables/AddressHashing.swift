@@ -27,12 +27,20 @@ extension NodeAccess {
     /// Call before these names enter the owner's suppression list. The pseudonyms among them stop
     /// mail only if the list has their keys.
     package func learnKeys(in names: [String], of owner: String) async throws(NodeError) {
-        for key in Set(names.compactMap(AddressKey.init(ofPseudonym:))) {
+        for key in Set(names.compactMap(AddressKey.init(ofExported:))) {
             if await self.addressKeys(of: owner).contains(key) { continue }
             try await self.tables.put(AddressKeys(key, of: owner))
             guard await self.addressKeys(of: owner).contains(key) else {
                 throw .conflict(
                     "a list takes the erased addresses of at most \(AddressKeys.keysMax) lists")
+            }
+        }
+        let keys = await self.addressKeys(of: owner)
+        for name in names where AddressKey.isPseudonym(name) {
+            guard keys.contains(where: { $0.exported(name) != nil }) else {
+                throw .conflict(
+                    "\(name) is an erased address of another list, and would stop no mail here; "
+                        + "copy that list with `suppress export`")
             }
         }
     }

@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from kit import releases
+from kit.application import Application
 from kit.messages import STRANGER
 from kit.next_host import Session
 from kit.node import Node, start_all
@@ -198,6 +199,25 @@ def test_hashes_stop_mail(rig: ErasureRig) -> None:
     rig.equal("the entries after a restore", [
         (one["account"], one["hashed"]) for one in node.ask(f"address show {DANA}")["suppressions"]
     ], [(None, True), ("club", True), ("shop", True)])
+
+
+def test_only_an_export_has_the_key(rig: ErasureRig) -> None:
+    node, path = rig.relay, "/v1/suppressions"
+    rig.start()
+    shop, club = rig.customer("shop"), rig.customer("club")
+    node.command("suppress", "add", DANA, "--account", "shop")
+    erase(node)
+    listed, exported = (shop.get(path + query)["suppressions"][0]["address"]
+                        for query in ("", "?export=true"))
+    rig.check("no key in a listing", exported[33:49] not in listed, listed)
+    for role in (["support"], ["manage", "--test"]):
+        rig.refused(Application(node, "shop", *role).request(f"{path}?export=true"), 403, "erase")
+    rig.refused(club.request(f"{path}/add", {"addresses": [listed]}), 409, "suppress export")
+    club.request(f"{path}/add", {"addresses": [exported]})
+    rig.equal("the copy", club.get(f"{path}?address={DANA}")["suppressions"][0]["address"], listed)
+    rig.equal("removals by each name", [
+        app.request(f"{path}/remove", {"addresses": [name]}).json["changed"]
+        for app, name in ((shop, listed), (club, exported))], [1, 1])
 
 
 def test_audit_and_lookup(rig: ErasureRig) -> None:

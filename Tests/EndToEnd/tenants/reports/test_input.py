@@ -111,6 +111,7 @@ def test_doubts(rig: ReportRig) -> None:
         rig.check("the others deferred", set(codes) <= {250, 451})
         rig.accepted(client.submit(complaint(mail), COMPLAINTS))
         stray = node.get(f"/v1/reports/{rig.kept()[0]['id']}")
+        wait_for("the read in the audit log", lambda: stray["id"] in node.command("audit"))
         rig.equal("the cause", stray["cause"], "no_token")
         rig.equal("the size", len(base64.b64decode(stray["content"])), 32_768)
     with rig.case("dropping"):

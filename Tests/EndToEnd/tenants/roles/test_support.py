@@ -34,6 +34,21 @@ def test_a_ticket(rig: RoleRig) -> None:
     rig.equal("the entries", [one["cause"] for one in left], ["complaint"])
     again = anna.call("POST", f"/v1/messages/{sent}/resend", {}).id
     rig.equal("the account", node.wait_for_event(id=again, event="delivered")["account"], "shop")
+    client = shop.get(f"/v1/events?id={again}")["events"][0]["client"]
+    rig.equal("the staff, as the shop sees it", (client["user"], client["ip"]), ("operator", None))
+    raw = shop.request(f"/v1/messages/{again}/raw").text
+    rig.check("no staff in the header", "Invoice" in raw and LOOPBACK not in raw, raw)
+
+
+def test_who_decides_what_is_kept(rig: RoleRig) -> None:
+    rig.start()
+    rig.customer("shop")
+    keys = [Key(rig.relay, role, role) for role in ("operate", "admin")]
+    for change in ({"keep_content": "400d"}, {"keep_content_bytes": 10**6}, {"subjects": True},
+                   {"default_history": True}, {"priority": "low"}):
+        rig.equal(f"the answers to {change}",
+                  [key.call("PATCH", "/v1/accounts/shop", change).status for key in keys],
+                  [200 if "priority" in change else 403, 200])
 
 
 def test_last_use(rig: RoleRig) -> None:

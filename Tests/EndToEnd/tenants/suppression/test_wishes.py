@@ -2,6 +2,7 @@
 
 import threading
 
+from kit.application import Application
 from kit.system import PATIENCE_SECONDS, wait_for
 from tenants.feedback.marks_rig import MarksRig, link
 
@@ -125,6 +126,10 @@ def test_moves(rig: MarksRig) -> None:
                                 (club, "weekly", False)):
         rig.equal(f"{name} of {app.account}",
                   [rig.is_stopped(app, to, list=name) for to in readers], [expected] * 4)
+    with rig.case("another account's test key, which may name any domain"):
+        trial = Application(node, "club", "send", "--test")
+        rig.check("that it learns of no entry",
+                  not rig.is_stopped(trial, readers[0], list="weekly", **{"from": SENDER}))
     with rig.case("subscribing again"):
         jo = readers[0]
         for app, count in ((club, 0), (shop, 1), (shop, 0)):

@@ -52,12 +52,15 @@ struct QueueErasureTests {
         #expect(named == (failures == 1 ? [] : [["b@other.example"]]))
     }
 
-    @Test func `a pseudonym names its key, and is the same for each spelling`() {
+    @Test func `a pseudonym fits each spelling, and has its key only in an export`() throws {
         let key = AddressKey(1, .max)
         let name = key.pseudonym(of: "jörg@x.example")
         #expect(name == key.pseudonym(of: "JO\u{308}RG@x.example"))
         #expect(name.prefix(32) != AddressKey(2, .max).pseudonym(of: "jörg@x.example").prefix(32))
-        #expect(AddressKey(ofPseudonym: name) == key && Path.pastedAddress(name) == name)
+        #expect(AddressKey.isPseudonym(name) && Path.pastedAddress(name) == name)
+        #expect(AddressKey(ofExported: name) == nil && AddressKey(2, .max).exported(name) == nil)
+        let exported = try #require(key.exported(name))
+        #expect(AddressKey(ofExported: exported) == key && AddressKey.stored(exported) == name)
     }
 
     @Test(arguments: [

@@ -18,8 +18,8 @@ package struct AddressKey: Hashable, Sendable {
         self.second = second
     }
 
-    /// Nil for an ordinary address.
-    package init?(ofPseudonym name: String) {
+    /// Nil unless the name is from `exported`.
+    package init?(ofExported name: String) {
         guard name.utf8.count == 65 + Self.suffix.utf8.count,
             name.lowercased().hasSuffix(Self.suffix), name.dropFirst(32).first == "@",
             let first = UInt64(name.dropFirst(33).prefix(16), radix: 16),
@@ -31,12 +31,29 @@ package struct AddressKey: Hashable, Sendable {
     /// Equal for all spellings that a suppression list takes as one.
     package func hash(of address: String) -> UInt64 { self.sipHash(address).first }
 
-    /// Takes the address's place in a suppression list. It has the form of an address and names
-    /// its key, so an export works in another list or cluster.
+    /// Takes the address's place in a suppression list. It has the form of an address.
     package func pseudonym(of address: String) -> String {
         let hash = self.sipHash(address)
-        return Self.hex(hash.first) + Self.hex(hash.second) + "@" + Self.hex(self.first)
-            + Self.hex(self.second) + Self.suffix
+        return Self.hex(hash.first) + Self.hex(hash.second) + self.ending
+    }
+
+    /// Tells this key's pseudonyms from others, and does not give the key away.
+    private var ending: String { "@" + Self.hex(self.hash(of: "")) + Self.suffix }
+
+    package static func isPseudonym(_ name: String) -> Bool {
+        name.utf8.count == 49 + Self.suffix.utf8.count && name.lowercased().hasSuffix(Self.suffix)
+    }
+
+    /// The pseudonym with its key, so that it works in another list. Nil if it is another key's.
+    package func exported(_ pseudonym: String) -> String? {
+        guard pseudonym.lowercased().hasSuffix(self.ending) else { return nil }
+        return "\(pseudonym.prefix(32))@\(Self.hex(self.first))\(Self.hex(self.second))"
+            + Self.suffix
+    }
+
+    /// Undoes `exported`. Any other name stays as it is.
+    package static func stored(_ name: String) -> String {
+        Self(ofExported: name).map { "\(name.prefix(32))\($0.ending)" } ?? name
     }
 
     /// Takes the address's place in the audit log. Quoting does not count, since JSON adds its own.
