@@ -73,7 +73,7 @@ struct AdminServerTests {
             #expect(
                 list.body == """
                     {"schema":"posthouse.queue/1","messages":[{"id":"1-12","from":"a@b.c","size":1234,\
-                    "accepted_at":"2026-09-04T08:35:30.000Z","test":false,\
+                    "accepted_at":"2026-09-04T08:35:30.000Z","stream":"transactional","test":false,\
                     "deliveries":[{"domain":"y.z",\
                     "recipients":["x@y.z","q@y.z"],"state":"deferred","attempts":2,\
                     "next_attempt":"2026-09-04T08:36:30.000Z","node":"a",\
