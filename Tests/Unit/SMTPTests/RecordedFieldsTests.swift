@@ -39,6 +39,7 @@ import Testing
     @Test(arguments: [
         ("Two\r\n\tlines ", "Two lines"), ("", ""), ("Grüße", "Grüße"),
         ("=?UTF-8?Q?Gr=C3?=\r\n =?utf-8?B?vMOfZQ?=", "Grüße"),
+        ("=?big5_tw?b?tW+yvA==?=", "發票"),
         ("Re:=?iso-8859-1*de?q?5 =80?= more", "Re:5 € more"),
         ("=?koi8-r?B?897F1A==?= =?gb2312?B?t6LGsQ==?=", "Счет发票"),
         ("=?ISO-2022-JP?B?GyRCRnxLXBsoQg==?=", "日本"), ("=?x-none?Q?a=E4?=", "aä"),

@@ -10,7 +10,7 @@ extension Charset {
         "iso-8859-1": "cp1252", "latin1": "cp1252", "gb2312": "gb18030", "gbk": "gb18030",
         "euc-kr": "cp949", "ks_c_5601-1987": "cp949", "shift_jis": "cp932", "x-sjis": "cp932",
         "iso-2022-jp": "iso-2022-jp-3", "iso-8859-8-i": "iso-8859-8", "tis-620": "cp874",
-        "unicode-1-1-utf-7": "utf-7",
+        "unicode-1-1-utf-7": "utf-7", "big5_tw": "big5", "eucgb2312_cn": "gb18030",
     ]
 
     /// What is not valid becomes U+FFFD. An unknown charset counts as UTF-8, or as Windows-1252 if

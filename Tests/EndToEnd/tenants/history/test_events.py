@@ -113,7 +113,7 @@ def test_stream(rig: HistoryRig) -> None:
             ({"after": f"{cluster}_{'F' * 13}_1"}, 400, "cursor"),
             ({"after": "yesterday"}, 400, "cursor"), ({"wait": "61s"}, 400, "60s"),
             ({"limit": 5001}, 400, "5000"), ({"limit": 0}, 400, "5000"),
-            ({"event": "refused"}, 400, "returned"), ({"too": "a@x.test"}, 400, "unknown"),
+            ({"event": "rejected"}, 400, "returned"), ({"too": "a@x.test"}, 400, "unknown"),
             ({"since_ms": -1}, 400, "age"), ({"to": "x" * 1001}, 400, "1000")):
         found, answer = node.page(**query)
         rig.check(f"{code} for {query}", found == code and words in answer["reason"], answer)

@@ -78,10 +78,10 @@ def test_finding(rig: HistoryRig) -> None:
         rig.equal("a formula as text", column(text, "subject"), ["'" + record["subject"]])
 
     subjects = {Header(text, charset).encode().encode(): text for charset, text in (
-        ("koi8-r", "Счёт"), ("iso-2022-jp", "請求書"), ("big5", "發票"), ("euc-kr", "청구서"),
+        ("koi8-r", "Счёт"), ("iso-2022-jp", "請求書"), ("euc-kr", "청구서"),
         ("utf-8", "\u202eשלום"))}
     subjects |= {b"caf\xe9": "café", b"=?utf-8?Q?=ZZ?=": "=?utf-8?Q?=ZZ?=",
-                 b"x" * 10_000: "x" * 297 + "…"}
+                 b"=?big5?B?tW+yvA==?=": "發票", b"x" * 10_000: "x" * 297 + "…"}
     for port in (node.port, filtered):
         with Client(port) as client:
             for raw, text in subjects.items():
