@@ -47,7 +47,8 @@ def test_record(rig: ConsoleRig) -> None:
     page.shows("#queued", "27 of 27")
     page.driver.execute_cdp_cmd("Browser.setDownloadBehavior",
                                 {"behavior": "allow", "downloadPath": str(rig.folder)})
-    for place, name, rows in (("messages/queue", "queue.csv", 211), ("messages", "history.csv", 212)):
+    for place, name, rows in (("messages/queue", "queue.csv", 211),
+                              ("messages", "history.csv", 212)):
         rig.open(place).choose("Export CSV")
         saved = rig.folder / name
         text = wait_for(name, lambda saved=saved: saved.exists() and saved.read_text("utf-8-sig"))

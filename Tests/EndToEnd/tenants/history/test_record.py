@@ -137,7 +137,8 @@ def test_refusals(rig: HistoryRig) -> None:
     loud = Application(node, "shop", "send")
     node.command("suppress", "add", DANA, "--account", "shop")
     crowd = mail(*(f"r{number}@crowd.test" for number in range(1500)), subject="Sale")
-    rig.equal("the flood", loud.request("/v1/messages", crowd | {"from": "a@other.test"}).status, 403)
+    rig.equal("the flood",
+              loud.request("/v1/messages", crowd | {"from": "a@other.test"}).status, 403)
     with Client(node.port, "127.0.0.2") as stranger:
         stranger.envelope(["stranger@nowhere.test"]).must_be(550)
     with Client(submission) as client:
@@ -152,7 +153,8 @@ def test_refusals(rig: HistoryRig) -> None:
     rig.check("what the client was told", event["smtp"]["text"] in told.text, event)
     rig.equal("its record", [one["status"] for one in
                              shop.get(f"/v1/messages/{event['id']}")["recipients"]], ["refused"])
-    rig.equal("a whole message", [(one["to"], one["header_from"]) for one in found(shop, q="reset")],
+    rig.equal("a whole message",
+              [(one["to"], one["header_from"]) for one in found(shop, q="reset")],
               [("b@far.test", "a@other.test"), ("a@far.test", "a@other.test")])
     rig.equal("a stranger's", found(node, q="stranger@nowhere.test"), [])
     rig.equal("another account's", found(rig.customer("rival")), [])
