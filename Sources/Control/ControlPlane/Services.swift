@@ -109,9 +109,10 @@ package final class Services: Sendable {
     /// Begins the periodic work. Call once, before the node starts.
     package func monitor() {
         self.node.lookAfterKeptContent()
-        self.status.monitor { [accounts, addresses] in
+        self.status.monitor { [accounts, addresses, suppression] in
             accounts.finishRemovals()
             addresses.finishErasures()
+            suppression.foldOldNames()
         }
     }
 

@@ -51,6 +51,8 @@ package enum MessageFact: UInt8, Sendable {
     case reportsOnClient = 30
     /// Bytes: `RecipientRoles`. Only if the envelope `isScreened`.
     case recipientRoles = 31
+    /// Text: see `Envelope.hiddenAliases`.
+    case hiddenAliases = 121
     /// Number, 1: the message becomes a `KeptMessage` when it leaves the queue.
     case keepsContent = 36
 

@@ -87,7 +87,9 @@ package struct ImportRun {
                     self.progress.show(export.text.share, "checking the columns")
                 }
                 survey.add(row)
-                if self.takesAllRows || row.verdict == .suppress { self.mix(row.address) }
+                self.mix("\(row.address)\n\(row.verdict == .suppress)\n\(row.list ?? "")\n")
+                self.mix("\(row.cause?.label ?? "")\n\(row.reason)\n\(row.time)\n\(row.expires)\n")
+                for (_, value) in row.unknownCells { self.mix("\(value)\n") }
             }
         } catch {
             // The second reading names a fault of the text, after it has sent the rows before it.

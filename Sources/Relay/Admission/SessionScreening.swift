@@ -20,27 +20,23 @@ struct Skipping {
 }
 
 extension Skipping {
-    /// The header is read only after the recipients. If it may name a stream, the queue decides.
-    init(_ message: WholeMessage, of principal: Principal) {
-        var mail = SuppressibleMail(message.envelope)
-        if principal.isTest { mail.sender = "" }
-        if mail.mark == nil {
-            mail.mark = Self.namesStream(message.content) ? .transactional : principal.keyStream
+    /// - Parameter reader: has read the message's start. If the header is longer, the queue decides.
+    init(
+        _ envelope: Envelope, _ reader: ContentReader, of principal: Principal,
+        _ policy: AdmissionPolicy
+    ) {
+        self.init()
+        var envelope = envelope
+        do {
+            if !reader.ownFields.isEmpty { try policy.read(reader.ownFields, into: &envelope) }
+        } catch {
+            return  // the message is refused at its end
         }
-        self.init(mail: mail)
-    }
-
-    private static func namesStream(_ content: ByteBuffer) -> Bool {
-        content.withUnsafeReadableBytes { bytes in
-            var rest = bytes[...]
-            while let first = rest.first, first != 0x0D, first != 0x0A {
-                if rest.starts(with: "posthouse-stream".utf8, by: { $0 | 0x20 == $1 }) {
-                    return true
-                }
-                rest = rest.drop { $0 != 0x0A }.dropFirst()
-            }
-            return false
-        }
+        envelope.facts.classify(
+            key: reader.header.isDone ? principal.keyStream : .transactional,
+            hasBulkFields: reader.header.isBulk)
+        self.mail = SuppressibleMail(envelope)
+        if principal.isTest { self.mail?.sender = "" }
     }
 }
 

@@ -35,6 +35,8 @@ final class WholeAdmission {
     /// Nil before the start and after the outcome.
     private var session: AdmissionSession?
     private var reader = ContentReader(maxBytes: 0, maxReceived: 0)
+    /// Read before the recipients are judged, since the header may name a list or a stream.
+    private var firstPiece: ByteBuffer?
     private var step = Step.wait
     private var isRunning = false
     /// The index of the recipient that is judged.
@@ -79,7 +81,9 @@ final class WholeAdmission {
         self.session = AdmissionSession(
             service, rules, client: self, principal: self.principal, on: self.loop)
         if self.message.skipsSuppressed {
-            self.session?.skipping = Skipping(self.message, of: self.principal)
+            self.firstPiece = self.readPiece()
+            self.session?.skipping = Skipping(
+                self.message.envelope, self.reader, of: self.principal, rules.policy)
         }
         self.session?.startFilters()
         self.watchDisk()
@@ -105,10 +109,12 @@ final class WholeAdmission {
         }
     }
 
+    private func readPiece() -> ByteBuffer? {
+        self.reader.readChunk(&self.message.content, count: Limit.pieceBytes)
+    }
+
     private func appendPiece(to session: AdmissionSession) {
-        if let piece = self.reader.readChunk(&self.message.content, count: Limit.pieceBytes) {
-            session.append(piece)
-        }
+        if let piece = self.firstPiece.take() ?? self.readPiece() { session.append(piece) }
         let isLast = self.message.content.readableBytes == 0
         if isLast, let rest = self.reader.finishChunks() { session.append(rest) }
         if let refusal = session.policy.refusal(ofContentIn: self.reader) {

@@ -139,6 +139,7 @@ package struct PauseRequest: Document {
 
 package struct AccountDeletionQuery: Document {
     package var dropsMail: Bool?
+    package var keepsSuppressions: Bool?
 
     package init() {}
 
@@ -147,6 +148,10 @@ package struct AccountDeletionQuery: Document {
             "drop_mail", &self.dropsMail,
             "True drops its queued mail, without reports. Otherwise mail prevents the deletion."
         )
+        visitor.visitIfPresent(
+            "keep_suppressions", &self.keepsSuppressions,
+            "True keeps its suppression list and its unsubscribe links, for a sender that moves "
+                + "to a static account or to none. Only for operators.")
     }
 }
 

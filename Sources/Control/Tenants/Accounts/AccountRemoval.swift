@@ -25,13 +25,14 @@ extension AccountService {
     /// Commit each batch with `commit(_:whileRemoving:)`.
     private func removeData(of account: Versioned<ManagedAccount>) async throws(NodeError) {
         try await self.revokeKeys(of: account)
-        for table in ManagedAccount.ownedTables {
+        for table in ManagedAccount.ownedTables where !account.row.mayHaveRows(in: table) {
             try await self.removeRows(of: account, from: table)
         }
     }
 
     package func deleteAccount(
-        _ name: String, dropsMail: Bool, of platform: String?, audit: AuditRow
+        _ name: String, dropsMail: Bool, keepsSuppressions: Bool?, of platform: String?,
+        audit: AuditRow
     ) async throws -> AccountDocument {
         var document = try await self.edit(name, of: platform, audit) { account, platform in
             // It could make the account anew, without the pause.
@@ -44,12 +45,34 @@ extension AccountService {
                     "\(name) has \(count) \(count == 1 ? "message" : "messages") in the queue; "
                         + "wait until it is empty, or drop it with drop_mail=true (--drop-mail)")
             }
+            if platform == nil, keepsSuppressions == nil {
+                try await self.refuseIfListIsShared(of: name)
+            } else if platform != nil, keepsSuppressions == true {
+                throw APIError(.forbidden, "only an operator can keep a deleted account's list")
+            }
+            account.keepsSuppressions = keepsSuppressions == true
             (account.life, account.dropsMail) = (.dropping, dropsMail)
         }
         if try await self.awaitRemoval(of: document.name)?.row.life != .dropping {
             (document.state, document.queuedMessages, document.queuedBytes) = ("deleted", 0, 0)
         }
         return document
+    }
+
+    /// Otherwise a sender that has moved would write to all readers who had left.
+    private func refuseIfListIsShared(of name: String) async throws {
+        let isConfigured = self.accounts.configuredNames.contains(name)
+        let isShared: Bool = await self.node.peek { queue, _ in
+            guard queue.usesWishRules,
+                queue.tables.count(of: AccountSuppression.table, owner: name) > 0
+            else { return false }
+            return !queue.formerAccounts(of: name, sender: nil).isEmpty || isConfigured
+        }
+        guard isShared else { return }
+        throw APIError(
+            .conflict,
+            "mail outside \(name) obeys its suppression list too; choose with keep_suppressions "
+                + "(--keep-suppressions or --no-keep-suppressions)")
     }
 
     /// Before a name is used again, the removal is repeated: the queue's own rules, such as

@@ -56,9 +56,14 @@ extension RouteList<AccountService> {
             guard !call.rules.isDev || name.lowercased() != Settings.devAccount else {
                 throw APIError(.forbidden, "posthouse dev needs this account")
             }
+            let keeps = input.query.keepsSuppressions
             return try await call.change(
-                "account deleted", ["account": "\(name)", "drop_mail": "\(dropsMail)"]
-            ) { try await service.deleteAccount(name, dropsMail: dropsMail, of: $0, audit: $1) }
+                keeps == true ? "account deleted, its suppressions kept" : "account deleted",
+                ["account": "\(name)", "drop_mail": "\(dropsMail)"]
+            ) {
+                try await service.deleteAccount(
+                    name, dropsMail: dropsMail, keepsSuppressions: keeps, of: $0, audit: $1)
+            }
         }
         routes.add(API.showOwnAccount) { service, call, _ in
             guard let name = call.defaultAccount else {

@@ -90,7 +90,7 @@ extension AddressService {
                 try await self.commit(ErasureStep(person.address, messages: some))
                 for id in some {
                     let envelope = try await self.node.read { queue, _ in queue.envelope(id) }
-                    if envelope?.recipients.contains(where: person.receives) == true {
+                    if let envelope, !person.recipients(in: envelope).isEmpty {
                         left.append(id)
                     }
                 }
@@ -108,7 +108,7 @@ extension AddressService {
         }
         for old in try await self.accountsEntries(for: person) where !old.row.entry.isHashed {
             let account = try await self.node.tables.row(ManagedAccount.self, old.row.key.owner)
-            guard account == nil || account?.row.life == .active else {
+            guard account?.row.mayHaveRows(in: AccountSuppression.table) != false else {
                 try await self.node.tables.delete(AccountSuppression.self, old.row.key)
                 continue
             }
@@ -169,8 +169,8 @@ extension AddressService {
 extension Suppression {
     var isHashed: Bool { AddressKey.isPseudonym(self.address) }
 
-    /// An entry that can end must not replace a lasting one from an earlier erasure.
-    fileprivate var replacement: TableBatch.Condition {
+    /// An entry that can end must not replace a lasting one of the same address.
+    var replacement: TableBatch.Condition {
         self.isAutomatic || self.expiry != nil || self.batch != 0 ? .absentOrEvictable : .always
     }
 }

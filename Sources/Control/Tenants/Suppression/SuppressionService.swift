@@ -12,6 +12,7 @@ import MailQueue
 import Networking
 import Primitives
 import SMTP
+import Synchronization
 import Tables
 
 package final class SuppressionService: Sendable {
@@ -22,6 +23,8 @@ package final class SuppressionService: Sendable {
 
     let node: NodeAccess
     let accounts: ManagedAccounts
+    /// `foldOldNames` is running, or has nothing more to do.
+    let skipsFolding = Atomic(false)
 
     package init(_ node: NodeAccess, accounts: ManagedAccounts) {
         self.node = node

@@ -108,6 +108,7 @@ package struct RecipientRewriting: Sendable {
         }
         var (result, queued, known) = (Result(), [Recipient](), Set<String>())
         var (fromRules, exact) = (Set<String>(), Set<String>())
+        var hidden: [Int: String] = [:]
         for (index, recipient) in given.enumerated() {
             if index == ownCount {
                 result.ownCount = queued.count
@@ -136,12 +137,16 @@ package struct RecipientRewriting: Sendable {
                 // RFC 5321 §2.4: what a client gives may differ only in case.
                 return exact.insert(address).inserted && !fromRules.contains(key)
             }
+            if targets != nil, index < ownCount, envelope.isTrusted, recipient.hasForeignORCPT {
+                for offset in new.indices { hidden[queued.count + offset] = recipient.address }
+            }
             queued += targets == nil ? new.map { _ in recipient } : recipient.replaced(by: new)
             guard queued.count <= Limit.recipients else {
                 throw .recipientCount(limit: Limit.recipients)
             }
         }
         envelope.recipients = queued
+        if !hidden.isEmpty { envelope.hiddenAliases = hidden }
         if queued.contains(where: { $0.address.utf8.contains { $0 >= 0x80 } }) {
             (envelope.utf8, envelope.eightBit) = (true, true)
         }
@@ -151,6 +156,15 @@ package struct RecipientRewriting: Sendable {
     /// Equal for addresses of one mailbox. All addresses without a domain are the postmaster.
     package static func key(_ address: String) -> String {
         Recipient(address: address).domain.isEmpty ? "" : address.lowercased()
+    }
+}
+
+extension Recipient {
+    /// Its targets will get an ORCPT that does not name it.
+    fileprivate var hasForeignORCPT: Bool {
+        guard self.orcpt != nil else { return false }
+        return Recipient(address: "", notify: self.notify, orcpt: self.orcpt).original
+            != self.address
     }
 }
 

@@ -42,6 +42,40 @@ package struct RecipientRoles: Hashable, Sendable {
     }
 }
 
+extension Envelope {
+    /// Keeps the fact small. For later targets, the ORCPT stands for the alias.
+    package static let hiddenAliasesBytesMax = 2048
+
+    /// By recipient, the alias that it stands for, if its ORCPT is the client's and names another
+    /// address. Format: a line `FIRST COUNT ADDRESS` for each run of recipients.
+    package var hiddenAliases: [Int: String] {
+        get {
+            guard let bytes = self.facts[bytes: .hiddenAliases] else { return [:] }
+            var aliases: [Int: String] = [:]
+            for line in bytes.split(separator: 0x0A) {
+                let words = line.split(separator: 0x20, maxSplits: 2).map {
+                    String(decoding: $0, as: UTF8.self)
+                }
+                guard words.count == 3, let first = UInt16(words[0]), let count = UInt16(words[1])
+                else { continue }
+                for offset in 0..<Int(count) { aliases[Int(first) + offset] = words[2] }
+            }
+            return aliases
+        }
+        set {
+            var bytes: [UInt8] = []
+            for first in newValue.keys.sorted() {
+                guard let alias = newValue[first], newValue[first - 1] != alias else { continue }
+                var count = 1
+                while newValue[first + count] == alias { count += 1 }
+                let line = "\(first) \(count) \(alias)\n".utf8
+                if bytes.count + line.count <= Self.hiddenAliasesBytesMax { bytes += line }
+            }
+            self.facts[bytes: .hiddenAliases] = bytes.isEmpty ? nil : bytes
+        }
+    }
+}
+
 extension Reply {
     /// It speaks of a mail system, a route or a login (RFC 3463 §3.4, §3.5; RFC 4954 §6).
     package var isAboutSystem: Bool {

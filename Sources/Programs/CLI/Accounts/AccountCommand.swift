@@ -200,6 +200,10 @@ struct AccountDelete: APICommand {
     @OptionGroup var server: AdminOptions
     @OptionGroup var account: AccountArgument
     @Flag(help: "Drop its queued mail, which otherwise prevents the deletion.") var dropMail = false
+    @Flag(
+        inversion: .prefixedNo,
+        help: "Keep its suppressions and links: its sender moves to a static account, or to none.")
+    var keepSuppressions: Bool?
     @Flag(help: "Do not ask.") var yes = false
 
     func perform(_ api: APISession) throws(CommandFailure) {
@@ -215,6 +219,7 @@ struct AccountDelete: APICommand {
         }
         var query = AccountDeletionQuery()
         query.dropsMail = self.dropMail
+        query.keepsSuppressions = self.keepSuppressions
         try api.callAndShow(API.deleteAccount, self.account.path, query: query) {
             Human.safe("deleted \($0.name)")
                 + ($0.state == "deleted" ? "\n" : "; the cluster is removing its mail and data\n")

@@ -163,11 +163,27 @@ struct SuppressRemove: APICommand {
             return SuppressionRequest.show(changed, .remove, api)
         }
         if try request.send(.remove, self.addresses.map { ("", $0) }, api) == 0 {
-            let hint = "; to undo an unsubscribe or a complaint, add --list NAME or --list '*'"
             throw CommandFailure(
                 .noSuchThing,
-                "none of these addresses is on the list" + (self.owner.list == nil ? hint : ""))
+                "none of these addresses is on the list" + (try self.hint(api)))
         }
+    }
+
+    /// Names the entries that the first address has instead.
+    private func hint(_ api: APISession) throws(CommandFailure) -> String {
+        var query = SuppressionQuery()
+        query.account = self.owner.account
+        query.address = self.addresses.first.flatMap { AddressCell.address(in: $0) }
+        guard let address = query.address else { return "" }
+        let entries = try api.client.call(API.listSuppressions, query: query).value.entries
+        let ways: [String] = entries.map { entry in
+            entry.list.map { "with --list '\($0)'" } ?? "without --list"
+        }
+        guard ways.isEmpty else {
+            return Human.safe("; remove \(address) \(ways.joined(separator: " or "))", limit: 600)
+        }
+        guard self.owner.list == nil, self.owner.account == nil else { return "" }
+        return "; to undo an unsubscribe or a complaint, add --account NAME or --list NAME"
     }
 }
 

@@ -164,6 +164,10 @@ extension Envelope {
     /// - Parameter pending: where the first recipients stood in `old`. Failed ones follow them.
     fileprivate mutating func renumberFacts(from old: Envelope, pending: [Int]) {
         self.facts[bytes: .skipped] = nil
+        let hidden = old.hiddenAliases
+        var moved: [Int: String] = [:]
+        for (index, former) in pending.enumerated() { moved[index] = hidden[former] }
+        self.hiddenAliases = moved
         guard old.facts.has(.recipientRoles) else { return }
         let roles = RecipientRoles(in: old.facts)
         let failed = self.recipients.dropFirst(pending.count).map {

@@ -143,9 +143,11 @@ extension Envelope {
             envelope.facts[number: .accountOptions] = nil
             return envelope.reduced(to: level) ?? envelope
         }
-        if level < FeatureLevel.wishes, self.facts.has(.hasTopic) {
+        if level < FeatureLevel.wishes, self.facts.has(.hasTopic) || self.facts.has(.hiddenAliases)
+        {
             var envelope = self
             envelope.facts[number: .hasTopic] = nil
+            envelope.hiddenAliases = [:]
             return envelope.reduced(to: level) ?? envelope
         }
         if level < FeatureLevel.keptContent, self.facts.has(.keepsContent) {

@@ -44,7 +44,7 @@ extension MailQueue {
         guard self.mayStop(message, lane: lane) || envelope.facts.has(.skipped) else { return nil }
         if envelope.isTrusted, envelope.facts.isBulk, envelope.simulation != .all {
             let account = envelope.facts.account
-            let hasWishes = !account.isManaged && self.hasEntries(account.name)
+            let hasWishes = self.hasEntries(account.name)
             self.noteBulkSender(envelope.sender, of: account, hasWishes: hasWishes)
         }
         let all = envelope.recipients.enumerated().map {
@@ -106,13 +106,14 @@ extension MailQueue {
         let mail = SuppressibleMail(envelope)
         let obeysOperator = self.obeysOperator(facts.has, isReport: envelope.sender.isEmpty)
         let roles = RecipientRoles(in: facts)
+        let hidden = envelope.hiddenAliases
         return entries.filter { roles[Int($0.index)] != .copy }.compactMap { entry in
             let (index, address) = (entry.index, entry.recipient.address)
             var cause = Int(index) < skipped.count ? skipped[Int(index)] : nil
             if cause == nil, simulation?.result(for: address) == .suppressed { cause = .bounce }
             let hasAlias = self.usesWishRules && roles[Int(index)] == .alias
-            for case let name? in [address, hasAlias ? entry.recipient.original : nil]
-            where cause == nil {
+            let alias = hasAlias ? hidden[Int(index)] ?? entry.recipient.original : nil
+            for case let name? in [address, alias] where cause == nil {
                 cause =
                     obeysOperator
                     ? self.suppression(of: name, for: mail)

@@ -35,6 +35,14 @@ package struct Person: Hashable, Sendable {
         self.has(recipient.address) || recipient.original.map(self.has) == true
     }
 
+    /// The indexes of the recipients that stand for this person.
+    package func recipients(in envelope: Envelope) -> [Int] {
+        let hidden = envelope.hiddenAliases
+        return envelope.recipients.indices.filter {
+            self.receives(as: envelope.recipients[$0]) || hidden[$0].map(self.has) == true
+        }
+    }
+
     package func hasSent(_ envelope: Envelope) -> Bool {
         self.has(envelope.sender) || envelope.facts[text: .author].map(self.has) == true
             || envelope.facts[text: .givenSender].map(self.has) == true
@@ -42,7 +50,7 @@ package struct Person: Hashable, Sendable {
 
     package func isParty(to envelope: Envelope) -> Bool {
         self.covers(account: envelope.facts[text: .account] ?? "")
-            && (self.hasSent(envelope) || envelope.recipients.contains(where: self.receives))
+            && (self.hasSent(envelope) || !self.recipients(in: envelope).isEmpty)
     }
 
     package func isMentioned(in text: [UInt8]) -> Bool {

@@ -61,13 +61,15 @@ extension MailQueue {
             let row = self.messages[slot]
             let head = row.contents
             guard row.order < index, person.isParty(to: head.envelope) else { return true }
-            let isOwn = head.envelope.recipients.map(person.receives)
+            let own = Set(person.recipients(in: head.envelope))
             found.append(
                 PersonalMail(
                     id: row.queueID, account: head.envelope.facts[text: .account],
                     sender: head.envelope.sender, acceptedAt: head.acceptedAt,
-                    isRecipient: isOwn.contains(true),
-                    others: isOwn.indices.count { !isOwn[$0] && row.status($0) == .pending }))
+                    isRecipient: !own.isEmpty,
+                    others: (0..<row.recipientCount).count {
+                        !own.contains($0) && row.status($0) == .pending
+                    }))
             return true
         }
         return found
@@ -88,9 +90,7 @@ extension MailQueue {
         let slot = self.queueIDs.find(id, in: self.messages)
         guard slot != Slot.none else { return }
         var envelope = self.messages[slot].contents.envelope
-        let own = envelope.recipients.indices.filter {
-            person.receives(as: envelope.recipients[$0])
-        }
+        let own = person.recipients(in: envelope)
         guard !own.isEmpty || person.hasSent(envelope) else { return }
         // An attempt that is under way must cause no report either.
         for index in own { envelope.recipients[index].notify = .never }
@@ -110,9 +110,12 @@ extension MailQueue {
         for drop in drops { _ = self.administer(drop, from: .none, &effects) }
         if drops.isEmpty { self.finishIfDone(slot, &effects) }
         guard self.queueIDs.find(id, in: self.messages) == slot, !isInLeasedReport else { return }
+        var hidden = envelope.hiddenAliases
         for index in own where self.messages[slot].status(index) != .pending {
             envelope.recipients[index] = Recipient(address: Person.placeholder, notify: .never)
+            hidden[index] = nil
         }
+        envelope.hiddenAliases = hidden
         self.rewrite(slot, with: envelope)
     }
 

@@ -31,19 +31,21 @@ extension MailQueue {
         self.count(event)
         guard self.isOwn(copy) else { return .done }
         if event.kind == .bounced {
-            self.recordBounce(event)
+            if !self.hasLeftList(copy.account) { self.recordBounce(event) }
         } else {
             self.suppressReader(of: event)
         }
         return .done
     }
 
-    /// False for mail of a deleted account, whose name may now be another's, and for test mail.
+    /// False for test mail, and if the account's list is deleted: its name may now be another's.
     package func isOwn(_ copy: SentCopy) -> Bool {
         guard !copy.address.isEmpty, copy.message.simulation?.result(for: copy.address) == nil
         else { return false }
         // An `[[account]]` that has become a managed one keeps its list.
-        if self.usesWishRules, !copy.account.isManaged { return true }
+        if self.usesWishRules, !copy.account.isManaged || self.hasLeftList(copy.account) {
+            return true
+        }
         return self.managedAccount(named: copy.account.name)?.createdIndex
             == copy.account.createdIndex
     }

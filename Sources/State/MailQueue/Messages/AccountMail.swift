@@ -26,6 +26,11 @@ extension MailQueue {
         return self.managedAccount(facts.account)?.options ?? AccountOptions()
     }
 
+    /// Whether this very account is deleted, and has left its suppression list.
+    func hasLeftList(_ id: AccountID) -> Bool {
+        self.accountRow(id.name).map { $0.keepsSuppressions && $0.id == id } ?? false
+    }
+
     private func accountRow(_ name: String) -> ManagedAccount? {
         self.tables.row(ManagedAccount.self, RowKey(name), at: self.time)
     }
@@ -166,7 +171,7 @@ extension MailQueue {
             guard let (table, owner) = Self.owner(of: change),
                 let account = self.tables.row(ManagedAccount.self, owner, at: self.time)
             else { return false }
-            return account.life != .active
+            return !account.mayHaveRows(in: table)
                 && self.tables.info(in: table, change.key, at: self.time) == nil
         }
     }

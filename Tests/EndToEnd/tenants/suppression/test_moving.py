@@ -81,3 +81,8 @@ def test_undo(rig: MarksRig) -> None:
     node.restart()
     node.command("suppress", "remove", "--import", batch, "--account", "shop")
     rig.equal("those with another reason", [entry[0] for entry in rig.entries(shop)], kept)
+    with rig.case("two files with the same addresses"):
+        ids = [imported(rig, f"email,list\njo@far.test,{name}\n", "--account", "club")
+               for name in ("daily", "weekly")]
+        node.command("suppress", "remove", "--import", ids[0], "--account", "club")
+        rig.equal("the other file's entry", [one[1] for one in rig.entries(club)], ["weekly"])

@@ -2,7 +2,11 @@
 
 import threading
 
+import pytest
+
+from kit import releases
 from kit.application import Application
+from kit.smtp_client import Client
 from kit.system import PATIENCE_SECONDS, wait_for
 from tenants.feedback.marks_rig import MarksRig, link
 
@@ -140,3 +144,86 @@ def test_moves(rig: MarksRig) -> None:
         rig.check("the former list as it was", is_stopped(rig, jo, WEEKLY))
         rig.click(links[0])
         rig.check("that the old link works again", rig.is_stopped(shop, jo, list="weekly"))
+
+
+@pytest.mark.parametrize("successor", ["", "shop", "letters"])
+def test_leaving_a_managed_account(rig: MarksRig, successor: str) -> None:
+    node = rig.relay
+    rig.start()
+    shop = rig.customer()
+    before, after, stays = readers = [rig.reader() for _ in range(3)]
+    shop.request(ADD, {"addresses": [before], "list": "weekly"})
+    url = link(rig.send(shop, after, list="weekly"))
+    rig.wait_until_empty()
+    if not successor:
+        rig.check("the inherited entry", is_stopped(rig, before, WEEKLY))
+        ended = node.run("account", "delete", "shop", "--yes")
+        rig.check("a question", ended.returncode and "--keep-suppressions" in ended.stderr)
+    node.command("account", "delete", "shop", "--yes", "--keep-suppressions")
+    wait_for("the deletion", lambda: not node.get("/v1/accounts")["accounts"])
+    if successor:
+        node.settings["account"] = [{"name": successor, "networks": ["127.0.0.1/32"]}]
+    node.restart()
+    rig.equal("the old link", rig.click(url).status, 200)
+    node.command("address", "erase", after, "--yes")
+    rig.equal("what is stopped", [is_stopped(rig, to, WEEKLY) for to in readers],
+              [True, True, False])
+    where = ["--list", "weekly", *(["--account", successor] if successor else [])]
+    node.command("suppress", "remove", before, *where)
+    node.command("suppress", "add", stays, *where)
+    rig.equal("after changes", [is_stopped(rig, to, WEEKLY) for to in readers], [False, True, True])
+
+
+def test_alias_with_orcpt(rig: MarksRig) -> None:
+    node = rig.relay
+    node.settings["alias"] = [
+        {"match": f"{name}@old.test", "to": [f"{name}1@far.test", f"{name}2@far.test"]}
+        for name in "ab"]
+    rig.start()
+    node.command("suppress", "add", "b@old.test", "--list", "weekly")
+    with Client(node.port) as client:
+        client.say("EHLO client.test").must_be(250)
+        client.say(f"MAIL FROM:<{SENDER}>").must_be(250)
+        client.say("RCPT TO:<a@old.test> ORCPT=rfc822;b@old.test").must_be(250)
+        client.say("RCPT TO:<b@old.test> ORCPT=rfc822;first@else.test").must_be(250)
+        client.say("DATA").must_be(354)
+        client.send_lines(WEEKLY, "", "Hello.")
+        client.say(".").must_be(250)
+    rig.expect_mail("a1@far.test", "a2@far.test")
+    rig.wait_until_empty()
+    rig.equal("who got mail", sorted(rig.host.mails), ["a1@far.test", "a2@far.test"])
+
+
+@pytest.mark.release("0.3.0")
+def test_spellings_of_the_last_release(rig: MarksRig) -> None:
+    node = rig.relay
+    node.program = releases.program("0.3.0")
+    node.settings["suppression"] = {"enabled": True}
+    rig.start()
+    shop = rig.customer()
+    shop.request(ADD, {"addresses": ["JÖRG@far.test", "jo\u0308rg@far.test"]})
+    node.command("suppress", "add", "ÄNNE@far.test")
+    node.program = rig.program
+    node.restart()
+    node.command("cluster", "finalize")
+    wait_for("the new name", lambda: [one[0] for one in rig.entries(shop)] == ["jörg@far.test"])
+    for to in ("jörg@far.test", "JÖRG@far.test", "a\u0308nne@far.test"):
+        rig.check(f"that {to} is stopped", rig.is_stopped(shop, to))
+
+
+def test_the_answer_knows_the_header(rig: MarksRig) -> None:
+    rig.start()
+    shop = rig.customer()
+    readers = [rig.reader() for _ in range(3)]
+    rig.expect_mail(*readers)
+    for to, name in zip(readers, ("**", "*", "news"), strict=True):
+        shop.request(ADD, {"addresses": [to], "list": name})
+    for name, value, count in (("Posthouse-Stream", "transactional", 0), ("X-Other", "1", 1),
+                               ("Posthouse-Stream", "bulk", 2), ("Precedence", "bulk", 2),
+                               ("List-Id", "<news.shop.test>", 2), ("Posthouse-List", "news", 3)):
+        answer = rig.post(shop, *readers, headers={name: value})
+        rig.equal(f"{name}: {value}", [one["status"] for one in answer.json["messages"]],
+                  ["suppressed"] * count + ["accepted"] * (3 - count))
+    ended = rig.relay.run("suppress", "remove", readers[0], "--account", "shop")
+    rig.check("the entry's list", "with --list '**'" in ended.stderr, ended.stderr)
+    rig.wait_until_empty()

@@ -60,6 +60,15 @@ import Testing
         #expect(stopped == (level == FeatureLevel.wishes ? [id(waiting)] : []))
     }
 
+    @Test func `hidden aliases are kept up to their limit`() {
+        var envelope = Rig.message("a@here.example", ["b@x.example"]).envelope
+        let name = String(repeating: "a", count: Envelope.hiddenAliasesBytesMax - 5)
+        envelope.hiddenAliases = [1: name, 2: name]
+        #expect(envelope.hiddenAliases == [1: name, 2: name])
+        envelope.hiddenAliases = [1: name + "a", 3: "a b"]
+        #expect(envelope.hiddenAliases == [3: "a b"])
+    }
+
     @Test func `leases of long lists are checked in steps`() {
         let mail = ScreenedMail(level: FeatureLevel.wishes)
         let readers = (0..<1000).map { "r\($0)@x.example" }

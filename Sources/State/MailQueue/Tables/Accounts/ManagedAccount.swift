@@ -18,6 +18,9 @@ package struct ManagedAccount: Equatable, Sendable {
         // The leader removes their progress.
         AccountWebhook.table,
     ]
+    private static let listTables = [
+        AccountSuppression.table, LiftedEntry.table, AddressKeys.table,
+    ]
     /// Longer than any request that may still add a row of the deleted account.
     private static let tombstoneLifetime = Duration.seconds(86_400)
 
@@ -49,6 +52,8 @@ package struct ManagedAccount: Equatable, Sendable {
     package var life = Life.active
     /// Whether its deletion may discard queued mail. If not, `apply` refuses it while there is any.
     package var dropsMail = false
+    /// Its sender has moved, so its deletion leaves its suppression list, its links and this row.
+    package var keepsSuppressions = false
     package var rate: AccountRate?
     /// Empty: the default pool.
     package var pool = ""
@@ -75,8 +80,14 @@ package struct ManagedAccount: Equatable, Sendable {
 
     /// The feature level from which every node stores all that this row has.
     package var level: UInt8 {
-        self.options == AccountOptions() && self.platform.isEmpty
+        self.options == AccountOptions() && self.platform.isEmpty && !self.keepsSuppressions
             ? FeatureLevel.managedAccounts : FeatureLevel.accountOptions
+    }
+
+    /// - Parameter table: one of `ownedTables`, or that of the keys.
+    package func mayHaveRows(in table: Table) -> Bool {
+        self.life == .active
+            || self.keepsSuppressions && Self.listTables.contains { $0.id == table.id }
     }
 
     /// Only a row that was read from the table has its index.
@@ -95,7 +106,7 @@ extension ManagedAccount: TableRow {
         case keepsSender = 24, declinesBounces
         case reportsAsEvents = 30, skipsSuppressed, complaintsStopAll, keepsSubjects, keepContent
         case keepContentBytes, platform
-        case hasFixedLimits = 40, pauseIsByPlatform
+        case hasFixedLimits = 40, pauseIsByPlatform, keepsSuppressions
     }
 
     package var key: RowKey { RowKey(self.name) }
@@ -103,6 +114,7 @@ extension ManagedAccount: TableRow {
     package var evictionOrder: QueueTime? { self.expiry }
 
     package func stored(over old: Self?, in entry: EntryStamp) -> Self? {
+        if self.keepsSuppressions { return self }
         var row = self
         row.createdIndex =
             old.flatMap { $0.life == .deleted ? nil : $0.createdIndex } ?? entry.index
@@ -116,6 +128,7 @@ extension ManagedAccount: TableRow {
         facts[number: .createdAt] = UInt64(clamping: self.createdAt.milliseconds)
         facts[number: .life] = UInt64(self.life.rawValue)
         facts[number: .dropsMail] = self.dropsMail ? 1 : nil
+        facts[number: .keepsSuppressions] = self.keepsSuppressions ? 1 : nil
         facts[number: .rateCount] = self.rate.map { UInt64(clamping: $0.count) }
         facts[number: .rateSpan] = self.rate.map { UInt64(clamping: $0.per.inMilliseconds) }
         facts[text: .pool] = self.pool
@@ -156,6 +169,7 @@ extension ManagedAccount: TableRow {
         (self.life, self.priority, self.pool) = (life, priority, texts[0])
         self.createdIndex = facts[number: .createdIndex] ?? 0
         self.dropsMail = facts.has(.dropsMail)
+        self.keepsSuppressions = facts.has(.keepsSuppressions)
         if let count = number(.rateCount), let span = number(.rateSpan) {
             self.rate = AccountRate(count: Int(max(1, count)), per: .milliseconds(span))
         }

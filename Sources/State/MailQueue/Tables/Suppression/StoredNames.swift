@@ -41,7 +41,7 @@ extension MailQueue {
     /// - Parameter account: empty for the operator's list, and for mail without an account.
     package func storedNames(of address: String, account: String) -> [String] {
         var names = [self.storedName(of: address)]
-        // Earlier levels have folded only ASCII.
+        // Earlier levels have folded only ASCII, and the leader may not have renamed the entry yet.
         if address.utf8.contains(where: { $0 >= 0x80 }),
             Suppression.name(address) != Suppression.name(names[0])
         {

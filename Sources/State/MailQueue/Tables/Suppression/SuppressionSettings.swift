@@ -38,6 +38,13 @@ package struct SuppressionSettings: TableRow {
 
     package init(_ policy: SuppressionPolicy) { self.policy = policy }
 
+    /// Once this row is stored, the entries of earlier feature levels have folded names.
+    package static var foldingDone: Self {
+        var row = Self(SuppressionPolicy())
+        row.scope = "folded"
+        return row
+    }
+
     package var key: RowKey { RowKey(self.scope) }
 
     package func stored(over old: Self?, in entry: EntryStamp) -> Self? {
