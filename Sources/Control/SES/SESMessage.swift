@@ -23,8 +23,8 @@ package struct SESMessage: Sendable {
     package private(set) var isRaw = false
     package private(set) var content = ByteBuffer()
     package private(set) var tags = MessageTags()
+    /// In the client's letter case.
     package private(set) var list: String?
-    package private(set) var hasTopic = false
 
     /// - Parameter limit: bytes of the message.
     package init(sendEmail members: inout Members, limit: Int) throws(SESError) {
@@ -60,7 +60,6 @@ package struct SESMessage: Sendable {
         }
         if let (contactList, topic) = names {
             self.list = try Self.list(contactList, topic)
-            self.hasTopic = topic?.isEmpty == false
         }
         let raw: RawMessage?? = try members.object("Content") { content throws(SESError) in
             guard !content.has("Template") else {

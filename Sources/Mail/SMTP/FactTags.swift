@@ -58,8 +58,8 @@ package enum MessageFact: UInt8, Sendable {
 
     /// Text: the `MailList` that the message belongs to.
     case list = 55
-    /// Number, 1: see `SuppressibleMail.hasTopic`.
-    case hasTopic = 120
+    /// Text: `list` in the client's letter case, if it is SES's contact list and perhaps a topic.
+    case sesList = 120
     /// Number: a `Simulation`.
     case simulation = 56
     /// Bytes: see `Envelope.markSkipped`.

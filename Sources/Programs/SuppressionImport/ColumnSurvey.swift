@@ -39,11 +39,13 @@ struct ColumnSurvey {
     private var rows = 0
     private var hasUnexplainedRow = false
     private var ruledTitles: Set<String> = []
+    private var metConditions: Set<String> = []
     private var isEmpty = true
 
     mutating func add(_ row: ExportRow) {
         self.isEmpty = false
         self.ruledTitles.formUnion(row.ruledTitles)
+        self.metConditions.formUnion(row.metConditions)
         guard row.fault == nil, !row.isDecided, row.verdict == .suppress,
             TableLayout.hasAt(row.address)
         else { return }
@@ -71,6 +73,10 @@ struct ColumnSurvey {
     {
         if !self.isEmpty, let title = Set(rules.stopping.keys).subtracting(self.ruledTitles).min() {
             throw CommandFailure(.badData, "the file has no column \(Human.safe(title))")
+        }
+        let conditions = rules.stopping.flatMap { rule in rule.value.map { "\(rule.key)=\($0)" } }
+        for unmet in Set(conditions).subtracting(self.metConditions).sorted() {
+            terminal.tell("no row has \(Human.safe(unmet)); check the value of --stop-if")
         }
         var hasOpenQuestion = false
         for column in self.columns {

@@ -103,6 +103,8 @@ struct ExportRow {
     private(set) var unknownCells: [(title: String, value: String)] = []
     /// The titles of `ColumnRules` that the row has.
     private(set) var ruledTitles: [String] = []
+    /// The conditions that it meets, each as `TITLE=VALUE`.
+    private(set) var metConditions: [String] = []
     /// Nil without such a column.
     private(set) var list: String?
     private(set) var expires = ""
@@ -170,7 +172,7 @@ struct ExportRow {
         if let (name, stopping) = rules.rule(for: title) {
             self.ruledTitles.append(name)
             guard !stopping.isEmpty else { return }
-            self.decide(isStopped: stopping.contains(ColumnRules.kind(of: value)))
+            self.decide(by: name, ColumnRules.kind(of: value), stopping)
             switch field {
             case .status?: self.imply(value)
             case .stopped?, .active?, nil: break
@@ -186,12 +188,13 @@ struct ExportRow {
     mutating func finish(by rules: ColumnRules) {
         for (name, stopping) in rules.stopping
         where !stopping.isEmpty && !self.ruledTitles.contains(name) {
-            self.decide(isStopped: stopping.contains(""))
+            self.decide(by: name, "", stopping)
         }
     }
 
-    private mutating func decide(isStopped: Bool) {
-        if isStopped {
+    private mutating func decide(by title: String, _ kind: String, _ stopping: Set<String>) {
+        if stopping.contains(kind) {
+            self.metConditions.append("\(title)=\(kind)")
             (self.isStopped, self.seemsStopped) = (true, true)
         } else {
             (self.seemsActive, self.isPassing) = (true, true)

@@ -37,6 +37,7 @@ package struct SuppressionQuery: Document {
 package struct SuppressionsDocument: Document {
     package var isEnabled = false
     package var keepsImports = false
+    package var inherits: Bool?
     package var total = 0
     package var entries: [Entry] = []
     package var next: String?
@@ -49,6 +50,10 @@ package struct SuppressionsDocument: Document {
         visitor.visit(
             "keeps_imports", &self.keepsImports,
             "Whether entries keep `import` and `expires`, which needs feature level 5.")
+        visitor.visitIfPresent(
+            "inherits", &self.inherits,
+            "On an export's last page: bulk mail also obeys a former account's entries, which "
+                + "the export lacks.")
         visitor.visit("total", &self.total, "The size of the whole list.")
         visitor.visit("suppressions", &self.entries)
         visitor.visit(

@@ -20,8 +20,8 @@ package struct Injection: Equatable, Sendable {
     package var meta: String?
     package var tags = MessageTags()
     package var list: String?
-    /// `list` ends with one of SES's topics.
-    package var hasTopic = false
+    /// See `MessageFact.sesList`.
+    package var sesList: String?
     package var stream: StreamMark?
     /// A time in the past means now.
     package var sendAt: WallTime?
@@ -77,13 +77,13 @@ package struct Injection: Equatable, Sendable {
         envelope.facts[text: .meta] = self.meta
         if !self.tags.isEmpty { envelope.facts[text: .tags] = self.tags.text }
         envelope.facts[text: .list] = self.list
-        if self.hasTopic { envelope.facts[number: .hasTopic] = 1 }
+        if let sesList { envelope.facts[text: .sesList] = sesList }
         envelope.facts.streamMark = self.stream
         envelope.setTiming(sendAt: self.sendAt, expiresIn: self.expiresIn)
         if self.hasStatedReturnPath { envelope.facts[number: .statedReturnPath] = 1 }
         if let original {
             for tag in [
-                MessageFact.meta, .tags, .list, .hasTopic, .stream, .expiresIn, .statedReturnPath,
+                MessageFact.meta, .tags, .list, .sesList, .stream, .expiresIn, .statedReturnPath,
             ] {
                 envelope.facts[bytes: tag] = original[bytes: tag]
             }

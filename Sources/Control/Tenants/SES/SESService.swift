@@ -53,8 +53,8 @@ package final class SESService: Sendable {
     func send(_ call: Call, _ message: SESMessage) async throws -> JSON {
         var mail = Injection(
             sender: message.sender, recipients: message.recipients, content: message.content)
-        (mail.tags, mail.list) = (message.tags, message.list)
-        mail.hasTopic = message.hasTopic
+        (mail.tags, mail.list) = (message.tags, message.list?.lowercased())
+        mail.sesList = message.list
         if message.isRaw { try mail.normalizeLineEnds() }
         // PHP's SDK uses the second name.
         let id =

@@ -13,6 +13,16 @@ extension SuppressionService {
     /// Entries of one address in one former list that are shown.
     private static let inheritedEntriesMax = 100
 
+    func inherits(_ account: String) async -> Bool {
+        await self.node.peek { queue, _ in
+            for former in queue.formerAccounts(of: account, sender: nil)
+            where queue.tables.count(of: AccountSuppression.table, owner: former) > 0 {
+                return true
+            }
+            return false
+        }
+    }
+
     func inheritedEntries(of address: String, account: String) async throws(NodeError)
         -> [SuppressionEntry]
     {

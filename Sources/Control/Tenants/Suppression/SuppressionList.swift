@@ -47,7 +47,7 @@ enum SuppressionEdit: Equatable, Sendable {
 struct SuppressionFilter: Sendable {
     var address: String?
     var scope: SuppressionScope?
-    /// Only entries that stop mail which has no mark and names no list.
+    /// Only entries that stop mail which has no mark and names no list; one for each address.
     var stopsUnmarkedMail = false
     /// Empty: all.
     var causes: [SuppressionCause] = []

@@ -10,6 +10,7 @@ import Networking
 import Primitives
 import SMTP
 import Settings
+import Tables
 
 extension RouteList<SuppressionService> {
     package static var suppressions: Self {
@@ -39,7 +40,8 @@ extension SuppressionService {
             guard cause == nil else { throw APIError.invalid("cause needs an account or a list") }
             return .global
         }
-        try await self.accounts.require(name)
+        let row = try await self.node.tables.row(ManagedAccount.self, RowKey(name))?.row
+        if row?.keepsSuppressions != true { try await self.accounts.require(name) }
         return .account(name, keyID: call.caller.keyID)
     }
 
@@ -77,7 +79,9 @@ extension SuppressionService {
             entry.importID = found.batch == 0 ? nil : String(found.batch, radix: 16)
             return entry
         }
-        if query.isExport == true { try await self.addKeys(to: &answer, of: list, call) }
+        guard query.isExport == true else { return answer }
+        try await self.addKeys(to: &answer, of: list, call)
+        if page.next == nil, await self.inherits(list.accountName) { answer.inherits = true }
         return answer
     }
 

@@ -119,7 +119,9 @@ package final class SuppressionService: Sendable {
                 var entry = SuppressionEntry(row.entry, queueStart: start)
                 entry.scope = row.scope
                 entry.cause = row.cause
-                let matches = filter.matches(entry)
+                let isRepeat =
+                    filter.stopsUnmarkedMail && page.entries.last?.address == entry.address
+                let matches = filter.matches(entry) && !isRepeat
                 let isFull = matches && page.entries.count == limit
                 if isFull || searched == Self.searchedAccountEntriesMax {
                     page.next = last?.position

@@ -29,7 +29,9 @@ struct WebhookRequest {
         page.events.removeAll { skipped.contains($0.eventID) }
         invariant(format.hasBatches || page.events.count <= 1, "the format has single events")
         let isDead = events.first?.details.verdict?.saysDeadAddress == true
-        let notice = page.events.first.flatMap { ProviderNotice($0, isDead: isDead) }
+        let notice = page.events.first.flatMap {
+            ProviderNotice($0, isDead: isDead, sesList: events.first?.message.sesList)
+        }
         var headers = [("Content-Type", "application/json")]
         let json: JSON?
         switch format {

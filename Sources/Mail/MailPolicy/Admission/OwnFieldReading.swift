@@ -82,8 +82,8 @@ extension OwnFields {
         guard let name = MailList.name(contactList: list, topic: value("topic", "topicname")) else {
             throw .field(.sesList, "takes a list, and perhaps a topic, of \(MailList.rule)")
         }
-        envelope.facts[text: .list] = name
-        if name.utf8.count > list.utf8.count { envelope.facts[number: .hasTopic] = 1 }
+        envelope.facts[text: .list] = name.lowercased()
+        envelope.facts[text: .sesList] = name
     }
 
     fileprivate func readTags(_ field: Name, into envelope: inout Envelope) throws(AdmissionRefusal)

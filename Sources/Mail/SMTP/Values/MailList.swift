@@ -20,9 +20,12 @@ package enum MailList {
     }
 
     /// For SES. A reader leaves one topic and keeps the others, so each topic is a list.
+    ///
+    /// - Returns: the name in the given letter case.
     package static func name(contactList: String, topic: String?) -> String? {
         let topic = topic.flatMap { $0.isEmpty ? nil : ".\($0)" } ?? ""
-        return contactList.isEmpty ? nil : Self.name(contactList + topic)
+        return contactList.isEmpty || Self.name(contactList + topic) == nil
+            ? nil : contactList + topic
     }
 }
 

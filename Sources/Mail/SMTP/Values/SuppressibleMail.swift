@@ -20,7 +20,7 @@ package struct SuppressibleMail: Sendable {
         self.account = envelope.facts.account
         if envelope.simulation != .all { self.sender = envelope.sender }
         self.list = envelope.facts[text: .list]
-        self.hasTopic = self.list != nil && envelope.facts.has(.hasTopic)
+        self.hasTopic = self.list?.contains(".") == true && envelope.facts.has(.sesList)
         self.mark = envelope.facts.streamMark
     }
 }

@@ -29,6 +29,10 @@ extension SuppressionQuery {
             terminal.write(titles + page.csvRows)
             titles = ""
             count += page.entries.count
+            guard page.inherits == true else { return }
+            terminal.tell(
+                "this sender's bulk mail also obeys the list of its former account, or that for "
+                    + "mail without an account; an operator must export that list too")
         }
         return count
     }

@@ -143,10 +143,9 @@ extension Envelope {
             envelope.facts[number: .accountOptions] = nil
             return envelope.reduced(to: level) ?? envelope
         }
-        if level < FeatureLevel.wishes, self.facts.has(.hasTopic) || self.facts.has(.hiddenAliases)
-        {
+        if level < FeatureLevel.wishes, self.facts.has(.sesList) || self.facts.has(.hiddenAliases) {
             var envelope = self
-            envelope.facts[number: .hasTopic] = nil
+            envelope.facts[text: .sesList] = nil
             envelope.hiddenAliases = [:]
             return envelope.reduced(to: level) ?? envelope
         }

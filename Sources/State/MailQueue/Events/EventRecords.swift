@@ -39,6 +39,8 @@ package struct MessageDetails: Hashable, Sendable {
     package var timing: Timing?
     package var tags = MessageTags()
     package var list = ""
+    /// See `MessageFact.sesList`.
+    package var sesList: String?
     /// Nil: unmarked.
     package var streamMark: StreamMark?
     package var simulation: Simulation?
@@ -80,6 +82,7 @@ package struct MessageDetails: Hashable, Sendable {
         self.subject = facts[text: .subject]
         self.roles = RecipientRoles(in: facts)
         self.list = facts[text: .list] ?? ""
+        self.sesList = facts[text: .sesList]
         self.streamMark = facts.streamMark
         self.carriedOptions = AccountOptions(carriedIn: facts)
         if facts.has(.sendAt) || facts.has(.expiresIn) {
@@ -310,7 +313,7 @@ extension StaticPart {
             tag == MessageFact.sendAt.rawValue || tag == MessageFact.expiresIn.rawValue
                 || tag == MessageFact.stream.rawValue || tag == MessageFact.accountOptions.rawValue
                 || tag == MessageFact.author.rawValue || tag == MessageFact.subject.rawValue
-                || tag == MessageFact.givenSender.rawValue
+                || tag == MessageFact.givenSender.rawValue || tag == MessageFact.sesList.rawValue
                 || tag == MessageFact.list.rawValue || tag == MessageFact.simulation.rawValue
                 || tag == MessageFact.tags.rawValue || tag == MessageFact.managedAccount.rawValue
         }

@@ -115,6 +115,7 @@ extension MessageDetails {
         facts[text: .author] = self.author
         facts[text: .givenSender] = self.givenSender
         facts[text: .subject] = self.subject
+        facts[text: .sesList] = self.sesList
         facts.encode(into: &writer)
         return writer.bytes
     }

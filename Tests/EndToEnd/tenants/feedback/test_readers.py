@@ -4,8 +4,10 @@ import json
 import re
 
 from kit.http_client import request
+from kit.system import LOOPBACK, wait_for
 from tenants.feedback.marks_rig import FORM, ONE_CLICK, MarksRig, link
 from tenants.ses.ses_rig import signed, simple
+from tenants.webhooks.webhook_rig import Endpoint, status, succeeded
 
 LANGUAGES = ["en", "ar", "de", "es", "fr", "it", "ja", "ko", "nl", "pl", "pt", "ru", "sv", "tr",
              "uk", "zh", "zh-Hant"]
@@ -39,3 +41,30 @@ def test_feedback_addresses(rig: MarksRig) -> None:
     rig.accepted(rig.bounce(rig.arrived(to).sender, to))
     rig.relay.wait_for_event(id=sent, event="bounced")
     rig.check("the bounce, passed on", to.encode() in rig.arrived("back@shop.test").content)
+
+
+def test_leaving_a_topic(rig: MarksRig) -> None:
+    rig.relay.settings["account_webhooks"] = {"allow": [LOOPBACK]}
+    rig.start()
+    app, path, handler = rig.customer(), "/v2/email/outbound-emails", Endpoint(LOOPBACK)
+    rig.callback(handler.listener.close)
+    handler.usual = status(200)
+    succeeded(app.request(
+        "/v1/webhooks", {"url": handler.url, "format": "ses", "events": ["unsubscribed"]}))
+
+    def leave(**topic):
+        body = json.dumps(simple(
+            to := rig.reader(), FromEmailAddress="ann@shop.test",
+            ListManagementOptions={"ContactListName": "MyList", **topic})).encode()
+        fields = signed({"id": app.id, "secret": app.secret}, rig.relay.api, "POST", path, body)
+        sent = request(rig.relay.api, path, body, fields).json["MessageId"]
+        rig.relay.wait_for_event(id=sent, event="delivered")
+        rig.click(link(rig.arrived(to)))
+        text = wait_for("the notice", lambda: [
+            text for _, text in handler.requests if sent.encode() in text])[0]
+        told = json.loads(json.loads(text)["Message"])["subscription"]
+        return [told["contactList"], *told["newTopicPreferences"].values()]
+
+    rig.equal("a whole list", leave(), ["MyList", True, []])
+    rig.equal("a topic", leave(TopicName="Sports"),
+              ["MyList", False, [{"topicName": "Sports", "subscriptionStatus": "OptOut"}]])

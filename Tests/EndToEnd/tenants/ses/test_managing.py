@@ -55,6 +55,8 @@ def suppression(rig: SESRig, own: Any, other: Any) -> None:
         for scope in ("**", "news"):
             rig.relay.command("suppress", "add", odd, "--account", "shop", "--list", scope)
         rig.equal("the list", listed(), [odd, *plain])
+        rig.relay.command("suppress", "add", odd, "--account", "shop")
+        rig.equal("each address once", listed(), [odd, *plain])
         own.delete_suppressed_destination(EmailAddress=odd)
         rig.equal("the list", listed(), plain)
         own.send_email(**simple(odd),

@@ -86,3 +86,7 @@ def test_undo(rig: MarksRig) -> None:
                for name in ("daily", "weekly")]
         node.command("suppress", "remove", "--import", ids[0], "--account", "club")
         rig.equal("the other file's entry", [one[1] for one in rig.entries(club)], ["weekly"])
+    for value, is_unmet in (("true", True), ("Ja", False)):
+        ended = node.run("suppress", "import", "-", "--dry-run", "--stop-if", f"Abgemeldet={value}",
+                         content=text)
+        rig.equal(f"a warning for {value}", "no row has" in ended.stderr, is_unmet)

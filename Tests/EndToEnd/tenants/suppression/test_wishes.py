@@ -130,6 +130,8 @@ def test_moves(rig: MarksRig) -> None:
                                 (club, "weekly", False)):
         rig.equal(f"{name} of {app.account}",
                   [rig.is_stopped(app, to, list=name) for to in readers], [expected] * 4)
+    exports = [node.run("suppress", "export", "--account", name) for name in ("shop", "club")]
+    rig.equal("warnings", ["former account" in one.stderr for one in exports], [True, False])
     with rig.case("another account's test key, which may name any domain"):
         trial = Application(node, "club", "send", "--test")
         rig.check("that it learns of no entry",
@@ -168,6 +170,7 @@ def test_leaving_a_managed_account(rig: MarksRig, successor: str) -> None:
     node.command("address", "erase", after, "--yes")
     rig.equal("what is stopped", [is_stopped(rig, to, WEEKLY) for to in readers],
               [True, True, False])
+    rig.check("the export", before in node.command("suppress", "export", "--account", "shop"))
     where = ["--list", "weekly", *(["--account", successor] if successor else [])]
     node.command("suppress", "remove", before, *where)
     node.command("suppress", "add", stays, *where)

@@ -20,7 +20,7 @@ import Testing
         for (mark, list, stopped) in cases {
             let queueID = mail.send(readers, list: list) {
                 $0.envelope.facts.streamMark = mark
-                if list == "news.topic" { $0.envelope.facts[number: .hasTopic] = 1 }
+                if list == "news.topic" { $0.envelope.facts[text: .sesList] = list }
             }
             mail.dispatch()
             #expect(mail.leased(queueID) == Array(readers.dropFirst(stopped)))

@@ -19,10 +19,13 @@ struct ProviderNotice {
     let kind: Kind
     /// The address that the application wrote.
     let recipient: String
+    /// In the application's letter case, if that is known.
+    let list: String
 
     /// Nil if the event tells nothing about a recipient of an application's mail.
-    init?(_ event: EventDocument, isDead: Bool) {
+    init?(_ event: EventDocument, isDead: Bool, sesList: String?) {
         self.event = event
+        self.list = sesList ?? event.list ?? ""
         guard event.kind != "test" else {
             self.kind = .delivered
             self.recipient = "delivered@\(SimulatedResult.domain)"

@@ -127,11 +127,20 @@ extension ProviderNotice {
     }
 
     private var subscription: JSON {
+        // Amazon's own names have no dots.
+        let names: [String] = self.list.split(separator: ".", maxSplits: 1).map { String($0) }
         func preferences(hasLeft: Bool) -> JSON {
-            ["unsubscribeAll": .flag(hasLeft), "topicSubscriptionStatus": .list([])]
+            let status = JSON.text(hasLeft ? "OptOut" : "OptIn")
+            let topics: [JSON] = names.dropFirst().map {
+                ["topicName": .text($0), "subscriptionStatus": status]
+            }
+            return [
+                "unsubscribeAll": .flag(hasLeft && topics.isEmpty),
+                "topicSubscriptionStatus": .list(topics),
+            ]
         }
         return [
-            "contactList": .text(self.event.list ?? ""), "timestamp": self.time,
+            "contactList": .text(names.first ?? ""), "timestamp": self.time,
             "source": "UnsubscribeHeader", "newTopicPreferences": preferences(hasLeft: true),
             "oldTopicPreferences": preferences(hasLeft: false),
         ]
