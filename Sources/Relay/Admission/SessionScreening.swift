@@ -20,7 +20,7 @@ struct Skipping {
 }
 
 extension Skipping {
-    /// - Parameter reader: has read the message's start. If the header is longer, the queue decides.
+    /// - Parameter reader: has read the first piece. If the header is longer, the queue decides.
     init(
         _ envelope: Envelope, _ reader: ContentReader, of principal: Principal,
         _ policy: AdmissionPolicy
