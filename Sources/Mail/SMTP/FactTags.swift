@@ -32,6 +32,12 @@ package enum MessageFact: UInt8, Sendable {
     case subject = 81
     /// Text: the envelope's sender as the client gave it, if it was rewritten.
     case givenSender = 82
+    /// Text: the decoded name in the From field. It is kept and shown like the subject.
+    case authorName = 83
+    /// Text: the queue id of the message that this one sends again.
+    case resendOf = 84
+    /// Text: the sender that events state, since the person who sent the message is erased.
+    case senderAfterErasure = 85
     /// Text: a JSON object from the application that injected the message.
     case meta = 20
     /// These three make an `IdempotencyKey`: 16 bytes and two numbers.

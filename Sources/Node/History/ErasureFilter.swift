@@ -63,6 +63,7 @@ struct ErasureFilter {
         }
         var new = old
         new.records = []
+        var gone: Set<[UInt8]> = []
         for record in old.records {
             let original = new.records.last.flatMap { $0.kind == EventRecord.original ? $0 : nil }
             guard record.isEvent, isErased(record.address) || isErased(original?.address ?? [])
@@ -71,25 +72,23 @@ struct ErasureFilter {
                 continue
             }
             if original != nil { new.records.removeLast() }
+            gone.insert(record.address)
             // Readers take the recipient's number from the details before they know the kind.
             new.records.append(Record(kind: EventRecord.erased, address: [], details: [0]))
         }
         if !new.records.contains(where: \.isEvent) {
             return Message(id: old.id, records: new.records)
         }
+        // The recipients of one transaction share its last reply, which may name any of them.
+        for address in gone.sorted(by: { $0.lexicographicallyPrecedes($1) }) {
+            let person = Person(String(decoding: address, as: UTF8.self), account: nil)
+            for index in new.records.indices where new.records[index].isEvent {
+                new.records[index].details = person.masked(new.records[index].details)
+            }
+        }
         let isSender = isErased(old.sender) || isErased((details.givenSender ?? "").utf8)
         guard isSender || isErased((details.author ?? "").utf8) else { return new }
-        var bare = MessageDetails()
-        bare.acceptedAt = details.acceptedAt
-        bare.bytes = details.bytes
-        bare.recipients = details.recipients
-        bare.isReport = details.isReport
-        bare.account = details.account
-        bare.list = details.list
-        bare.streamMark = details.streamMark
-        bare.simulation = details.simulation
-        bare.roles = details.roles
-        new.details = bare.bytesOfRecord
+        new.details = details.withoutSender.bytesOfRecord
         if isSender { new.sender = Array(Person.placeholder.utf8) }
         return new
     }

@@ -47,6 +47,10 @@ package struct Event: Hashable, Sendable {
         access.includes(isTest: self.message.simulation == .all) ? self.message.subject : nil
     }
 
+    package func authorName(for access: SubjectAccess) -> String? {
+        access.includes(isTest: self.message.simulation == .all) ? self.message.authorName : nil
+    }
+
     /// Nil if the event is about no message, or if too little is known of that.
     var stream: MailStream? {
         self.message.recipients > 0 || self.message.isBulk ? self.message.stream : nil
@@ -63,7 +67,9 @@ extension EventDocument {
     /// - Parameter withSubject: the reader may read content.
     package init(_ event: Event, withSubject: Bool) {
         self.init(event)
-        if withSubject { self.subject = event.message.subject }
+        guard withSubject else { return }
+        self.subject = event.message.subject
+        self.fromName = event.message.authorName
     }
 
     /// Without the subject.
@@ -96,6 +102,7 @@ extension EventDocument {
         self.messageID = Self.known(event.messageID)
         self.from = isKnown || !event.sender.isEmpty ? event.sender : nil
         self.headerFrom = event.author
+        self.resendOf = message.resendOf
         self.originalFrom = message.givenSender
         self.to = Self.known(event.address)
         self.originalTo = Self.known(event.original)

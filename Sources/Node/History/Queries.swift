@@ -98,6 +98,7 @@ package struct EventFilter: Hashable, Sendable {
     func shown(_ event: Event) -> Event? {
         var event = event
         event.message.subject = event.subject(for: self.subjects)
+        event.message.authorName = event.authorName(for: self.subjects)
         guard let account else { return event }
         return event.selected(for: account, isConfined: self.isConfined)
     }

@@ -1,6 +1,6 @@
 // SearchedTexts.swift - the texts of one event that a search compares, and the words that it seeks.
 //
-// Cost      runs for every event that a search reads. Only words beyond ASCII allocate.
+// Cost      runs for every event that a search reads. Only text beyond ASCII allocates.
 
 import API
 import MailQueue
@@ -10,7 +10,7 @@ import SMTP
 /// Where the parts of a `MessageDetails` lie. One that is absent is empty.
 struct DetailSpans {
     var account = 0..<0, meta = 0..<0, tags = 0..<0
-    var author = 0..<0, givenSender = 0..<0, subject = 0..<0
+    var author = 0..<0, givenSender = 0..<0, subject = 0..<0, authorName = 0..<0
     var managedAccount: UInt64?
     var isTest = false
 
@@ -44,6 +44,7 @@ struct DetailSpans {
         switch tag {
         case MessageFact.author.rawValue: self.author = span
         case MessageFact.subject.rawValue: self.subject = span
+        case MessageFact.authorName.rawValue: self.authorName = span
         case MessageFact.tags.rawValue: self.tags = span
         case MessageFact.givenSender.rawValue: self.givenSender = span
         case MessageFact.managedAccount.rawValue:
@@ -69,11 +70,12 @@ struct SearchedTexts {
         self.original = records.original
         self.sender = records.sender
         self.details = records.detailSpans
-        guard !self.details.subject.isEmpty else { return }
+        guard !self.details.subject.isEmpty || !self.details.authorName.isEmpty else { return }
         if !filter.subjects.includes(isTest: self.details.isTest)
             || filter.isConfined && filter.account?.createdIndex != self.details.managedAccount
         {
             self.details.subject = 0..<0
+            self.details.authorName = 0..<0
         }
     }
 
@@ -85,6 +87,7 @@ struct SearchedTexts {
         self.details.author = self.append(event.message.author ?? "")
         self.details.givenSender = self.append(event.message.givenSender ?? "")
         self.details.subject = self.append(event.message.subject ?? "")
+        self.details.authorName = self.append(event.message.authorName ?? "")
         self.details.tags = self.append(event.message.tags.text)
         self.details.meta = self.append(event.message.meta)
     }
@@ -104,7 +107,7 @@ struct SearchedTexts {
 }
 
 /// Neither its case nor its Unicode form counts.
-struct SearchWord: Hashable {
+struct SearchWord: Hashable, Sendable {
     private let wanted: [UInt8]
     private let isASCII: Bool
     /// How `meta` would write `name=value`.
@@ -112,34 +115,59 @@ struct SearchWord: Hashable {
 
     init(_ text: some StringProtocol) {
         self.wanted = Self.folded(String(text))
-        self.isASCII = text.utf8.allSatisfy { $0 < 0x80 }
+        self.isASCII = self.wanted.allSatisfy { $0 < 0x80 }
         let pair = text.split(separator: "=")
         guard pair.count == 2, text.count(where: { $0 == "=" }) == 1 else { return }
         self.members = ["\"", ""].map { SearchWord("\"\(pair[0])\":\($0)\(pair[1])") }
     }
 
-    /// Quotes around words are left out.
+    /// Quotes around words are left out, and so is the star of `invoi*`.
     static func all(in text: some StringProtocol) -> [SearchWord] {
-        text.split { $0.isWhitespace || $0 == "\"" }.map { SearchWord($0) }
+        text.split { $0.isWhitespace || $0 == "\"" }.map {
+            SearchWord($0.count > 1 && $0.last == "*" ? $0.dropLast() : $0)
+        }
     }
 
-    /// Upper case, in which a final sigma is like any other.
+    /// Upper case, in which a final sigma is like any other. Marks that an editor sets, and the
+    /// Turkish capital I, become what a keyboard has.
     private static func folded(_ text: String) -> [UInt8] {
         let upper = text.uppercased()
-        return Array((Normalization.nfc(upper) ?? upper).utf8)
+        var bytes: [UInt8] = []
+        for scalar in (Normalization.nfc(upper) ?? upper).unicodeScalars {
+            switch scalar.value {
+            case 0x130: bytes.append(UInt8(ascii: "I"))
+            case 0x2010...0x2015: bytes.append(UInt8(ascii: "-"))
+            case 0x2018, 0x2019: bytes.append(UInt8(ascii: "'"))
+            case _: bytes += scalar.utf8
+            }
+        }
+        return bytes
     }
 
-    /// In an address it must begin a word, so that `dana` does not find `jordana@`.
+    /// Folding is slow. For a word in ASCII, only `ß`, `İ`, `ı` and those marks need it.
+    private func needsFolding(_ text: UnsafeRawBufferPointer) -> Bool {
+        var last: UInt8 = 0
+        for byte in text where byte >= 0x80 {
+            switch (last, byte) {
+            case (0xC3, 0x9F), (0xC4, 0xB0), (0xC4, 0xB1), (0xE2, 0x80): return true
+            case _: last = byte
+            }
+        }
+        return last != 0 && !self.isASCII
+    }
+
+    /// In an address or a name it must begin a word, so that `dana` does not find `jordana@`.
     func occurs(in texts: borrowing SearchedTexts) -> Bool {
         let (bytes, details) = (texts.bytes, texts.details)
         return self.occurs(in: bytes, details.subject) || self.occurs(in: bytes, details.tags)
             || self.occurs(in: bytes, details.meta)
+            || self.occurs(in: bytes, details.authorName, beginsWord: true)
             || self.members.contains { $0.occurs(in: bytes, details.meta) }
             || texts.hasAddress { self.occurs(in: bytes, $0, beginsWord: true) }
     }
 
     func occurs(in bytes: [UInt8], _ span: Range<Int>, beginsWord: Bool = false) -> Bool {
-        guard !self.isASCII, bytes[span].contains(where: { $0 >= 0x80 }) else {
+        guard bytes.withUnsafeBytes({ self.needsFolding($0.part(span)) }) else {
             return bytes.withUnsafeBytes { self.occurs(in: $0.part(span), beginsWord) }
         }
         return Self.folded(String(decoding: bytes[span], as: UTF8.self)).withUnsafeBytes {

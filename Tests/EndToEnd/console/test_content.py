@@ -16,7 +16,8 @@ from kit.system import LOOPBACK, wait_for
 DANA = "dana@reader.test"
 DOT = base64.b64decode("R0lGODlhAQABAIAAAC9v6wAAACwAAAAAAQABAAACAkQBADs=")
 FRAME = "document.querySelector('#content iframe')?.contentDocument"
-INVOICE = """<style>h1 { color: rgb(1, 2, 90) }</style><img src="cid:logo@ledger.test" width=40>
+INVOICE = """<style>h1 { color: rgb(1, 2, 90) } hr { background: url('cid:logo@ledger.test') }
+</style><img src="CID:Logo%40ledger%2Etest" width=40><hr>
 <h1>Your invoice</h1><p>Hello Dana, thank you for your order. You owe <b>42.00 €</b>.
 <p><a href="OUTSIDE/pay">Pay now</a><img src="OUTSIDE/open.gif" alt="">"""
 TRICKS = """<link rel=preconnect href=OUTSIDE><link rel=stylesheet href=OUTSIDE/a.css>
@@ -42,7 +43,8 @@ def send(rig: ConsoleRig, app: Application, subject: str, html: str) -> str:
     mail["Subject"] = subject
     mail.set_content(f"Hello Dana, pay at https://ledger.test/pay?id=1.\n{HOSTILE}")
     mail.add_alternative(html, subtype="html")
-    mail.add_attachment(DOT, "image", "gif", cid="<logo@ledger.test>", filename="logo.gif")
+    mail.add_attachment(DOT, "application", "octet-stream", cid="<logo@ledger.test>",
+                        filename="logo.gif")
     mail.add_attachment(b"<p>page", "text", "html", filename="../x.html")
     sent = app.request("/v1/messages", {"from": "billing@ledger.test", "to": [DANA],
                                         "message": mail.as_bytes().decode()}).id
@@ -104,6 +106,8 @@ def as_support(rig: ConsoleRig, invoice: str) -> None:
     wait_for("the logo", lambda: page.value(f"{FRAME}.images[0].naturalWidth"))
     rig.equal("its style", page.value(f"getComputedStyle({FRAME}.querySelector('h1')).color"),
               "rgb(1, 2, 90)")
+    rig.check("its background", "data:image" in page.value(
+        f"getComputedStyle({FRAME}.querySelector('hr')).backgroundImage"))
     page.check_looks("content-html")
     page.choose("Resend…")
     page.check_looks("content-resend")

@@ -49,6 +49,8 @@ def test_messages(rig: ConsoleRig) -> None:
     page.choose("Show the entry")
     page.shows("main table", FINE)
     mass_mail(rig, app)
+    rig.equal("errors, apart from the script of the mail, which the sandbox blocks",
+              [one for one in page.errors() if "frame is sandboxed" not in one], [])
 
 
 def mass_mail(rig: ConsoleRig, app: Application) -> None:

@@ -17,7 +17,7 @@ def test_record(rig: ConsoleRig) -> None:
     node, shop = rig.relay, rig.customer()
     node.request("/v1/accounts/shop", {"subjects": True}, method="PATCH")
     node.ask("account pause shop --reason 'unpaid bill'")
-    mail = {"from": "billing@shop.test", "return_path": "b-17@shop.test", "text": "Hi"}
+    mail = {"from": "Shop <billing@shop.test>", "return_path": "b-17@shop.test", "text": "Hi"}
     for subject in SUBJECTS:
         last = shop.request("/v1/messages", mail | {"to": [DANA], "subject": subject}).id
     shop.request("/v1/messages/batch", {"messages": [
@@ -27,7 +27,7 @@ def test_record(rig: ConsoleRig) -> None:
     refused = node.wait_for_event(event="refused")["id"]
 
     page = rig.open(f"messages?q={DANA}", "support")
-    page.shows("#found", HOSTILE_SHOWN, "billing@shop.test", "refused")
+    page.shows("#found", HOSTILE_SHOWN, "Shop <billing@shop.test>", "refused")
     page.check_looks("record-search")
     page.use("main [name=q]", Keys.END, " invoice", Keys.ENTER)
     page.lacks("#found", "refused")

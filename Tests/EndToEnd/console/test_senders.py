@@ -268,9 +268,11 @@ def developer(rig: ConsoleRig) -> None:
             case(rig, rig.open("senders", "manage", OWN, rig.api_url))
     for place, text in ((f"senders/account/{BAD}/keys", "sees only"), ("cluster", "may not see")):
         rig.open(place, "manage", OWN, rig.api_url).shows("main", text)
+    # For content, 404 is the answer that it is not kept.
     rig.equal("requests that are refused, or for the operator's files", [
         name for name, status in page.value(REQUESTS)
-        if status in (401, 403, 404) or "/operator/" in name], [])
+        if status in (401, 403) or "/operator/" in name
+        or (status == 404 and not name.endswith("/content"))], [])
     rig.open("senders/keys", "manage", OWN).shows("main", OWN, "yours")
     rig.open("", "send", OWN, rig.api_url).shows("#door", "role manage")
     rig.open("", "admin", None, rig.api_url).shows("#door", "only accounts' keys")

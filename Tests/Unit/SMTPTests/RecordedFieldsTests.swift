@@ -58,6 +58,16 @@ import Testing
         #expect(self.subject("=?utf-8?Q?\(String(repeating: "=C3=BC", count: 2000))?=") == cut)
     }
 
+    @Test(arguments: [
+        (#""Acme \"A\", Inc." "#, #"Acme "A", Inc."#), ("=?utf-8?Q?J=C3=B6rg?= ", "Jörg"),
+        ("", "none"), (String(repeating: "n", count: 101), String(repeating: "n", count: 97) + "…"),
+    ])
+    func `the name in From is kept where subjects are`(_ written: String, _ name: String) {
+        let header = Array("From: \(written)<b@x.example>".utf8)
+        #expect(self.facts(header)[text: .authorName] ?? "none" == name)
+        #expect(self.facts(header, keepingSubject: false)[text: .authorName] == nil)
+    }
+
     @Test func `no subject is kept unless it is wanted`() {
         #expect(self.facts(Array("Subject: Secret".utf8), keepingSubject: false).isEmpty)
     }

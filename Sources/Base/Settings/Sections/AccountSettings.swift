@@ -27,6 +27,10 @@ extension Settings {
         package var reports = Reports.mail
         package var suppressed = Suppressed.refuse
         package var complaints = Complaints.bulk
+        /// These three are nil where `History` decides.
+        package var subjects: Bool?
+        package var keepContent: Duration?
+        package var contentBytes: Int?
         package init() {}
 
         /// Where `networks` count. Accounts were for SMTP only before `ways_in` existed.
@@ -46,7 +50,7 @@ extension Catalogue {
         name: "account", isArray: true,
         text: "Clients that send as one customer or application. The first match wins. An account "
             + "does not permit relaying: that takes relay.allow or a sign-in.",
-        keys: accountKeys(Settings.Account()),
+        keys: accountKeys(Settings.Account()) + keepingKeys(Settings.Account()),
         synonyms: ["domains": "from", "senders": "from", "allow": "networks"])
 
     private static func accountKeys(_ initial: Settings.Account) -> [Key<Settings.Account>] {
@@ -102,6 +106,22 @@ extension Catalogue {
             Key(
                 "complaints", .choice, \.complaints, of: initial, effect: .reload,
                 "\"all\": a complaint about mail that is not bulk also stops its unmarked mail."),
+        ]
+    }
+
+    private static func keepingKeys(_ initial: Settings.Account) -> [Key<Settings.Account>] {
+        [
+            Key(
+                "subjects", .optional(.flag), \.subjects, of: initial, effect: .reload,
+                "Whether its subjects are recorded; \"\": as history.subjects."),
+            Key(
+                "keep_content", .optional(.duration(.zero ... .seconds(3650 * 86_400))),
+                \.keepContent, of: initial, effect: .reload,
+                "How long its content is kept; 0s: never; \"\": as history.keep_content."),
+            Key(
+                "content_size", .optional(.size(10_000...100_000_000_000_000)), \.contentBytes,
+                of: initial, effect: .reload,
+                "The size of its kept content; \"\": only history.content_size limits it."),
         ]
     }
 }

@@ -116,6 +116,7 @@ package struct AddressMessage: Document {
 /// `posthouse.erasure/1`.
 package struct ErasureDocument: Document {
     package var isFinished = false
+    package var isUnknown = false
     package var stillQueued: [AddressMessage] = []
     package var rules: [String] = []
     package var nodesBehind: [String] = []
@@ -125,6 +126,9 @@ package struct ErasureDocument: Document {
     package mutating func visitMembers(_ visitor: inout MemberVisitor) {
         visitor.visitSchema("posthouse.erasure/1")
         visitor.visit("finished", &self.isFinished, "False: it goes on in the background.")
+        visitor.visit(
+            "nothing_found", &self.isUnknown,
+            "This node had no mail, event, suppression entry or report of the address.")
         visitor.visit(
             "still_queued", &self.stillQueued,
             "Mail that stays for other recipients; at most \(AddressDocument.itemsMax).")

@@ -21,6 +21,8 @@ package struct EventDocument: Document {
     package var messageID: String?
     package var from: String?
     package var headerFrom: String?
+    package var fromName: String?
+    package var resendOf: String?
     package var originalFrom: String?
     package var subject: String?
     package var to: String?
@@ -71,6 +73,8 @@ package struct EventDocument: Document {
         visitor.visit("from", &self.from, "Empty for the null sender.")
         visitor.visitIfPresent("original_from", &self.originalFrom, "The sender before a rewrite.")
         visitor.visit("header_from", &self.headerFrom, "The address in the From field.")
+        visitor.visitIfPresent("from_name", &self.fromName, "The name in it; shown like `subject`.")
+        visitor.visitIfPresent("resend_of", &self.resendOf, "The message that it sends again.")
         visitor.visitIfPresent(
             "subject", &self.subject, "If it is [recorded](Events.md#subjects) and you may read it."
         )

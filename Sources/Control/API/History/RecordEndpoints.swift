@@ -21,6 +21,8 @@ package struct RecordDocument: Document {
     package var messageID: String?
     package var from: String?
     package var headerFrom: String?
+    package var fromName: String?
+    package var resendOf: String?
     package var subject: String?
     package var acceptedAt: String?
     package var size: Int?
@@ -40,6 +42,8 @@ package struct RecordDocument: Document {
         visitor.visit("message_id", &self.messageID)
         visitor.visit("from", &self.from, "The envelope's sender.")
         visitor.visit("header_from", &self.headerFrom, "The address in the From field.")
+        visitor.visitIfPresent("from_name", &self.fromName, "The name in it; shown like `subject`.")
+        visitor.visitIfPresent("resend_of", &self.resendOf, "The message that it sends again.")
         visitor.visitIfPresent(
             "subject", &self.subject, "If it is [recorded](Events.md#subjects) and you may read it."
         )

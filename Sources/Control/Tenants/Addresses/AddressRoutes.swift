@@ -98,6 +98,7 @@ extension AddressService {
         let level = try await self.node.read { queue, _ in queue.level }
         guard level >= FeatureLevel.erasure else { throw NodeError.notFinalized }
         var answer = ErasureDocument()
+        answer.isUnknown = await self.isUnknown(person)
         answer.rules = try await self.rules(for: person)
         answer.stillQueued = try await self.queued(for: person, limit: AddressDocument.itemsMax) {
             $0.others > 0
@@ -120,6 +121,20 @@ extension AddressService {
         }
         answer.nodesBehind = await self.node.waitUntilPeersApply()
         return answer
+    }
+
+    /// A mistyped address must not look like a request that is done. The slowest search is last.
+    private func isUnknown(_ person: Person) async -> Bool {
+        do {
+            guard try await self.stops(for: person).isEmpty,
+                try await self.events(of: person, limit: 1).isEmpty,
+                try await self.queued(for: person, limit: 1).isEmpty,
+                try await self.keptReports(about: person).isEmpty
+            else { return false }
+            return try await self.kept(for: person, limit: 1).isEmpty
+        } catch {
+            return false  // a search that fails must not hold up the erasure
+        }
     }
 
     private func isFinished(_ request: ErasureRequest) async throws -> Bool {

@@ -63,9 +63,22 @@ package final class AddressService: Sendable {
         return Array(found.prefix(limit))
     }
 
+    /// With resends to other recipients, which have the same text. They come first, since only
+    /// their originals lead to them.
     func kept(for person: Person, limit: Int) async throws -> [QueueID] {
-        try await self.rows(KeptMessage.self, limit: limit) { person.isParty(to: $0.envelope) }
-            .map(\.row.id)
+        var resends: [String: [QueueID]] = [:]
+        var found = try await self.rows(KeptMessage.self, limit: limit) { row in
+            let envelope = row.envelope
+            if person.isParty(to: envelope) { return true }
+            if let id = envelope.facts[text: .resendOf] { resends[id, default: []].append(row.id) }
+            return false
+        }.map(\.row.id)
+        var copies = found
+        while !copies.isEmpty {
+            copies = copies.flatMap { resends.removeValue(forKey: $0.text) ?? [] }
+            found = copies + found
+        }
+        return Array(found.prefix(limit))
     }
 
     /// The newest first.

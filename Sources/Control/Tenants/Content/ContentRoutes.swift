@@ -20,7 +20,7 @@ extension RouteList<ContentService> {
             }
         }
         routes.add(API.clearKept) { service, call, _ in
-            if call.rules.isDev { try await service.awaitDueMail() }
+            if call.rules.isDev { try await service.dropWaitingMail(for: call) }
             var answer = ClearedDocument()
             answer.messages = try await service.clear()
             await call.audit("kept content deleted", ["messages": "\(answer.messages)"])

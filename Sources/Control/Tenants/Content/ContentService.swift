@@ -100,25 +100,24 @@ struct BodyPieces: Sendable {
 package final class ContentService: Sendable {
     let node: NodeAccess
     let messages: MessageService
-    private let usualTime: Mutex<Duration>
+    private let policies: Mutex<ContentPolicies>
     /// By account. Reading a large message keeps a core busy.
     let turns = KeyedLock()
 
     package init(_ node: NodeAccess, _ settings: Settings, messages: MessageService) {
         self.node = node
         self.messages = messages
-        self.usualTime = Mutex(settings.history.keepContent)
+        self.policies = Mutex(ContentPolicies(settings))
     }
 
     package func use(_ settings: Settings) {
-        self.usualTime.withLock { $0 = settings.history.keepContent }
+        self.policies.withLock { $0 = ContentPolicies(settings) }
     }
 
     /// From then on it counts as absent, although its row may stay for another minute.
     func end(of message: ReadableMessage) -> QueueTime {
-        let policy = ContentPolicy(
-            of: message.account, row: self.messages.accounts.row(message.account.name),
-            usual: self.usualTime.withLock { $0 })
+        let row = self.messages.accounts.row(message.account.name)
+        let policy = self.policies.withLock { $0.policy(of: message.account, row: row) }
         return message.row.keptAt + policy.time
     }
 

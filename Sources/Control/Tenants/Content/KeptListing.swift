@@ -21,6 +21,8 @@ extension ContentService {
     private struct Run {
         let prefix: RowKey
         var rows: ArraySlice<KeptMessage> = []
+        /// Its mail in the queue, which `posthouse dev` lists too. The newest is last.
+        var queued: [KeptMessage] = []
         /// Where its next page begins; nil at its end.
         var after: RowKey?
         var first: ReadableMessage?
@@ -37,6 +39,23 @@ extension ContentService {
         }
     }
 
+    /// Scheduled and deferred mail would turn up in the next test.
+    func dropWaitingMail(for call: Call) async throws(NodeError) {
+        try await self.awaitDueMail()
+        let name = await call.caller.name
+        try await self.messages.history.queue.drop(QueueFilter(), reason: "cleared", by: name)
+        try await self.awaitDueMail()
+    }
+
+    private func queuedMail() async throws(NodeError) -> [KeptMessage] {
+        let all = try await self.node.read { queue, _ in
+            queue.list(QueueFilter(), limit: Self.examinedMax).messages.compactMap {
+                queue.unfinished($0.queueID)?.message
+            }
+        }
+        return all.filter { $0.envelope.facts.has(.keepsContent) }.sorted { $0.id < $1.id }
+    }
+
     func list(_ query: KeptQuery, for call: Call) async throws -> KeptListDocument {
         let account = try call.account(named: query.account)?.lowercased()
         let cursor = try (query.after ?? "").split(separator: ".").map { text in
@@ -47,7 +66,9 @@ extension ContentService {
         }
         if self.node.isClustered { _ = await self.node.tryReadBarrier() }
         let now = try await self.node.read { _, now in now }
-        var runs = try await self.runs(after: cursor)
+        // The queue comes first, so that mail which leaves it meanwhile is not missed.
+        let queued = call.rules.isDev ? try await self.queuedMail() : []
+        var runs = try await self.runs(after: cursor, with: queued)
         var list = KeptListDocument()
         for _ in 0..<Self.examinedMax where list.messages.count < query.limit ?? 50 {
             let heads = runs.enumerated().compactMap { index, run in run.first.map { (index, $0) } }
@@ -70,21 +91,27 @@ extension ContentService {
         return list
     }
 
-    private func runs(after cursor: [QueueID]) async throws -> [Run] {
-        var runs: [Run] = []
+    private func runs(after cursor: [QueueID], with queued: [KeptMessage]) async throws -> [Run] {
+        var sessions = Set(queued.map(\.id.session))
         var after: RowKey?
         repeat {
             let page = try await self.node.tables.page(
                 KeptMessage.self, after: after, limit: Self.pageRows)
             after = page.next
             guard let session = page.rows.first?.row.id.session else { continue }
-            var run = Run(prefix: RowKey(number: ~session.raw))
-            run.examined = cursor.first { $0.session == session }
-            run.after = KeptMessage.key(run.examined ?? QueueID(session: session, sequence: .max))
-            try await self.advance(&run, reading: 1)
-            runs.append(run)
+            sessions.insert(session)
             after = KeptMessage.key(QueueID(session: session, sequence: 0))
         } while after != nil
+        var runs: [Run] = []
+        for session in sessions.sorted(by: { $0.raw > $1.raw }) {
+            var run = Run(prefix: RowKey(number: ~session.raw))
+            run.examined = cursor.first { $0.session == session }
+            let end = run.examined ?? QueueID(session: session, sequence: .max)
+            run.after = KeptMessage.key(end)
+            run.queued = queued.filter { $0.id.session == session && $0.id < end }
+            try await self.advance(&run, reading: 1)
+            runs.append(run)
+        }
         return runs
     }
 
@@ -96,7 +123,11 @@ extension ContentService {
             run.rows = page.rows.prefix(limit).map(\.row)[...]
             run.after = page.rows.count > limit ? run.rows.last?.key : page.next
         }
-        run.first = run.rows.popFirst().map { ReadableMessage($0) }
+        let (kept, queued) = (run.rows.first?.id.sequence ?? 0, run.queued.last?.id.sequence ?? 0)
+        if kept == queued { _ = run.queued.popLast() }
+        run.first = (queued > kept ? run.queued.popLast() : run.rows.popFirst()).map {
+            ReadableMessage($0)
+        }
     }
 
     /// Returns how many messages it has deleted.

@@ -4,8 +4,10 @@
 // See       Docs/Reference/Applications.md#kept-content.
 
 import API
+import Cluster
 import HTTPServer
 import HTTPTypes
+import History
 import Logging
 import MailPolicy
 import MailQueue
@@ -53,10 +55,13 @@ extension ContentService {
         if let obstacle = original.obstacleToResending {
             throw APIError(.conflict, "\(id.text) cannot be sent again: \(obstacle)")
         }
+        let recipients = try original.recipients(among: asked)
+        try await self.refuseDropped(recipients, of: original, for: call)
         var mail = Injection(
-            sender: original.envelope.sender, recipients: try original.recipients(among: asked),
+            sender: original.envelope.sender, recipients: recipients,
             content: Self.renewed(try await self.wholeBody(of: original, for: call)))
         mail.original = original.envelope.facts
+        mail.original?[text: .resendOf] = id.text
         // No header field has a line end, so this cannot use up a key of the account's programs.
         mail.key = try call.headers[named: "Idempotency-Key"].map { try Injection.key($0) + "\n" }
         mail.keyOwner = original.account.managedName
@@ -76,6 +81,22 @@ extension ContentService {
             await call.audit("message sent again", facts)
         }
         return receipt.document(of: mail)
+    }
+
+    /// Somebody has decided that this mail must not arrive. Only who may drop mail may undo that.
+    private func refuseDropped(
+        _ recipients: [String], of message: ReadableMessage, for call: Call
+    ) async throws {
+        guard self.node.history != nil, await !call.has(.operateAccount) else { return }
+        let id = message.row.id
+        let found = try await self.messages.history.trace(id.text, since: nil, limit: 1)
+        let drops = found.trace.messages.joined().filter { $0.id == id && $0.kind == .dropped }
+        let indexes = Set(drops.map(\.details.recipient))
+        let dropped = message.named.enumerated().compactMap { indexes.contains($0) ? $1 : nil }
+        guard let address = recipients.first(where: Set(dropped).contains) else { return }
+        throw APIError(
+            .forbidden,
+            "the mail for \(address) was dropped; only a role that may drop mail can resend it")
     }
 
     private func wholeBody(of message: ReadableMessage, for call: Call) async throws -> ByteBuffer {

@@ -50,6 +50,7 @@ extension HistoryService {
             var document: EventDocument? =
                 if let own { self.document(of: event, for: own) } else { EventDocument(event) }
             document?.subject = event.subject(for: subjects)
+            document?.fromName = event.authorName(for: subjects)
             return document
         }
     }

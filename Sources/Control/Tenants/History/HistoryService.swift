@@ -47,7 +47,8 @@ package final class HistoryService: Sendable {
     let keys: APIKeyDirectory
     let queue: any TenantQueue  // `any`: Operations is beside this target
     let searchLock = KeyedLock()
-    let keepsSubjects = Atomic(false)
+    /// `stated` is by the name of an `[[account]]`, in lower case.
+    let keepsSubjects = Mutex((usual: false, stated: [String: Bool]()))
 
     package init(
         _ node: NodeAccess, accounts: ManagedAccounts, keys: APIKeyDirectory, queue: any TenantQueue

@@ -76,6 +76,8 @@ extension RecordDocument {
         self.from = event.from
         self.headerFrom = event.headerFrom
         self.subject = event.subject
+        self.fromName = event.fromName
+        self.resendOf = event.resendOf
         self.acceptedAt = event.acceptedAt
         self.size = event.size
         self.account = event.account

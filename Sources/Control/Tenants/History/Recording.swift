@@ -20,11 +20,13 @@ extension HistoryService {
     }
 
     package func use(_ settings: Settings) {
-        self.keepsSubjects.store(settings.history.subjects, ordering: .relaxed)
+        var stated: [String: Bool] = [:]
+        for account in settings.accounts { stated[account.name.lowercased()] = account.subjects }
+        self.keepsSubjects.withLock { $0 = (settings.history.subjects, stated) }
     }
 
     func recordsSubjects(of account: AccountID?) -> Bool {
         account.flatMap { self.accounts.row($0.name)?.options.keepsSubjects }
-            ?? self.keepsSubjects.load(ordering: .relaxed)
+            ?? self.keepsSubjects.withLock { $0.stated[account?.name ?? ""] ?? $0.usual }
     }
 }

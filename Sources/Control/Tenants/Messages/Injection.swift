@@ -84,6 +84,7 @@ package struct Injection: Equatable, Sendable {
         if let original {
             for tag in [
                 MessageFact.meta, .tags, .list, .sesList, .stream, .expiresIn, .statedReturnPath,
+                .resendOf,
             ] {
                 envelope.facts[bytes: tag] = original[bytes: tag]
             }

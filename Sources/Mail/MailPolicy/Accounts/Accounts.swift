@@ -114,6 +114,8 @@ package final class Account: Sendable {
         options.reportsAsEvents = settings.reports == .events
         options.skipsSuppressed = settings.suppressed == .skip
         options.complaintsStopAll = settings.complaints == .all
+        options.keepsSubjects = settings.subjects
+        options.keepContent = settings.keepContent
         options.carry(in: &facts)
         self.options = options
         self.facts = facts

@@ -26,6 +26,7 @@ final class KeptSweeper {
         var owners: [UInt64: KeptUsage]
         /// Nil unless this node leads, and has the cluster's settings.
         var settings: Settings.History?
+        var policies: ContentPolicies?
         var messagesMax: Int
         var accounts: ResidentRows<ManagedAccount>
         var checkpoint: UInt64
@@ -33,9 +34,10 @@ final class KeptSweeper {
         var now: QueueTime
 
         func policy(_ account: AccountID) -> ContentPolicy {
-            guard let settings else { return ContentPolicy(time: .seconds(Int32.max)) }
-            return ContentPolicy(
-                of: account, row: self.accounts[RowKey(account.name)], usual: settings.keepContent)
+            guard self.settings != nil, let policies else {
+                return ContentPolicy(time: .seconds(Int32.max))
+            }
+            return policies.policy(of: account, row: self.accounts[RowKey(account.name)])
         }
     }
 
@@ -73,6 +75,7 @@ final class KeptSweeper {
         return Look(
             total: total, owners: node.context.machine.queue.keptByOwner,
             settings: decides ? node.history.knownSettings : nil,
+            policies: node.history.contentPolicies,
             messagesMax: node.context.machine.queue.keptMessagesMax(memoryBudget: budget),
             accounts: node.context.machine.queue.tables.rows(ManagedAccount.self, at: .zero),
             checkpoint: node.checkpoints.index, applied: node.context.machine.applied.index,

@@ -32,6 +32,7 @@ final class NodeHistory: @unchecked Sendable {
     private(set) var thread: HistoryThread?
     private var lowWaterBytes = 0
     private var settings = Settings.History()
+    private(set) var contentPolicies: ContentPolicies?
     private var knowsLimits = false
     private var status = HistoryStatus()
     private var fetcher = GapFetcher(random: 0)
@@ -48,7 +49,7 @@ final class NodeHistory: @unchecked Sendable {
     }
 
     func open(_ settings: Settings, _ files: any FileSystem) {
-        self.settings = settings.history
+        self.use(settings)
         guard settings.history.enabled else { return }
         self.lowWaterBytes = self.context.storage.lowWaterBytes
         self.fetcher = GapFetcher(random: Secrets.randomWord())
@@ -67,8 +68,9 @@ final class NodeHistory: @unchecked Sendable {
     /// Blocks; see `HistoryThread.close`.
     func close() { self.thread?.close() }
 
-    func use(_ settings: Settings.History) {
-        self.settings = settings
+    func use(_ settings: Settings) {
+        self.settings = settings.history
+        self.contentPolicies = ContentPolicies(settings)
         self.thread?.run { [limits] in $0.limits = limits }
     }
 
@@ -80,7 +82,7 @@ final class NodeHistory: @unchecked Sendable {
         let mark = self.context.storage.lowWaterBytes
         guard knows != self.knowsLimits || mark != self.lowWaterBytes else { return }
         (self.knowsLimits, self.lowWaterBytes) = (knows, mark)
-        self.use(self.settings)
+        self.thread?.run { [limits] in $0.limits = limits }
     }
 
     /// Nil until they are known to be the cluster's.

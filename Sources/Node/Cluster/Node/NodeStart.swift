@@ -200,7 +200,7 @@ extension RunningNode {
             $0.use(file)
             $0.mesh?.enrollment?.settings = settings
             $0.useQuota(settings.relay)
-            $0.history.use(settings.history)
+            $0.history.use(settings)
             $0.mesh?.reloadCertificates()
         }
         self.node.shared.connectionsPerDestination.store(

@@ -78,8 +78,11 @@ struct AddressErase: APICommand {
                     done.nodesBehind.map { [$0] }
                 ),
             ]
-            return
-                "\(state) The text leaves the disks within history.scrub_within, a day at most.\n"
+            let summary =
+                done.isUnknown
+                ? "Nothing was found for \(Human.safe(self.person.address)). Check its spelling.\n"
+                : "\(state) The text leaves the disks within history.scrub_within, a day at most.\n"
+            return summary
                 + rest.filter { !$0.table.rows.isEmpty }.map { "\n" + $0.text }.joined()
         }
     }

@@ -109,10 +109,12 @@ package struct TraceCommand: CLICommand {
         let events = (message["events"]?.asList ?? []).map(EventLine.init)
         guard let first = events.first else { return "" }
         let id = first["id"] ?? "-"
-        let head = [
+        let head: [String?] = [
             id, EventLine(json: message)["cell"].map { "in \($0)" },
             first["from"].map { "from <\($0)>" },
             first["header_from"].flatMap { $0 == first["from"] ? nil : "From: \($0)" },
+            first["from_name"].map { "(\($0))" },
+            first["resend_of"].map { "resend of \($0)" },
             first["size"].flatMap { UInt64($0) }.map(Human.bytes),
             first["message_id"].map { "Message-ID \($0)" },
             EventDocument(reading: first.json).tags.map {

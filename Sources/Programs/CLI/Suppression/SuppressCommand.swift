@@ -183,7 +183,7 @@ struct SuppressRemove: APICommand {
             return Human.safe("; remove \(address) \(ways.joined(separator: " or "))", limit: 600)
         }
         guard self.owner.list == nil, self.owner.account == nil else { return "" }
-        return "; to undo an unsubscribe or a complaint, add --account NAME or --list NAME"
+        return "; an account's entry needs --account NAME, and an unsubscribe --list NAME"
     }
 }
 

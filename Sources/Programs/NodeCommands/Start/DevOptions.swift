@@ -104,7 +104,8 @@ package struct DevOptions: ParsableArguments {
         tls = "may"
 
         [[route]]
-        domains = ["*"]
+        # A local name that a route has stays as the client wrote it.
+        domains = ["localhost", "localhost.localdomain", "*.localhost", "*"]
         via = "discard"
 
         [dkim]

@@ -77,7 +77,9 @@ extension AdmissionService {
         var envelope = Envelope(
             sender: Self.cut(given.sender),
             recipients: refused.map { Recipient(address: Self.cut($0.address)) }, user: given.user)
-        for fact in [MessageFact.messageID, .author, .subject, .tags, .meta, .list, .stream] {
+        for fact in [
+            MessageFact.messageID, .author, .authorName, .subject, .tags, .meta, .list, .stream,
+        ] {
             envelope.facts[bytes: fact] = given.facts[bytes: fact]
         }
         policy.annotate(&envelope, of: principal, limit: nil)

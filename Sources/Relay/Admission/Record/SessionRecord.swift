@@ -34,6 +34,7 @@ extension AdmissionSession {
     func noteHeader(_ header: ByteBuffer, in envelope: inout Envelope) {
         self.recorded.begin(keepingSubject: self.policy.keepsSubjects(of: self.principal))
         header.withUnsafeReadableBytes { self.recorded.scan($0) }
+        envelope.facts[bytes: .authorName] = nil
         self.noteFields(in: &envelope.facts, sender: envelope.sender, addedFrom: nil)
     }
 

@@ -121,16 +121,17 @@ extension Envelope {
     private static let trustedBit: UInt8 = 128
     private static let waiverBit: UInt8 = 64
     private static let factsBit: UInt8 = 32
+    private static let recordFacts: [MessageFact] = [
+        .author, .subject, .givenSender, .authorName, .resendOf, .senderAfterErasure,
+    ]
 
     /// The envelope without the fields that `level` cannot encode; nil if it has none of them.
     func reduced(to level: UInt8) -> Envelope? {
         if level < FeatureLevel.messageRecord,
-            self.facts.has(.author) || self.facts.has(.subject) || self.facts.has(.givenSender)
+            Self.recordFacts.contains(where: { self.facts.has($0) })
         {
             var envelope = self
-            envelope.facts[text: .author] = nil
-            envelope.facts[text: .subject] = nil
-            envelope.facts[text: .givenSender] = nil
+            for fact in Self.recordFacts { envelope.facts[bytes: fact] = nil }
             return envelope.reduced(to: level) ?? envelope
         }
         if level < FeatureLevel.streams,

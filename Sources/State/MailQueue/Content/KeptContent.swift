@@ -95,17 +95,3 @@ extension MailQueue {
         return min(max(0, room) / each, KeptMessage.table.rowsMax / 5 * 4)
     }
 }
-
-extension ContentPolicy {
-    /// Nothing is kept of an account that is deleted.
-    ///
-    /// - Parameters:
-    ///   - row: the managed account that has this name now.
-    ///   - usual: `history.keep_content`.
-    package init(of account: AccountID, row: ManagedAccount?, usual: Duration) {
-        self.init(time: account.isManaged ? .zero : usual)
-        guard let row, row.life == .active, row.id == account else { return }
-        self.time = row.options.keepContent ?? usual
-        self.bytes = Int(clamping: row.options.keepContentBytes ?? .max)
-    }
-}

@@ -62,7 +62,7 @@ package struct Person: Hashable, Sendable {
     }
 
     /// Overwrites the address, and keeps the length.
-    func masked(_ text: [UInt8]) -> [UInt8] {
+    package func masked(_ text: [UInt8]) -> [UInt8] {
         var text = text
         for range in text.map(Syntax.lower).ranges(of: Suppression.name(self.address)) {
             for index in range { text[index] = UInt8(ascii: "x") }

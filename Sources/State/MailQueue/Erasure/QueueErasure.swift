@@ -95,6 +95,11 @@ extension MailQueue {
         // An attempt that is under way must cause no report either.
         for index in own { envelope.recipients[index].notify = .never }
         envelope.facts[bytes: .keepsContent] = nil
+        if person.hasSent(envelope) {
+            let shown = envelope.facts[text: .senderAfterErasure] ?? envelope.sender
+            let isSender = person.has(shown) || person.has(envelope.facts[text: .givenSender] ?? "")
+            envelope.facts[text: .senderAfterErasure] = isSender ? Person.placeholder : shown
+        }
         self.rewrite(slot, with: envelope)
         let isInLeasedReport = self.removeReportLines(of: person, from: slot)
         let pending = own.filter { self.messages[slot].status($0) == .pending }

@@ -33,8 +33,10 @@ package struct MessageDetails: Hashable, Sendable {
     /// See `MessageFact.author`.
     package var author: String?
     package var givenSender: String?
-    /// Only for those who may read content.
+    package var resendOf: String?
+    /// These two are only for those who may read content.
     package var subject: String?
+    package var authorName: String?
     /// Nil if its sender has set no time.
     package var timing: Timing?
     package var tags = MessageTags()
@@ -71,6 +73,23 @@ package struct MessageDetails: Hashable, Sendable {
         self.read(try Facts<MessageFact>(from: &reader))
     }
 
+    /// What stays when the person who sent the message is erased.
+    package var withoutSender: MessageDetails {
+        var bare = MessageDetails()
+        bare.acceptedAt = self.acceptedAt
+        bare.bytes = self.bytes
+        bare.recipients = self.recipients
+        bare.isReport = self.isReport
+        bare.account = self.account
+        bare.list = self.list
+        bare.sesList = self.sesList
+        bare.streamMark = self.streamMark
+        bare.simulation = self.simulation
+        bare.roles = self.roles
+        bare.carriedOptions = self.carriedOptions
+        return bare
+    }
+
     /// Takes the facts that end a record.
     mutating func read(_ facts: Facts<MessageFact>) {
         if let index = facts[number: .managedAccount] {
@@ -80,6 +99,8 @@ package struct MessageDetails: Hashable, Sendable {
         self.author = facts[text: .author]
         self.givenSender = facts[text: .givenSender]
         self.subject = facts[text: .subject]
+        self.authorName = facts[text: .authorName]
+        self.resendOf = facts[text: .resendOf]
         self.roles = RecipientRoles(in: facts)
         self.list = facts[text: .list] ?? ""
         self.sesList = facts[text: .sesList]
@@ -259,7 +280,7 @@ package struct EventRecorder {
         self.records.u8(EventRecord.message)
         row.queueID.encode(into: &self.records)
         self.records.copy(spans.messageID, of: row.blob)
-        self.records.copy(spans.sender, of: row.blob)
+        self.records.copy(spans.senderAfterErasure ?? spans.sender, of: row.blob)
         self.scratch.bytes.removeAll(keepingCapacity: true)
         self.scratch.varint(spans.acceptedAt)
         self.scratch.varint(spans.originalBytes)
@@ -274,6 +295,10 @@ package struct EventRecorder {
             self.scratch.varint(spans.shownBytes)
             try spans.copyShown(of: row.blob, to: &self.scratch)
         }
+        if spans.senderAfterErasure != nil {
+            var reader = ByteReader(self.scratch.bytes)
+            self.scratch.bytes = try MessageDetails(from: &reader).withoutSender.bytesOfRecord
+        }
         self.records.blob(self.scratch.bytes)
     }
 }
@@ -285,6 +310,7 @@ extension StaticPart {
         var acceptedAt: UInt64
         var sender = 0..<0, user = 0..<0, receivedFrom = 0..<0
         var messageID = 0..<0, account = 0..<0, pool = 0..<0, meta = 0..<0
+        var senderAfterErasure: Range<Int>?
         /// The encoded size of the further facts that events show. They end `MessageDetails`.
         var shownBytes = 0
         private var facts = 0..<0
@@ -314,6 +340,7 @@ extension StaticPart {
                 || tag == MessageFact.stream.rawValue || tag == MessageFact.accountOptions.rawValue
                 || tag == MessageFact.author.rawValue || tag == MessageFact.subject.rawValue
                 || tag == MessageFact.givenSender.rawValue || tag == MessageFact.sesList.rawValue
+                || tag == MessageFact.authorName.rawValue || tag == MessageFact.resendOf.rawValue
                 || tag == MessageFact.list.rawValue || tag == MessageFact.simulation.rawValue
                 || tag == MessageFact.tags.rawValue || tag == MessageFact.managedAccount.rawValue
         }
@@ -345,6 +372,9 @@ extension StaticPart {
                     if tag == MessageFact.account.rawValue { self.account = span }
                     if tag == MessageFact.pool.rawValue { self.pool = span }
                     if tag == MessageFact.meta.rawValue { self.meta = span }
+                    if tag == MessageFact.senderAfterErasure.rawValue {
+                        self.senderAfterErasure = span
+                    }
                     if tag == MessageFact.managedAccount.rawValue { self.isManaged = true }
                     let size = span.upperBound - start
                     if tag == MessageFact.recipientRoles.rawValue { rolesBytes += size }

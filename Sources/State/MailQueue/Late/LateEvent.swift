@@ -116,6 +116,8 @@ extension MessageDetails {
         facts[text: .givenSender] = self.givenSender
         facts[text: .subject] = self.subject
         facts[text: .sesList] = self.sesList
+        facts[text: .authorName] = self.authorName
+        facts[text: .resendOf] = self.resendOf
         facts.encode(into: &writer)
         return writer.bytes
     }

@@ -120,6 +120,8 @@ extension MailQueue {
             self.endOnAccount(slot, .dropped(by: by), &collector, from: .none, &effects)
         }
         self.settle(&collector, from: .none, &effects)
+        // Nobody may resend what its sender has taken back.
+        self.dropKept(queueID)
         return .cancelled
     }
 

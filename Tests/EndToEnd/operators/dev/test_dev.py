@@ -2,6 +2,7 @@
 
 import smtplib
 import subprocess
+import time
 
 from kit.application import Application
 from kit.node import toml
@@ -27,7 +28,18 @@ def test_catching(rig: DevRig) -> None:
     listed = node.get("/v1/messages")["messages"]
     rig.equal("the mail, at once", [one["subject"] for one in listed], ["Hi", *["Your code"] * 2])
     rig.check("its content", "4711" in node.request(f"/v1/messages/{listed[1]['id']}/raw").text)
+    local = rig.caught("root@localhost")
+    rig.equal("local names", (local["from"], local["to"]),
+              ("webmaster@localhost", ["jo@far.test", "root@localhost"]))
+    tomorrow = time.strftime("%FT%TZ", time.gmtime(time.time() + 86_400))
+    ids = [node.request("/v1/messages", mail | more).id for more in ({"send_at": tomorrow}, {}) * 2]
+    page = node.get("/v1/messages?limit=3")
+    pages = page["messages"] + node.get(f"/v1/messages?after={page['next']}")["messages"]
+    rig.equal("with the mail that waits", [one["id"] for one in pages],
+              ids[::-1] + [one["id"] for one in listed])
     node.request("/v1/messages", method="DELETE")
+    rig.equal("the queue after clearing", node.get("/v1/queue")["messages"], [])
+    rig.equal("clearing nothing", node.request("/v1/messages", method="DELETE").status, 200)
     rig.equal("the mail after clearing", node.get("/v1/messages")["messages"], [])
     for name, event in (("bounced", "returned"), ("complained",) * 2, ("deferred", "delivered")):
         node.send(to := f"{name}@simulator.posthouse.test")
@@ -51,7 +63,7 @@ def test_nothing_leaves(rig: DevRig) -> None:
     node.kill()
     rig.dev("--data", str(node.data))
     node.ask("account resume shop")
-    rig.caught("a@far.test")
+    node.wait_for_event(id=sent, event="delivered")
     again = node.request(f"/v1/messages/{sent}/resend", {}).id
     for one in (sent, again):
         event = node.wait_for_event(id=one, event="delivered")

@@ -38,6 +38,25 @@ def test_time_and_size(rig: ContentRig) -> None:
     node.wait_for_metric("kept_messages", 1)
 
 
+def test_account_of_the_settings(rig: ContentRig) -> None:
+    node = rig.relay
+    node.settings["history"] = {}
+    node.settings["account"] = [{"name": "filed", "networks": ["127.0.0.1"], "subjects": True,
+                                 "keep_content": "1d", "content_size": "10KB"}]
+    rig.start()
+    first = rig.keep(b"Subject: Filed\r\n\r\nHi\r\n")
+    rig.equal("its subject", node.get(f"/v1/messages/{first}")["subject"], "Filed")
+    # The account has only mail that comes by SMTP.
+    node.wait_for_event(id=node.inject(DISCARDED).id, event="delivered")
+    rig.equal("only its content", listed(node), [first])
+    *_, last = [node.send(DISCARDED) for _ in range(50)]
+    wait_for("its size limit", lambda: first not in (ids := listed(node)) and last in ids)
+    node.settings["account"][0]["keep_content"] = "0s"
+    node.settings["history"] = {"keep_content": "1d"}
+    node.reload()
+    wait_for("its new time", lambda: not listed(node))
+
+
 @pytest.mark.slow
 def test_lost_disks(rig: ContentRig) -> None:
     """Two of three disks are lost, one after the other."""

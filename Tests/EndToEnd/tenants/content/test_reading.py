@@ -2,6 +2,7 @@
 
 import email
 import json
+import time
 
 import pytest
 
@@ -40,6 +41,19 @@ def test_parts(rig: ContentRig) -> None:
     rig.equal("message cat", node.command("message", "cat", sent, "--part", str(page["part"])),
               "<script>alert(1)</script>")
     rig.check("message list", sent in node.command("message", "list", "--subject", "MÄRZ"))
+
+
+def test_text_in_pieces(rig: ContentRig) -> None:
+    rig.start()
+    parts = (b"text/plain; charset=latin1\r\n\r\nf\xfcr", b"image/png\r\n\r\nPNG",
+             "text/plain; charset=utf-8\r\n\r\nMärz".encode(),
+             'text/html\r\n\r\n<meta charset="windows-1251">Привет'.encode("cp1251"))
+    body = b"".join(b"--b\r\nContent-Type: %s\r\n" % part for part in parts) + b"--b--\r\n"
+    for kind, text, attached in ((b"mixed", ["für", "März"], 1), (b"alternative", ["für"], 2)):
+        sent = rig.keep(b"Content-Type: multipart/%s; boundary=b\r\n\r\n%s" % (kind, body))
+        shown = rig.relay.get(f"/v1/messages/{sent}/content")
+        rig.equal("the text", (shown["text"].split(), len(shown["attachments"])), (text, attached))
+        rig.check("the charset of the HTML", "Привет" in shown["html"], shown["html"])
 
 
 @pytest.mark.parametrize("lines", [1, pytest.param(640, marks=pytest.mark.long)])
@@ -116,6 +130,10 @@ def test_resend(rig: ContentRig) -> None:
     event = node.wait_for_event(id=again, event="delivered")
     rig.equal("the new message", [event[name] for name in ("account", "to", "tags", "meta")],
               ["shop", fine, {"invoice": "7"}, {"order": 1}])
+    rig.equal("its original", event["resend_of"], sent)
+    early = send(shop, fine, send_at=time.strftime("%FT%TZ", time.gmtime(time.time() + 86_400)))
+    node.request(f"/v1/messages/{early}", method="DELETE")
+    rig.refused(node.request(f"/v1/messages/{early}/resend", {}), 404, "not kept")
     old, new = (email.message_from_bytes(download(node, f"{one}/raw")[0]) for one in (sent, again))
     rig.equal("its content", (sorted(new.keys()), new.get_payload()),
               (sorted(old.keys()), old.get_payload()))

@@ -112,6 +112,33 @@ def test_three_nodes(rig: ErasureRig) -> None:
               {mail.body})
 
 
+def test_events_of_others(rig: ErasureRig) -> None:
+    """No shared reply, resent copy or later event of her own mail names her."""
+    node, slow = rig.relay, "slow@far.test"
+    rig.host.script = lambda stage, _: f"250 2.0.0 <{DANA}> saved" if stage == "dot" else None
+    rig.expect_mail(DANA, OTHER)
+    rig.start()
+    shared = node.send(DANA, OTHER)
+    node.wait_for_event(id=shared, to=OTHER, event="delivered")
+    rig.wait_until_empty()
+    rig.host.script = lambda *_: None
+    again = node.request(f"/v1/messages/{shared}/resend", {"to": [OTHER]}).id
+    node.wait_for_event(id=again, event="delivered")
+    node.command("queue", "hold", "--to", slow, "--for", "1h", "--yes")
+    hers = [node.send(slow, header=f"From: D. Quixley <{DANA}>\r\nSubject: Quixley", sender=sender)
+            for sender in (DANA, OTHER)]
+    rig.check("a typing error", "Nothing was found" in node.command(
+        "address", "erase", "dana@far.test", "--yes"))
+    rig.check("her address", not node.ask(f"address erase {DANA} --yes")["nothing_found"])
+    wait_for("the erasure", lambda: kinds(node) == ["queued", "audit"])
+    node.ask("queue drop --all --yes")
+    rig.equal("the senders", [node.wait_for_event(id=one, event="dropped")["from"] for one in hers],
+              ["erased@erased.invalid", OTHER])
+    events = json.dumps(node.events()).lower()
+    rig.check("no trace in the events", "saved" in events and "quixley" not in events, events)
+    rig.equal("what is left", (kinds(node), node.get("/v1/messages")["messages"]), (["audit"], []))
+
+
 def test_kill_in_the_midst(rig: ErasureRig) -> None:
     """An attempt under way keeps the erasure from ending before the kill."""
     asked, released = threading.Event(), threading.Event()

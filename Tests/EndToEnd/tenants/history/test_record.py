@@ -93,12 +93,27 @@ def test_finding(rig: HistoryRig) -> None:
         rig.check("no override", "\u202e" not in node.command("trace", "odd@far.test", "-o", form))
 
 
+def test_words_as_typed(rig: HistoryRig) -> None:
+    node = rig.relay
+    start(rig)
+    rig.expect_mail(DANA)
+    subject = Header("You\u2019re in: Straße 5\u20137, İPTAL", "utf-8").encode()
+    sent = node.send(DANA, header=f"From: =?utf-8?Q?M=C3=BCller?= Books <{SHOP}>\r\n"
+                                  f"Subject: {subject}")
+    rig.equal("the name", node.wait_for_event(id=sent, event="delivered")["from_name"],
+              "Müller Books")
+    for text in ("you're", "STRASSE", "straße", "5-7", "iptal", f"{DANA} stra*", "müller books"):
+        rig.equal(f"the search for {text}", [one["id"] for one in found(node, q=text)], [sent])
+    rig.equal("a name is no subject", found(node, subject="books"), [])
+
+
 def test_subject_is_content(rig: HistoryRig) -> None:
     node, hook = rig.relay, rig.add_webhook()
     node.require_token()
     shop = start(rig)
     tester = Application(node, "shop", "manage", "--test")
-    sent = shop.request("/v1/messages", mail("busy@far.test", subject="Diagnosis")).id
+    sent = shop.request("/v1/messages", mail("busy@far.test", subject="Diagnosis")
+                        | {"from": f"Diagnosis Clinic <{SHOP}>"}).id
     tried = tester.request("/v1/messages", mail(DANA, subject="Rehearsal")).id
     deferred = node.wait_for_event(id=sent, event="deferred")
     tokens = {role: node.request("/v1/keys", {"name": role, "role": role}).json["token"]
@@ -112,7 +127,7 @@ def test_subject_is_content(rig: HistoryRig) -> None:
                 text = request(node.admin, f"/v1/{path}", None, headers | form).text
                 rig.equal(f"{who} in {path}", ("busy@" in text, "Diagnosis" in text),
                           (who != "rival", may))
-        for query in ("q=diagnosis", "q=busy@far.test%20diag", "subject=diag"):
+        for query in ("q=diagnosis", "q=clinic", "q=busy@far.test%20diag", "subject=diag"):
             answer = request(node.admin, f"/v1/search?{query}", None, headers)
             rig.equal(f"{who} with {query}", ("busy@" in answer.text, answer.status),
                       (may, 403 if (who, query) == ("read", "subject=diag") else 200))

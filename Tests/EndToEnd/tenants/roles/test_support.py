@@ -26,6 +26,7 @@ def test_a_ticket(rig: RoleRig) -> None:
     wait_for("the read in the audit log", lambda: sent in node.command("audit", "--by", "anna"))
     for cause, address in (("bounce", to), ("complaint", "angry@far.test")):
         shop.request("/v1/suppressions/add", {"addresses": [address], "cause": cause})
+    rig.check("a hint at the owner", "--account" in node.run("suppress", "remove", to).stderr)
     for members, status in (({"addresses": ["angry@far.test"]}, 403), ({"since_ms": 10**6}, 403),
                             ({"addresses": [to]}, 200)):
         answer = anna.call("POST", "/v1/suppressions/remove", members | {"account": "shop"})
@@ -38,6 +39,18 @@ def test_a_ticket(rig: RoleRig) -> None:
     rig.equal("the staff, as the shop sees it", (client["user"], client["ip"]), ("operator", None))
     raw = shop.request(f"/v1/messages/{again}/raw").text
     rig.check("no staff in the header", "Invoice" in raw and LOOPBACK not in raw, raw)
+
+
+def test_dropped_mail(rig: RoleRig) -> None:
+    rig.start()
+    node, shop, to = rig.relay, rig.customer("shop"), rig.recipient()
+    node.command("queue", "hold", "--to", to, "--for", "1h", "--yes")
+    sent = send(shop, to)
+    node.command("queue", "drop", "--id", sent, "--yes")
+    node.wait_for_event(id=sent, event="dropped")
+    path = f"/v1/messages/{sent}/resend"
+    rig.refused(Key(node, "anna", "support").call("POST", path, {}), 403, "was dropped")
+    rig.equal("an operator", Key(node, "otto", "operate").call("POST", path, {}).status, 202)
 
 
 def test_who_decides_what_is_kept(rig: RoleRig) -> None:

@@ -1,6 +1,6 @@
 // The kept messages, the newest first, as they come.
 
-import { may, request } from "../core/api.js";
+import { may, request, session } from "../core/api.js";
 import { dialog } from "../core/dialog.js";
 import { fill, h, update } from "../core/dom.js";
 import { bytes, count, counted, time } from "../core/format.js";
@@ -21,7 +21,8 @@ const COLUMNS = [
 /** @param {import("../core/view.js").View} view */
 async function clear(view) {
   const answer = await dialog({ title: "Delete all kept content?", verb: "Delete all", danger: true,
-    body: h("p", "That of all accounts goes, whatever this list shows. Queued mail and the history stay."),
+    body: h("p", "That of all accounts goes, whatever this list shows. ",
+      session.caller.dev ? "Queued mail goes too. The history stays." : "Queued mail and the history stay."),
     command: "posthouse message clear", act: () => request("DELETE", "/v1/messages") });
   if (!answer) return;
   toast(`Deleted ${counted(answer.messages, "message")}`);

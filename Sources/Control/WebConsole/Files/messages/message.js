@@ -6,7 +6,7 @@ import { bytes, count, sentence, shellWord, time } from "../core/format.js";
 import { card, copyButton, copyable, empty, facts, heading, link, stateBadge } from "../core/parts.js";
 import { url } from "../core/view.js";
 import { contentAlone, contentCard } from "./content.js";
-import { gapNotice, sender } from "./shared.js";
+import { author, gapNotice, sender } from "./shared.js";
 import { timeline, verdict } from "./story.js";
 import { reasonText, verbButtons } from "./verbs.js";
 
@@ -49,12 +49,13 @@ function factsCard(about) {
   /** @param {import("../core/api.js").Query} query @param {import("../core/dom.js").Child} text */
   const search = (query, text) => link(url(["messages"], query), text);
   const from = (/** @type {string} */ address) => address ? search({ from: address }, address) : sender(address);
-  const author = about.header_from ?? about.from;
+  const written = about.header_from ?? about.from;
   const tags = Object.entries(about.tags ?? {}).map(pair => pair.filter(Boolean).join("="));
   return card({ title: "Message", id: "facts" }, facts([
     ["To", about.to && search({ q: about.to }, about.to)], ["Written as", about.original_to],
-    ["From", from(author)], ["Envelope from", about.from !== author && from(about.from)],
+    ["From", from(written)], ["Envelope from", about.from !== written && from(about.from)],
     ["Before rewrite", about.original_from],
+    ["Resend of", about.resend_of && link(url(["messages", about.resend_of]), about.resend_of)],
     ["Accepted", about.accepted_at && time(about.accepted_at)],
     ["Scheduled for", about.send_at && time(about.send_at)], ["Expires", about.expires_at && time(about.expires_at)],
     ["Size", about.size && bytes(about.size)],
@@ -138,7 +139,7 @@ export async function showMessage(view, id) {
     const isAlone = about.recipients === 1;
     update(head, heading(about.to ?? id, { above: ABOVE,
       below: [about.subject && h("b.subject.clipped", { id: "subject", dir: "auto" }, about.subject),
-        "From ", h("span", sender(about.header_from ?? about.from)),
+        "From ", h("span", author(about)),
         !isAlone && waiting && may("operate_account") && ". The buttons act on this recipient only."],
       actions: waiting && verbButtons(VERBS[waiting.cause] ?? VERBS[waiting.state] ?? ["hold", "bounce", "drop"],
         isAlone ? { id: about.id } : { id: about.id, to: about.to }, done => {

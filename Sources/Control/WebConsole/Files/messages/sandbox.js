@@ -9,15 +9,34 @@ import { counted } from "../core/format.js";
 const REMOVED = "script, link, meta, base, iframe, frame, frameset, object, embed, template, video, audio, source, track, set, animate";
 const ADDRESSES = ["href", "xlink:href", "src", "srcset", "background", "poster", "action", "formaction", "ping", "autofocus"];
 const LINKS_MAX = 200;
+const BACKGROUNDS_MAX = 20;
 const HEIGHT = { least: 120, most: 1200 };
 
 /**
- * @param {Document} parsed @param {any[]} attachments
+ * RFC 2392. Mail programs ignore the case.
+ * @param {string} text
+ */
+const folded = text => text.replace(/%([0-7][\da-f])/gi, (_, code) => String.fromCharCode(parseInt(code, 16))).toLowerCase();
+
+/**
+ * The parts that `cid:` can name. A browser tells a picture's format from its bytes.
+ * @param {any[]} attachments
+ */
+const picturesOf = attachments => new Map(attachments.filter(one => one.content).map(one => [folded(`cid:${one.content_id}`),
+  `data:${/^image\/[\w.+-]+$/.test(one.content_type) ? one.content_type : "image/png"};base64,${one.content}`]));
+
+/** @param {string} html @param {Map<string, string>} pictures */
+function withBackgrounds(html, pictures) {
+  let left = BACKGROUNDS_MAX;
+  return html.replace(/(url\(['"]?)(cid:[^'"()\s]+)/gi, (all, start, name) =>
+    left-- > 0 ? start + (pictures.get(folded(name)) ?? name) : all);
+}
+
+/**
+ * @param {Document} parsed @param {Map<string, string>} pictures
  * @returns {{links: Map<string, string>, blocked: number}} each link has its text
  */
-function disarm(parsed, attachments) {
-  const pictures = new Map(attachments.filter(one => one.content && /^image\/[\w.+-]+$/.test(one.content_type))
-    .map(one => [`cid:${one.content_id}`, `data:${one.content_type};base64,${one.content}`]));
+function disarm(parsed, pictures) {
   // Named elements hide the members of their form and their document, so we take the prototypes'.
   const all = (/** @type {string} */ selector) => Document.prototype.querySelectorAll.call(parsed, selector);
   const { getAttributeNames, removeAttribute } = Element.prototype;
@@ -36,7 +55,7 @@ function disarm(parsed, attachments) {
     }
   }
   for (const { one, source } of sources) {
-    const own = /^data:image\//i.test(source) ? source : pictures.get(source.replace(/%40/g, "@"));
+    const own = /^data:image\//i.test(source) ? source : pictures.get(folded(source));
     if (own) one.setAttribute("src", own);
     else blocked += 1;
   }
@@ -48,6 +67,7 @@ export const outsideLink = target => h("a", { href: target, target: "_blank", re
 
 /** @param {string} html @param {any[]} attachments */
 export function sandbox(html, attachments) {
+  const pictures = picturesOf(attachments);
   const notes = h("div.stack");
   const frame = /** @type {HTMLIFrameElement} */ (h("iframe",
     { sandbox: "allow-same-origin", src: "messages/sandbox.html", title: "The message's HTML" }));
@@ -56,8 +76,8 @@ export function sandbox(html, attachments) {
     if (!page?.defaultView) return void fill(notes, h("p.quiet", "The browser has refused the frame for the HTML."));
     const { documentElement: root, head, body } = page;
     // The nodes are moved as they are. Written out and read again, they might become others.
-    const parsed = new page.defaultView.DOMParser().parseFromString(html, "text/html");
-    const { links, blocked } = disarm(parsed, attachments);
+    const parsed = new page.defaultView.DOMParser().parseFromString(withBackgrounds(html, pictures), "text/html");
+    const { links, blocked } = disarm(parsed, pictures);
     const part = (/** @type {string} */ name) => Document.prototype.querySelector.call(parsed, name);
     head.append(...part("head")?.children ?? []);
     body.replaceWith(part("body") ?? "");

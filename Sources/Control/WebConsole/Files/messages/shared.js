@@ -47,6 +47,10 @@ export const including = (known, value) =>
 /** @param {string | null} from */
 export const sender = from => from === "" ? h("span.quiet", "<> (a report)") : from;
 
+/** @param {any} mail an event, or a message of the queue */
+export const author = mail => mail.from_name
+  ? [h("bdi", mail.from_name), ` <${mail.header_from}>`] : sender(mail.header_from ?? mail.from);
+
 /**
  * A list's column for what a message is: its subject, the From that its reader sees, and its tags.
  * @param {any[]} rows
@@ -55,10 +59,10 @@ export const sender = from => from === "" ? h("span.quiet", "<> (a report)") : f
 export const mailColumn = (rows, mail) => ({
   title: rows.some(row => mail(row).subject) ? "Message" : "From", kind: "sender",
   cell: (/** @type {any} */ row) => {
-    const { subject, header_from: author, from, tags } = mail(row);
+    const { subject, tags } = mail(row);
     const labels = Object.entries(tags ?? {}).map(pair => pair.filter(Boolean).join("=")).join(", ");
     return [subject && h("span.clipped.subject", { dir: "auto" }, subject),
-      h(subject ? "small.quiet.clipped.from" : "span.from", sender(author ?? from)),
+      h(subject ? "small.quiet.clipped.from" : "span.from", author(mail(row))),
       labels && h("small.quiet.clipped", labels)];
   } });
 

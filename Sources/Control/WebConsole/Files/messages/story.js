@@ -40,7 +40,7 @@ const SUPPRESSIONS = {
  */
 const ENDS = {
   delivered: ["Delivered: the next hop accepted the message.",
-    "If the reader cannot find it, have them look in the spam folder, or give this reply to their administrator."],
+    "If the reader cannot find it, have them look in the spam folder, or give the Message-ID and this reply to their administrator."],
   returned: ["Hard bounce: the message was refused for good."],
   refused: ["Posthouse refused the message, so it was never queued.",
     "If the client has sent it again since, that is another message."],
@@ -102,7 +102,8 @@ export function verdict(events, waiting) {
   // A report or a duplicate may follow, and a late bounce may precede the final event.
   const last = newest(events, event => event.event in ENDS && !event.final) ?? newest(events, event => event.final);
   if (!last) return notice("plain", h("h2", "The message is not in the queue, and this node lacks its last event."));
-  const [title, advice] = ENDS[last.event] ?? [`The message has ended as ${last.event}.`];
+  const [title, advice] = last.test && last.event === "delivered" ? ["The delivery was simulated."]
+    : ENDS[last.event] ?? [`The message has ended as ${last.event}.`];
   const isSuppressed = last.event === "suppressed";
   return notice(stateTone(last.event),
     h("h2", last.event === "returned" && last.actor ? "The message was returned to its sender by hand." : title),

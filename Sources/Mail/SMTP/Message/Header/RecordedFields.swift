@@ -1,7 +1,7 @@
 // RecordedFields.swift - takes From and Subject out of a message that streams in, for its events.
 //
 // Takes     the content from its first byte, in pieces of any size.
-// Hot path  stops after the last field that is wanted. From costs no allocation.
+// Hot path  stops after the last field that is wanted. From's address costs no allocation.
 
 package import Primitives
 
@@ -11,6 +11,7 @@ package struct RecordedFields {
         package static let subjectBytes = 300
         /// The part of the field that is decoded.
         static let rawSubjectBytes = 2048
+        package static let nameBytes = 100
         static let addressBytes = 320
     }
 
@@ -23,6 +24,7 @@ package struct RecordedFields {
     private var name: UInt64 = 0
     private var awaitsFrom = false
     private var awaitsSubject = false
+    private var keepsName = false
     /// A From that is longer is not recorded.
     private var from = InlineArray<768, UInt8>(repeating: 0)
     private var fromBytes = 0
@@ -37,6 +39,7 @@ package struct RecordedFields {
         self.field = .other
         self.awaitsFrom = true
         self.awaitsSubject = keepingSubject
+        self.keepsName = keepingSubject
         self.fromBytes = 0
         if self.hasSubject { self.subject.removeAll(keepingCapacity: true) }
         self.hasSubject = false
@@ -112,39 +115,53 @@ package struct RecordedFields {
         self.take(value)
     }
 
-    /// Sets the facts `author` and `subject`, as far as the message has them.
+    /// Sets the facts `author`, `authorName` and `subject`, as far as the message has them.
     package mutating func put(into facts: inout Facts<MessageFact>, sender: String) {
-        if self.hasSubject { self.putSubject(into: &facts) }
+        if self.hasSubject {
+            Self.put(self.subject, as: .subject, most: Limit.subjectBytes, into: &facts)
+        }
         let count = self.fromBytes
+        let keepsName = self.keepsName
         var sender = sender
         withUnsafeBytes(of: &self.from) { room in
             guard count <= room.count else { return }
             var mailboxes = Mailboxes(room.part(0..<count), isAuthor: true)
-            guard let span = mailboxes.next()?.address,
+            guard let mailbox = mailboxes.next(), case let span = mailbox.address,
                 (1...Limit.addressBytes).contains(span.count)
             else { return }
             let isSender = sender.withUTF8 { room.part(span).order(.init($0)) == 0 }
             facts.set(.author, bytes: room.part(isSender ? 0..<0 : span))
+            if keepsName { Self.putName(room.part(mailbox.name), into: &facts) }
         }
     }
 
-    private func putSubject(into facts: inout Facts<MessageFact>) {
+    private static func putName(
+        _ words: UnsafeRawBufferPointer, into facts: inout Facts<MessageFact>
+    ) {
+        let name = AddressField.unquoted(words)
+        guard !name.allSatisfy(Syntax.isBlank) else { return }
+        Self.put(name, as: .authorName, most: Limit.nameBytes, into: &facts)
+    }
+
+    private static func put(
+        _ value: [UInt8], as fact: MessageFact, most: Int, into facts: inout Facts<MessageFact>
+    ) {
         let isPlain =
-            self.subject.count <= Limit.subjectBytes
-            && self.subject.allSatisfy { $0 >= 0x20 && $0 < 0x7F && $0 != UInt8(ascii: "=") }
+            value.count <= most
+            && value.allSatisfy { $0 >= 0x20 && $0 < 0x7F && $0 != UInt8(ascii: "=") }
         if isPlain {
-            return self.subject[...].trimmed.withUnsafeBytes { facts.set(.subject, bytes: $0) }
+            return value[...].trimmed.withUnsafeBytes { facts.set(fact, bytes: $0) }
         }
-        var raw = self.subject
+        var raw = value
         let isCut = raw.count == Limit.rawSubjectBytes
         // Half a character would make all of it count as another charset.
         if isCut { Self.cut(&raw, to: raw.count - 1) }
         var text = HeaderText.decoded(raw).utf8.map { $0 < 0x20 || $0 == 0x7F ? 0x20 : $0 }
-        if isCut || text.count > Limit.subjectBytes {
-            Self.cut(&text, to: Limit.subjectBytes - "…".utf8.count)
+        if isCut || text.count > most {
+            Self.cut(&text, to: most - "…".utf8.count)
             text += "…".utf8
         }
-        facts[bytes: .subject] = text
+        facts[bytes: fact] = text
     }
 
     /// Cuts between two characters of UTF-8.

@@ -16,6 +16,8 @@ package struct MessageOutline: Sendable {
         package static let attachments = 1000
         /// Of all pictures that the HTML can refer to.
         package static let pictureBytes = 2 << 20
+        /// A later part does not continue the text or the HTML.
+        static let joinedParts = 100
         /// Characters of a part's name, type or id.
         static let labelLength = 255
     }
@@ -33,10 +35,26 @@ package struct MessageOutline: Sendable {
         package fileprivate(set) var byteCount = 0
         /// The start of a text, or a whole picture. Otherwise empty.
         package fileprivate(set) var content: [UInt8] = []
+        /// The text of the parts that this one continues.
+        fileprivate var earlier = ""
 
         package var isCut: Bool { self.content.count < self.byteCount }
-        package var text: String { Charset.text(self.content, from: self.charset) }
+        package var text: String {
+            self.earlier + Charset.text(self.content, from: self.meantCharset)
+        }
         package var fileName: String { PartName.file(self.name, number: self.number, self.type) }
+
+        /// HTML may state its charset only in a `meta` element.
+        private var meantCharset: String {
+            guard self.type == "text/html",
+                ["", "us-ascii", "unknown-8bit"].contains(self.charset),
+                String(validating: self.content, as: UTF8.self) == nil,
+                case let start = self.content.prefix(1024).map(Syntax.lower),
+                let label = start.firstRange(of: "charset=".utf8)
+            else { return self.charset }
+            let name = start[label.upperBound...].split { "\"' ;/>".utf8.contains($0) }.first
+            return String(decoding: name ?? [], as: UTF8.self)
+        }
     }
 
     package struct Found: Sendable {
@@ -85,6 +103,8 @@ extension MessageOutline {
         var room = 0
         var headerRoom = Limit.headerBytes
         var pictureRoom = Limit.pictureBytes
+        /// For the current part and those around it, by depth: whether it is multipart/mixed.
+        var isMixed: [Int: Bool] = [:]
 
         mutating func take(_ event: MIMEReader.Event, of part: MIMEReader.Part) {
             switch event {
@@ -141,13 +161,21 @@ extension MessageOutline {
             let isAttached =
                 name != nil || disposition.lazy.map(Syntax.lower).starts(with: "attachment".utf8)
             self.room = Limit.textBytes
-            if !isAttached, type == "text/plain", self.found.text == nil {
-                self.role = .text
-            } else if !isAttached, type == "text/html", self.found.html == nil {
-                self.role = .html
+            self.isMixed[part.depth] = part.type == "multipart/mixed"
+            let last = type == "text/html" ? self.found.html : self.found.text
+            // A picture may interrupt the text, and a mailing list adds its footer as a part.
+            let continues =
+                self.isMixed[part.depth - 1] == true && part.number <= Limit.joinedParts
+                && last?.isCut == false
+            if !isAttached, ["text/plain", "text/html"].contains(type), last == nil || continues {
+                let earlier = last.map { $0.text + "\r\n" } ?? ""
+                self.role = type == "text/html" ? .html : .text
+                self.room = max(0, self.room - earlier.utf8.count)
+                self.current?.earlier = earlier
             } else {
                 self.role = .attachment
-                self.room = id != nil && type.hasPrefix("image/") ? self.pictureRoom : 0
+                let isPicture = type.hasPrefix("image/") || type == "application/octet-stream"
+                self.room = id != nil && isPicture ? self.pictureRoom : 0
             }
         }
 
