@@ -56,7 +56,7 @@ package enum MetricCatalogue {
             labels: "account: the 10 with the most"),
         entry(
             "account_quota_used_ratio", .gauge,
-            "Fraction of an account's quota in use. At 1, its new mail is refused.",
+            "Fraction of an account's quota in use. Bulk mail is refused from 0.9, all at 1.",
             labels: "account: the 10 highest, from 0.1 on", alert: "> 0.8"),
         entry(
             "account_bad_mailbox_ratio", .gauge,

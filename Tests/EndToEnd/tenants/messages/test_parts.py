@@ -200,7 +200,7 @@ def test_tags(rig: Rig) -> None:
     ids = [relay.inject(to, tags=form).id for form in forms]
     ids.append(relay.request(
         f"/v1/messages?return_path={SENDER}&to={to}&tag=kind%3Da%3D%C3%BC&tag=new&list=News"
-        "&expires_in=1h", message()).id)
+        "&expires_in=1h", message([b"From: sender@client.test"])).id)
     relay.inject(other, tags={"kind": "b"})
     relay.inject(other)
     for queue_id in ids:
