@@ -8,7 +8,7 @@ import pytest
 
 from kit.http_client import request
 from kit.rig import Rig
-from kit.system import Failure, wait_for
+from kit.system import Failure, run, wait_for
 
 SHOWN = 10
 
@@ -25,14 +25,17 @@ def named(rig: Rig) -> dict[str, set[str]]:
 def check_series(rig: Rig, total: int) -> None:
     node = rig.relay
     rig.start()
+    run(rig.folder, "openssl", "genrsa", "-out", "dkim.pem", "2048")
+    dkim_key = (rig.folder / "dkim.pem").read_text()
 
     def use(number: int) -> None:
         """The account is paused, so that its one message stays, and fills a part of its quota."""
         name = f"customer-{number:05}"
         node.request("/v1/accounts", {"name": name, "max_queued_messages": 2 if number else 1})
         node.request(f"/v1/accounts/{name}/pause", {})
-        key = node.request(
-            "/v1/keys", {"name": name, "role": "send", "account": name, "test": True}).json
+        node.request("/v1/domains", {"domain": f"{name}.test", "account": name, "verified": True,
+                                     "selector": "s", "private_key": dkim_key})
+        key = node.request("/v1/keys", {"name": name, "role": "send", "account": name}).json
         mail = {"from": f"app@{name}.test", "to": ["x@far.test"], "text": "Hi."}
         answer = request(node.admin, "/v1/messages", mail,
                          {"Authorization": f"Bearer {key['token']}"})
