@@ -10,7 +10,7 @@ from kit.messages import STRANGER
 from kit.next_host import Mail
 from kit.node import Node
 from kit.smtp_client import Client
-from kit.system import LOOPBACK, wait_for
+from kit.system import LOOPBACK, Failure, wait_for
 from tenants.feedback.marks_rig import MarksRig, link
 from tenants.reports.report_rig import bounce, report
 
@@ -43,6 +43,19 @@ class ListRig(MarksRig):
         self.post(app, *readers, list="news")
         self.wait_until_empty()
         return self.host.arrivals[count:]
+
+    def wait_while_sending(self) -> None:
+        """Until the queue is empty, however long that takes, unless it stalls."""
+        def total() -> int | None:
+            return self.relay.get("/v1/queue?limit=1").get("total")
+
+        try:
+            while (left := total()) != 0:
+                wait_for("progress", lambda: total() != left)
+        except Failure:
+            self.figures.append(str(self.relay.get("/v1/queue?limit=10")))
+            self.figures.append(str(self.relay.get("/v1/cluster")))
+            raise
 
     def bring(self, content: bytes, about: Mail) -> None:
         def attempt() -> bool:
@@ -118,7 +131,7 @@ def test_expiry(rig: ListRig) -> None:
     rig.check("an end", entry["expires"] > entry["since"], entry)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_three_issues(rig: ListRig) -> None:
     """During each issue, a provider refuses everybody, a node is killed, and readers leave."""
     dice = random.Random(1)
@@ -148,8 +161,7 @@ def test_three_issues(rig: ListRig) -> None:
             else:
                 wait_for("the complaint", lambda mail=mail: rig.complain(mail).code == 250)
             confirmed[to] = time.monotonic()
-        while (left := rig.relay.get("/v1/queue?limit=1").get("total")) != 0:
-            wait_for("progress", lambda: rig.relay.get("/v1/queue?limit=1").get("total") != left)
+        rig.wait_while_sending()
         for mail in rig.host.arrivals[count:]:
             rig.check("no mail for those who had left", mail.recipients[0] not in earlier)
             if mail.recipients[0] in late:
