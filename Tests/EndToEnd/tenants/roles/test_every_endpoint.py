@@ -12,31 +12,34 @@ from tenants.roles.role_rig import Key, RoleRig
 # They hold no account's data.
 OPEN = "getLiveness getReadiness headLiveness headReadiness getOpenAPI showCaller".split()
 # For support, and for a platform within one of its accounts.
-BOTH = """
-    listEvents traceMessages searchMail showStats listQueue showMessage getMessageContent
-    summarizeQueue listDomains showDomain listWebhooks showWebhook listWebhookAttempts
-    listSuppressions removeSuppressions getMessage listKeptMessages showContent getRawMessage
-    getMessagePart resendMessage""".split()
+BOTH = [
+    "listEvents", "traceMessages", "searchMail", "showStats", "listQueue", "showMessage",
+    "getMessageContent", "summarizeQueue", "listDomains", "showDomain", "listWebhooks",
+    "showWebhook", "listWebhookAttempts", "listSuppressions", "removeSuppressions", "getMessage",
+    "listKeptMessages", "showContent", "getRawMessage", "getMessagePart", "resendMessage"]
 # Only for support without an account.
 SUPPORT = "listReports showReport showAddress".split()
 # Only for a platform, within one of its accounts.
-PLATFORM = """
-    sendMessage sendBatch sendFromCommand cancelMessage showOwnAccount holdMail releaseMail
-    retryMail bounceMail dropMail addDomain verifyDomain rotateDomain removeDomain createKey
-    listKeys revokeKey addSuppressions createWebhook updateWebhook deleteWebhook rotateWebhook
-    testWebhook replayWebhook skipWebhookEvent""".split()
+PLATFORM = [
+    "sendMessage", "sendBatch", "sendFromCommand", "cancelMessage", "showOwnAccount", "holdMail",
+    "releaseMail", "retryMail", "bounceMail", "dropMail", "addDomain", "verifyDomain",
+    "rotateDomain", "removeDomain", "createKey", "listKeys", "revokeKey", "addSuppressions",
+    "createWebhook", "updateWebhook", "deleteWebhook", "rotateWebhook", "testWebhook",
+    "replayWebhook", "skipWebhookEvent"]
 # Only for a platform, about its accounts themselves.
-ACCOUNTS = """
-    listAccounts createAccount showAccount updateAccount pauseAccount resumeAccount deleteAccount
-    listPlatforms""".split()
-NEITHER = """
-    getMetrics listAnnotations listRules cancelRule listSites explainSite resumeSite checkRoute
-    updatePlatform dropReports rotateFeedbackSecret listUsers putUser removeUser getCluster
-    listProblems runChecks createJoinToken revokeJoinTokens showConfig showEffectiveConfig
-    listConfigVersions compareConfigVersions exportConfig applyConfig rollBackConfig adoptConfig
-    listAudit getBackup dropDelivered getSeal exportSealKeys importSealKeys rotateSealKey
-    resetSealKey drainNode undrainNode removeNode transferLeader promoteNode demoteNode
-    finalizeUpgrade clearKeptMessages eraseAddress""".split()
+ACCOUNTS = [
+    "listAccounts", "createAccount", "showAccount", "updateAccount", "pauseAccount",
+    "resumeAccount", "deleteAccount", "listPlatforms"]
+NEITHER = [
+    "getMetrics", "listAnnotations", "listRules", "cancelRule", "listSites", "explainSite",
+    "resumeSite", "checkRoute", "updatePlatform", "dropReports", "rotateFeedbackSecret",
+    "listUsers", "putUser", "removeUser", "getCluster", "listProblems", "runChecks",
+    "createJoinToken", "revokeJoinTokens", "showConfig", "showEffectiveConfig",
+    "listConfigVersions", "compareConfigVersions", "exportConfig", "applyConfig", "rollBackConfig",
+    "adoptConfig", "listAudit", "getBackup", "dropDelivered", "getSeal", "exportSealKeys",
+    "importSealKeys", "rotateSealKey", "resetSealKey", "drainNode", "undrainNode", "removeNode",
+    "transferLeader", "promoteNode", "demoteNode", "finalizeUpgrade", "clearKeptMessages",
+    "eraseAddress"]
 
 
 class World:
