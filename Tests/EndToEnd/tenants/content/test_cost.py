@@ -51,7 +51,7 @@ def test_memory_cost(rig: ContentRig) -> None:
     """After a start, when no caches and unsaved rows are counted."""
     node, sizes = rig.relay, []
     node.settings["history"]["enabled"] = False
-    node.settings["log"] = {"level": "notice"}
+    node.settings["node"]["log"] = "notice"
     begin(rig, 200)
     for bursts in (10, 30):
         for _ in range(bursts):
