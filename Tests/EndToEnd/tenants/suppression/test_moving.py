@@ -40,8 +40,9 @@ def test_export(rig: MarksRig) -> None:
     rig.equal("rows, and the erased address", (len(rows), "erased@" in text), (9, False))
     rig.check("the expiry", "2099-01-01T12:00:00.000Z,yes" in text, text)
     rig.equal("formulas", [cell for row in rows for cell in row if cell[:1] in set("=+-@")], [])
-    rig.equal("the listing",
-              table(rig, "list", "--account", "old", "-o", "csv"), text)
+    listing = table(rig, "list", "--account", "old", "-o", "csv")
+    rig.equal("the listing, which has a fingerprint in place of the key",
+              re.sub(r"@\w{16}\.erased", "@", listing), re.sub(r"@\w{32}\.erased", "@", text))
     for form in (text, json.dumps(node.ask("suppress list --account old"))):
         batch = imported(rig, form, "--account", "shop")
         rig.equal("read back", table(rig, "export", "--account", "shop"), text)
