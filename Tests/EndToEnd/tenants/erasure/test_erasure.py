@@ -115,6 +115,8 @@ def test_three_nodes(rig: ErasureRig) -> None:
 def test_events_of_others(rig: ErasureRig) -> None:
     """No shared reply, resent copy or later event of her own mail names her."""
     node, slow = rig.relay, "slow@far.test"
+    # With a return path for each recipient, they would share no transaction.
+    del node.settings["feedback"]
     rig.host.script = lambda stage, _: f"250 2.0.0 <{DANA}> saved" if stage == "dot" else None
     rig.expect_mail(DANA, OTHER)
     rig.start()
