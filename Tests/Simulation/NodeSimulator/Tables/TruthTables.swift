@@ -11,6 +11,10 @@ import Spool
 import Tables
 
 struct TableTruth {
+    /// The model has no rows that `apply` counts: statistics, and providers' results and outages.
+    /// Comparing the nodes' states covers those.
+    static let counted: Set<UInt8> = [59, 60, 61, 62, 120, 121]
+
     var model = TableModel()
     /// What the commands of earlier levels have stored; nil once it should be in the tables.
     var legacy: TableModel? = TableModel()
@@ -33,11 +37,18 @@ extension Truth {
     }
 
     private func check(_ batch: TableBatch, _ result: CommandResult, in entry: EntryStamp) {
-        if !self.tables.proposed.contains(batch) { self.checkSweep(batch, at: entry.time) }
+        let isOwn = !self.tables.proposed.contains(batch)
+        if isOwn { self.checkSweep(batch, at: entry.time) }
+        let known = batch.changes.filter {
+            !isOwn || !TableTruth.counted.contains($0.table)
+                || self.tables.model.row($0.table, $0.key) != nil
+        }
         let expected = self.tables.model.apply(batch, in: entry)
-        self.check(13, result == .tables(expected), "a batch gives \(result), not \(expected)")
+        self.check(
+            13, result == .tables(expected) || known.count < batch.changes.count,
+            "a batch gives \(result), not \(expected)")
         self.count(.batches)
-        for change in batch.changes { self.compare(change.table, change.key, in: entry) }
+        for change in known { self.compare(change.table, change.key, in: entry) }
     }
 
     /// The leader removes only what has expired or may be evicted. ZoneDrill checks the zones.
@@ -127,8 +138,7 @@ extension Truth {
             key.hasPrefix(reading.prefix) && reading.after.map { $0 < key } != false
                 && reading.upTo.map { key <= $0 } != false
         }
-        // The model has no rows that `apply` counts. Comparing the nodes' states covers those.
-        let isCounted = (59...62).contains(reading.table.id)
+        let isCounted = TableTruth.counted.contains(reading.table.id)
         var rest = found.filter { !isCounted || keys.contains($0.key) }[...]
         for key in keys {
             let value = rest.first?.key == key ? rest.removeFirst().value : nil
