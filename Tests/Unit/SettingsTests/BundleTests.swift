@@ -66,7 +66,7 @@ struct BundleTests {
     }
 
     @Test func `a fault does not quote a secret`() {
-        let text = "[[webhook]]\nurl = 'https://jo:token@app.example/'\nsecret_file = '/secret'"
+        let text = "[[webhook]]\nurl = 'ftp://jo:token@app.example/'\nsecret_file = '/secret'"
         let said = refusal { try layered(text, over: SettingsBundle()) }
         #expect(said.contains("webhook.url: the value is not an http") && !said.contains("token"))
     }
