@@ -10,7 +10,7 @@ from tenants.api.test_confinement import (
 from tenants.roles.role_rig import Key, RoleRig
 
 # They hold no account's data.
-OPEN = "getLiveness getReadiness headLiveness headReadiness getOpenAPI showCaller".split()
+OPEN = ["getLiveness", "getReadiness", "headLiveness", "headReadiness", "getOpenAPI", "showCaller"]
 # For support, and for a platform within one of its accounts.
 BOTH = [
     "listEvents", "traceMessages", "searchMail", "showStats", "listQueue", "showMessage",
@@ -18,7 +18,7 @@ BOTH = [
     "showWebhook", "listWebhookAttempts", "listSuppressions", "removeSuppressions", "getMessage",
     "listKeptMessages", "showContent", "getRawMessage", "getMessagePart", "resendMessage"]
 # Only for support without an account.
-SUPPORT = "listReports showReport showAddress".split()
+SUPPORT = ["listReports", "showReport", "showAddress"]
 # Only for a platform, within one of its accounts.
 PLATFORM = [
     "sendMessage", "sendBatch", "sendFromCommand", "cancelMessage", "showOwnAccount", "holdMail",
