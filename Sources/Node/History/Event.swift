@@ -64,14 +64,6 @@ package struct Event: Hashable, Sendable {
 }
 
 extension EventDocument {
-    /// - Parameter withSubject: the reader may read content.
-    package init(_ event: Event, withSubject: Bool) {
-        self.init(event)
-        guard withSubject else { return }
-        self.subject = event.message.subject
-        self.fromName = event.message.authorName
-    }
-
     /// Without the subject.
     package init(_ event: Event) {
         self.init()

@@ -17,6 +17,7 @@ extension EventStore {
         static let traceBlocks = 2048
         static let exportBytes = 256 << 10
         static let repairs = 16
+        static let resends = 100
     }
 
     private struct Damage: Error {
@@ -224,6 +225,32 @@ extension EventStore {
                 if isComplete { break }
             }
             return found
+        }
+    }
+
+    /// The newest resends of this event's message, the oldest of them first.
+    package func resends(of original: Event) throws(HistoryFault) -> [QueueID] {
+        let text = original.id.text
+        return try self.repairing {
+            var (ids, blocks) = ([QueueID](), Limit.traceBlocks)
+            for segment in self.segments.reversed() where segment.cluster == original.cluster {
+                try self.reading(segment) {
+                    let numbers = try segment.find([SearchKey.of(text)]).sorted(by: >)
+                    let table = numbers.isEmpty ? [] : try segment.table()
+                    for number in numbers where number < table.count && blocks > 0 {
+                        blocks -= 1
+                        let events = try segment.block(number, of: table)
+                            .events(of: segment.cluster) { !$0.detailSpans.resendOf.isEmpty }
+                        for event in events.reversed()
+                        where event.message.resendOf == text && ids.count < Limit.resends {
+                            if event.kind == .accepted, !ids.contains(event.id) {
+                                ids.append(event.id)
+                            }
+                        }
+                    }
+                }
+            }
+            return ids.reversed()
         }
     }
 

@@ -9,7 +9,7 @@ import SMTP
 
 /// Where the parts of a `MessageDetails` lie. One that is absent is empty.
 struct DetailSpans {
-    var account = 0..<0, meta = 0..<0, tags = 0..<0
+    var account = 0..<0, meta = 0..<0, tags = 0..<0, resendOf = 0..<0
     var author = 0..<0, givenSender = 0..<0, subject = 0..<0, authorName = 0..<0
     var managedAccount: UInt64?
     var isTest = false
@@ -46,6 +46,7 @@ struct DetailSpans {
         case MessageFact.subject.rawValue: self.subject = span
         case MessageFact.authorName.rawValue: self.authorName = span
         case MessageFact.tags.rawValue: self.tags = span
+        case MessageFact.resendOf.rawValue: self.resendOf = span
         case MessageFact.givenSender.rawValue: self.givenSender = span
         case MessageFact.managedAccount.rawValue:
             var number = ByteReader(bytes, range: span)

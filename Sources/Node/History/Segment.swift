@@ -146,6 +146,7 @@ final class Segment {
             open.add(SearchKey.of(bytes, records.sender))
             open.add(SearchKey.of(bytes, records.messageID))
             let spans = records.detailSpans
+            if !spans.resendOf.isEmpty { open.add(SearchKey.of(bytes, spans.resendOf)) }
             if !spans.account.isEmpty { open.add(SearchKey.ofAccount(bytes, spans.account)) }
             if !spans.author.isEmpty { open.add(SearchKey.of(bytes, spans.author)) }
             if !spans.givenSender.isEmpty { open.add(SearchKey.of(bytes, spans.givenSender)) }

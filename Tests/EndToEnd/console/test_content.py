@@ -71,10 +71,13 @@ def test_content(rig: KeepingRig) -> None:
     page.check_looks("inbox")
     as_support(rig, invoice)
     sandbox(rig, tricks)
-    for role, account in (("operate", None), ("manage", "ledger"), ("support", "ledger")):
+    one_still_waits(rig, app)
+    for role, account in (("operate", None), ("manage", "ledger")):
         rig.open(f"messages/{invoice}", role, account, account and rig.api_url)
-        page.shows("#content", "Resend")
-        heading_is(rig, "Your invoice")
+        page.shows("#unkept", "needs the role support")
+    rig.open(f"messages/{invoice}", "support", "ledger", rig.api_url).shows("#content", "Resend")
+    heading_is(rig, "Your invoice")
+    page.shows("#facts", "Resent as")
     rig.open(f"messages/{invoice}", "read").shows("#timeline", "delivered")
     rig.check("no content for a reader", not page.count("#content") and "4711" not in page.text())
     rig.open(f"messages/{invoice}", "manage", rival.account, rig.api_url).shows("h1", "No such")
@@ -108,6 +111,8 @@ def as_support(rig: ConsoleRig, invoice: str) -> None:
               "rgb(1, 2, 90)")
     rig.check("its background", "data:image" in page.value(
         f"getComputedStyle({FRAME}.querySelector('hr')).backgroundImage"))
+    page.shows("#content", "1 embedded picture")
+    rig.check("the logo to be no attachment", "logo.gif" not in page.text("#content .facts"))
     page.check_looks("content-html")
     page.choose("Resend…")
     page.check_looks("content-resend")
@@ -126,6 +131,25 @@ def as_support(rig: ConsoleRig, invoice: str) -> None:
     for title, name in (("../x.html", "x.html"), ("Download .eml", f"{invoice}.eml")):
         page.choose(title)
         wait_for(name, (folder / name).exists)
+
+
+def one_still_waits(rig: ConsoleRig, app: Application) -> None:
+    held, other = "held@reader.test", "bo@reader.test"
+    rig.expect_mail(other)
+    rig.relay.command("queue", "hold", "--to", held, "--for", "1h", "--yes")
+    sent = app.request("/v1/messages", {"from": "billing@ledger.test", "to": [DANA, other, held],
+                                        "subject": "New prices", "text": "Hello."}).id
+    wait_for("two deliveries", lambda: len(rig.relay.events(id=sent, event="delivered")) == 2)
+    page = rig.open(f"messages/{sent}?recipient=0", "support")
+    page.choose("Resend…")
+    page.shows("dialog", "2 of its 3 recipients", held)
+    page.use("dialog [name=all]", Keys.SPACE)
+    page.check_looks("content-partial")
+    page.choose("Resend")
+    page.shows("#content .news", "Queued again", held)
+    again = page.text("#content .news a")
+    wait_for("the resend", lambda: len(rig.relay.events(id=again, event="delivered")) == 2)
+    rig.relay.command("queue", "drop", "--id", sent, "--yes")
 
 
 def sandbox(rig: ConsoleRig, tricks: str) -> None:

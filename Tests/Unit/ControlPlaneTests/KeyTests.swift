@@ -50,7 +50,7 @@ extension AdminServerTests {
         return [
             "metrics": metrics, "read": read, "operate": operate, "admin": Permission.allCases,
             "send": [.open, .page, .identify, .send],
-            "manage": manage, "platform": manage, "support": support,
+            "manage": manage, "platform": manage + [.readKept], "support": support + [.readKept],
             "of a later release": [.open, .page],
         ]
     }()

@@ -56,7 +56,7 @@ package struct KeptMail: Document {
         visitor.visit("header_from", &self.headerFrom, "The address in the From field.")
         visitor.visit("to", &self.to, "The envelope's recipients; in a list, the first 100.")
         visitor.visit("recipients", &self.recipients, "Their number.")
-        visitor.visit("subject", &self.subject, "In a list, only if subjects are recorded.")
+        visitor.visit("subject", &self.subject, "In a list, only if recorded, with `read_kept`.")
         visitor.visit("size", &self.size)
         visitor.visit("test", &self.isTest)
     }
@@ -66,6 +66,7 @@ package struct ContentDocument: Document {
     package var mail = KeptMail()
     package var keptUntil: String?
     package var resendTo: [String] = []
+    package var waiting: [String] = []
     package var header: [HeaderLine] = []
     package var text: String?
     package var html: String?
@@ -80,6 +81,7 @@ package struct ContentDocument: Document {
         visitor.visit(
             "kept_until", &self.keptUntil, "At the latest. Null while the message is queued.")
         visitor.visit("resend_to", &self.resendTo, "The recipients to whom it can be sent again.")
+        visitor.visit("waiting", &self.waiting, "The recipients that are still in the queue.")
         visitor.visit("header", &self.header, "The fields in their order, decoded.")
         visitor.visit("text", &self.text)
         visitor.visit("html", &self.html)
@@ -146,6 +148,20 @@ package struct ResendRequest: Document {
     package mutating func visitMembers(_ visitor: inout MemberVisitor) {
         visitor.visitIfPresent(
             "to", &self.to, "Some of the original recipients. Default: all that wait no more.")
+    }
+}
+
+package struct ResentDocument: Document {
+    package var accepted = AcceptedDocument()
+    package var waiting: [String] = []
+
+    package init() {}
+
+    package mutating func visitMembers(_ visitor: inout MemberVisitor) {
+        visitor.visitSchema("posthouse.resent/1")
+        visitor.visit("messages", &self.accepted.messages)
+        visitor.visit(
+            "waiting", &self.waiting, "Left out, because the original still waits for them.")
     }
 }
 

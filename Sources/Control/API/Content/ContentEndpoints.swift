@@ -31,7 +31,8 @@ extension API {
         parameters: MessagePath.self, answer: ContentDocument.self, errors: Self.ofContent,
         details: """
             `html` is what the sender wrote: show it only in a sandbox. Each read of content is in \
-            the audit log.
+            the audit log. A message that has left the queue needs `read_kept`, also for its \
+            downloads and for a resend.
             """)
 
     package static let rawMessage = HTTPEndpoint(
@@ -53,7 +54,7 @@ extension API {
         testKeys: .testDataOnly(APIError(.forbidden, "a test key resends test mail only")),
         summary: "Sends a kept message again, as a new message of its account.",
         parameters: MessagePath.self, headers: [Self.messageHeaders[0]],
-        request: ResendRequest.self, answer: AcceptedDocument.self, statuses: [202],
+        request: ResendRequest.self, answer: ResentDocument.self, statuses: [202],
         errors: [.noContent, .bodyUnavailable] + Self.messageErrors,
         details: """
             It is admitted like any message over HTTP: for all its recipients, or not at all. \

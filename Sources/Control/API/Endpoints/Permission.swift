@@ -14,6 +14,7 @@ package enum Permission: String, CaseIterable, Sendable {
     case manageKeys = "manage_keys"
     case administer, resend, erase
     case liftBounces = "lift_bounces"
+    case readKept = "read_kept"
 
     /// Who has a permission without a key, on a loopback port without `admin.token_file`.
     package enum Audience: Sendable {
@@ -29,7 +30,7 @@ package enum Permission: String, CaseIterable, Sendable {
         case .open, .page: .anybody
         case .identify, .metrics, .send: .localUsers
         case .readAccount, .readContent, .readCluster, .operateAccount, .operateCluster,
-            .manageKeys, .administer, .resend, .erase, .liftBounces:
+            .manageKeys, .administer, .resend, .erase, .liftBounces, .readKept:
             .operators
         }
     }
@@ -43,13 +44,14 @@ package enum Permission: String, CaseIterable, Sendable {
         case .metrics: "Reading metrics."
         case .send: "Sending mail."
         case .readAccount: "Reading senders' data: envelopes, events and suppressed addresses."
-        case .readContent: "Reading the subjects and the content of messages."
+        case .readContent: "Reading the subjects and the content of queued messages."
+        case .readKept: "Also reading kept content, and the subjects in the history."
         case .readCluster: "Reading what all senders share: nodes, sites and rules."
         case .operateAccount: "Changing senders' data: queued mail and suppressed addresses."
         case .operateCluster: "Changing what all senders share, in ways that can be undone."
         case .manageKeys: "Making, listing and revoking keys."
         case .administer: "Changing members, settings and users; secrets, backup and recovery."
-        case .resend: "Sending a kept message again, to recipients that it had."
+        case .resend: "Resending a message that one may read, to recipients that it had."
         case .erase: "Erasing what is kept about a person; exporting a list with erased addresses."
         case .liftBounces: "Lifting a suppression that came from bounces."
         }

@@ -21,6 +21,7 @@ package enum Role: String, CaseIterable, Sendable {
     package func has(_ permission: Permission) -> Bool {
         switch (self, permission) {
         case (.admin, _), (_, .open), (_, .page), (_, .identify): true
+        case (_, .readKept): self == .support || self == .platform
         case (.metrics, _): permission == .metrics
         case (.send, _): permission == .send
         case (.read, _): Self.ofRead.contains(permission)
@@ -28,6 +29,11 @@ package enum Role: String, CaseIterable, Sendable {
         case (.operate, _): Self.ofOperate.contains(permission)
         case (.manage, _), (.platform, _): Self.ofManage.contains(permission)
         }
+    }
+
+    /// Whether it may do all that the other role may.
+    package func includes(_ other: Role) -> Bool {
+        Permission.allCases.allSatisfy { self.has($0) || !other.has($0) }
     }
 
     private static let ofRead: [Permission] = [.metrics, .readAccount, .readCluster]

@@ -1,6 +1,6 @@
 // SubjectAccess.swift - whose subjects a caller may read, and so search by.
 //
-// Rule      a subject is content. Whoever could not read a queued message gets no subject of it.
+// Rule      a subject is content. Whoever may not read a message gets no subject of it.
 
 package enum SubjectAccess: Hashable, Sendable {
     case noMail

@@ -64,6 +64,7 @@ package struct TraceDocument: Document {
         package var from: String?
         package var events: [EventDocument] = []
         package var waiting: [Waiting] = []
+        package var resentAs: [String]?
 
         package init() {}
 
@@ -73,6 +74,8 @@ package struct TraceDocument: Document {
             visitor.visit("from", &self.from)
             visitor.visit("events", &self.events)
             visitor.visit("waiting", &self.waiting, "The recipients that have not ended.")
+            visitor.visitIfPresent(
+                "resent_as", &self.resentAs, "If `q` is its id: the ids of its last 100 resends.")
         }
     }
 

@@ -23,6 +23,7 @@ package struct RecordDocument: Document {
     package var headerFrom: String?
     package var fromName: String?
     package var resendOf: String?
+    package var resentAs: [String]?
     package var subject: String?
     package var acceptedAt: String?
     package var size: Int?
@@ -44,6 +45,7 @@ package struct RecordDocument: Document {
         visitor.visit("header_from", &self.headerFrom, "The address in the From field.")
         visitor.visitIfPresent("from_name", &self.fromName, "The name in it; shown like `subject`.")
         visitor.visitIfPresent("resend_of", &self.resendOf, "The message that it sends again.")
+        visitor.visitIfPresent("resent_as", &self.resentAs, "The ids of its last 100 resends.")
         visitor.visitIfPresent(
             "subject", &self.subject, "If it is [recorded](Events.md#subjects) and you may read it."
         )

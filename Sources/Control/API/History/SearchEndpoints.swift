@@ -48,7 +48,7 @@ package struct SearchQuery: Document {
                 + "`meta`. `jo*` is always a start, `<jo@a.b>` never, and `@example.com` is a "
                 + "whole domain. Of several words, all must match.")
         visitor.visitIfPresent(
-            "subject", &self.subject, "Words that the subject has. It needs `read_content`.")
+            "subject", &self.subject, "Words that the subject has. It needs `read_kept`.")
         visitor.visitIfPresent(
             "meta", &self.meta, "A member of `meta`: `NAME=VALUE`, or `NAME` for any value.")
         visitor.visitIfPresent("id", &self.id, "A queue id.")

@@ -22,13 +22,6 @@ extension Call {
         }
     }
 
-    package var subjectAccess: SubjectAccess {
-        get async {
-            guard await self.has(.readContent) else { return .noMail }
-            return self.hasTestKey ? .testMail : .allMail
-        }
-    }
-
     package var reachesOnlyTestData: Bool { self.refusalOfRealData != nil }
 
     /// - Parameter isTestData: whether the request is about test mail, or about a test key.

@@ -26,6 +26,7 @@ final class PortState: Sendable {
     /// Whether the port was opened there. A reload does not move it.
     let isOnLoopback: Bool
     let failures = Mutex(FailedAttempts())
+    let subjectReaders = Mutex(SubjectReaders())
     let clients: AdminClients
     let intakeMeter: IntakeMeter
     let metrics: PrometheusRegistry

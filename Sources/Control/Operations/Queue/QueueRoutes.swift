@@ -49,6 +49,7 @@ extension RouteList<any QueueServing> {
             if call.account == nil, await !service.showsStaleQueue {
                 message.dkim = try await service.signing(of: input.parameters.id)
             }
+            await call.auditSubjects(if: message.subject != nil)
             return MessageDocument(message)
         }
         routes.add(
@@ -90,12 +91,13 @@ extension QueueServing {
             view = own
         }
         return QueuedMail(
-            view, queueStart: await self.wallTime(of: .zero), subjects: await call.subjectAccess)
+            view, queueStart: await self.wallTime(of: .zero),
+            subjects: await call.queuedSubjectAccess)
     }
 
     fileprivate func list(_ call: Call, _ query: ListRequest) async throws -> ResponseBody {
         let filter = try call.confined(QueueFilter(query.filter))
-        let (isCSV, subjects) = (call.wantsCSV, await call.subjectAccess)
+        let (isCSV, subjects) = (call.wantsCSV, await call.queuedSubjectAccess)
         let limit = query.limit ?? (isCSV ? .max : ListRequest.usualLimit)
         var cursor = QueueCursor()
         if let after = query.after {
@@ -119,6 +121,7 @@ extension QueueServing {
                     QueuedMail($0, queueStart: start, subjects: subjects)
                         .shortened(toRecipients: recipientsLimit)
                 }
+                await call.auditSubjects(if: messages.contains { $0.subject != nil })
                 listing.add(messages, slice.total)
                 if slice.next.isDone { break }
                 try await writer.write(listing.takeText())

@@ -30,7 +30,7 @@ extension RouteList<AccountService> {
             if input.body.platform != nil, await !call.has(.administer) {
                 throw APIError(.forbidden, "platform: to assign an account needs the role admin")
             }
-            // Like `[history]`, these decide how much content the caller's own role can read.
+            // Like `[history]`, these decide how much personal data the cluster holds.
             if input.body.changesWhatIsKept, !call.isConfined, await !call.has(.administer) {
                 throw APIError(.forbidden, "only the role admin decides what content is kept")
             }

@@ -54,10 +54,11 @@ extension AccountService {
         else {
             throw APIError(.forbidden, "the operator allows \(row.accountsMax) accounts at most")
         }
-        // The name would bring a route with it, or the readers of a former `[[account]]`.
+        // The name would bring a route with it, or the readers of a former account.
         let inherited = try await self.node.tables.page(
             AccountSuppression.self, prefix: RowKey(name), limit: 1)
-        guard inherited.rows.isEmpty, !self.routedAccounts.contains(name) else {
+        let hasLinks = try await self.stored(name)?.row.keepsSuppressions == true
+        guard inherited.rows.isEmpty, !hasLinks, !self.routedAccounts.contains(name) else {
             throw APIError(.accountExists, "the name \(name) is taken")
         }
         row.accountsMade &+= 1

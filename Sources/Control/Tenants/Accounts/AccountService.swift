@@ -134,6 +134,7 @@ package final class AccountService: Sendable {
         if let platform = platform?.row {
             account = platform.fitted(account, inQueueOf: self.queueLimit)
             account.platform = platform.name
+            account.isMadeByPlatform = true
         }
         try await self.apply(request.limits, to: &account, within: platform?.row)
         guard !self.accounts.configuredNames.contains(name) else { throw self.absence(of: name) }

@@ -15,8 +15,8 @@ import Tables
 extension RouteList<AddressService> {
     package static var addresses: Self {
         var routes = Self()
-        routes.add(API.showAddress) { service, _, input in
-            try await service.show(service.person(input.query))
+        routes.add(API.showAddress) { service, call, input in
+            try await service.show(service.person(input.query), call)
         }
         routes.add(API.eraseAddress) { service, call, input in
             try await service.erase(service.person(input.body), call)
@@ -43,7 +43,7 @@ extension AddressService {
         return Person(address, account: account)
     }
 
-    fileprivate func show(_ person: Person) async throws -> AddressDocument {
+    fileprivate func show(_ person: Person, _ call: Call) async throws -> AddressDocument {
         let limit = AddressDocument.itemsMax
         var answer = AddressDocument()
         answer.address = person.address
@@ -51,9 +51,8 @@ extension AddressService {
         answer.isErasing = !requests.isEmpty
         answer.queued = try await self.queued(for: person, limit: limit).map { AddressMessage($0) }
         answer.kept = try await self.kept(for: person, limit: limit).map(\.text)
-        answer.events = try await self.events(of: person, limit: limit).map {
-            EventDocument($0, withSubject: true)
-        }
+        answer.events = await self.history.documents(
+            of: try await self.events(of: person, limit: limit), for: nil, call)
         if self.node.history != nil {
             let extent = try await self.history.historyExtent(since: nil)
             answer.gaps = extent.gaps.map { GapDocument($0, of: extent.cluster) }

@@ -139,6 +139,9 @@ package final class ContentService: Sendable {
         try call.checkKey()
         // Test keys lie in CI systems, and real mail holds sign-in links.
         try call.checkAccess(isTestData: found.isTest)
+        if found.waits == nil, await call.subjectAccess == .noMail {
+            throw APIError.needsReadKept("\(id.text) has left the queue, so its content")
+        }
         return found
     }
 
@@ -199,6 +202,7 @@ package final class ContentService: Sendable {
         while let piece = try await pieces.next() { outline.take(piece, isLast: pieces.isAtEnd) }
         var document = ContentDocument(outline.found, of: message.document)
         document.resendTo = message.obstacleToResending == nil ? message.finishedRecipients : []
+        document.waiting = message.waitingRecipients
         if message.waits == nil {
             document.keptUntil = await self.node.wallTime(of: self.end(of: message)).rfc3339
         }

@@ -58,6 +58,10 @@ extension ContentService {
 
     func list(_ query: KeptQuery, for call: Call) async throws -> KeptListDocument {
         let account = try call.account(named: query.account)?.lowercased()
+        let hasSubjects = await call.subjectAccess != .noMail
+        if query.subject != nil, !hasSubjects {
+            throw APIError.needsReadKept("a search by subject")
+        }
         let cursor = try (query.after ?? "").split(separator: ".").map { text in
             guard let id = QueueID(text: String(text)) else {
                 throw APIError.invalid("after is not the next of a page")
@@ -82,9 +86,12 @@ extension ContentService {
                 now < self.end(of: message), case var mail = message.document, query.matches(mail)
             else { continue }
             mail.to = Array(mail.to.prefix(Self.listedRecipientsMax))
+            if !hasSubjects { mail.subject = nil }
             list.messages.append(mail)
         }
         try call.checkKey()
+        await call.auditSubjects(
+            if: query.subject != nil || list.messages.contains { $0.subject != nil })
         if runs.contains(where: { $0.first != nil }) {
             list.next = runs.compactMap { $0.examined?.text }.joined(separator: ".")
         }

@@ -26,6 +26,11 @@ extension ReadableMessage {
         return self.envelope.facts.has(.keepsContent) ? nil : "its content is not to be kept"
     }
 
+    var waitingRecipients: [String] {
+        let finished = Set(self.finishedRecipients)
+        return self.recipients.filter { !finished.contains($0) }
+    }
+
     /// One that still waits would get the message twice, or in spite of a hold.
     var finishedRecipients: [String] {
         let waiting = Set(zip(self.named, self.waits ?? []).compactMap { $1 ? $0 : nil })
@@ -49,8 +54,7 @@ extension ReadableMessage {
 }
 
 extension ContentService {
-    func resend(_ id: QueueID, to asked: [String]?, for call: Call) async throws -> AcceptedDocument
-    {
+    func resend(_ id: QueueID, to asked: [String]?, for call: Call) async throws -> ResentDocument {
         let original = try await self.find(id, for: call)
         if let obstacle = original.obstacleToResending {
             throw APIError(.conflict, "\(id.text) cannot be sent again: \(obstacle)")
@@ -80,7 +84,10 @@ extension ContentService {
             ]
             await call.audit("message sent again", facts)
         }
-        return receipt.document(of: mail)
+        var answer = ResentDocument()
+        answer.accepted = receipt.document(of: mail)
+        if asked == nil { answer.waiting = original.waitingRecipients }
+        return answer
     }
 
     /// Somebody has decided that this mail must not arrive. Only who may drop mail may undo that.
@@ -96,7 +103,7 @@ extension ContentService {
         guard let address = recipients.first(where: Set(dropped).contains) else { return }
         throw APIError(
             .forbidden,
-            "the mail for \(address) was dropped; only a role that may drop mail can resend it")
+            "the mail for \(address) was dropped; ask an administrator to resend it")
     }
 
     private func wholeBody(of message: ReadableMessage, for call: Call) async throws -> ByteBuffer {

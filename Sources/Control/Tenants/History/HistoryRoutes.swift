@@ -43,6 +43,15 @@ extension HistoryService {
         return (row.id, row)
     }
 
+    /// With the subjects that the caller may read.
+    func documents(
+        of events: [Event], for own: ManagedAccount?, _ call: Call
+    ) async -> [EventDocument] {
+        let documents = self.documents(of: events, for: own, subjects: await call.subjectAccess)
+        await call.auditSubjects(if: documents.contains(where: \.hasContent))
+        return documents
+    }
+
     func documents(
         of events: [Event], for own: ManagedAccount?, subjects: SubjectAccess = .noMail
     ) -> [EventDocument] {
@@ -66,7 +75,7 @@ extension HistoryService {
             try await self.events(
                 start, filter, limit: query.limit ?? EventsQuery.usualLimit, wait: wait)
         }
-        let events = self.documents(of: page.events, for: own, subjects: await call.subjectAccess)
+        let events = await self.documents(of: page.events, for: own, call)
         page.events = []
         var answer = EventsDocument(page, of: cluster)
         answer.events = events
@@ -83,8 +92,10 @@ extension HistoryService {
         var answer = TraceDocument()
         for events in trace.messages {
             var message = TraceDocument.Message()
-            message.events = self.documents(
-                of: events, for: own, subjects: await call.subjectAccess)
+            message.events = await self.documents(of: events, for: own, call)
+            if QueueID(text: try query.subject()) != nil {
+                message.resentAs = try await self.resends(of: events)
+            }
             message.id = message.events.first?.id
             message.messageID = message.events.first?.messageID
             message.from = message.events.first?.from
@@ -97,6 +108,15 @@ extension HistoryService {
         answer.hasMore = trace.hasMore
         answer.oldest = trace.oldest?.rfc3339
         return answer
+    }
+
+    /// - Parameter events: those of one message. Nil if it has not been sent again.
+    func resends(of events: [Event]) async throws(HistoryFailure) -> [String]? {
+        guard let original = events.last else { return nil }
+        let ids = try await self.ask { store throws(HistoryFault) in
+            try store.resends(of: original)
+        }
+        return ids.isEmpty ? nil : ids.map(\.text)
     }
 
     /// What the queue knows of the recipients that have not ended. Mail that is not attempted, as
@@ -113,6 +133,10 @@ extension HistoryService {
             return []  // it has left the queue meanwhile, or the node is starting
         }
     }
+}
+
+extension EventDocument {
+    var hasContent: Bool { self.subject != nil || self.fromName != nil }
 }
 
 private func checkLength(_ name: String, _ text: String) throws(APIError) {

@@ -21,6 +21,7 @@ extension HistoryService {
         do {
             let queued = try await self.queue.queuedMail(call, id)
             record.describe(queued)
+            await call.auditSubjects(if: queued.subject != nil)
             waiting = queued.waiting
         } catch let error as NodeError {
             absence = error
@@ -30,7 +31,8 @@ extension HistoryService {
             let (cluster, trace) = try await self.trace(
                 id.text, since: nil, limit: 1, account: account, isConfined: call.isConfined)
             let found = trace.messages.joined().filter { $0.id == id }
-            events = self.documents(of: found, for: own, subjects: await call.subjectAccess)
+            events = await self.documents(of: found, for: own, call)
+            record.resentAs = try await self.resends(of: found)
             record.hasMore = trace.hasMore
             record.gaps = trace.gaps.map { GapDocument($0, of: cluster) }
         }
@@ -75,7 +77,7 @@ extension RecordDocument {
         self.messageID = event.messageID
         self.from = event.from
         self.headerFrom = event.headerFrom
-        self.subject = event.subject
+        self.subject = event.subject ?? self.subject
         self.fromName = event.fromName
         self.resendOf = event.resendOf
         self.acceptedAt = event.acceptedAt

@@ -28,7 +28,7 @@ extension HistoryService {
         var filter = try query.filter()
         filter.subjects = await call.subjectAccess
         if query.subject != nil, filter.subjects == .noMail {
-            throw APIError(.forbidden, "a search by subject needs the permission read_content")
+            throw APIError.needsReadKept("a search by subject")
         }
         let (account, own) = try self.reader(call, asking: query.account)
         filter.select(account, isConfined: call.isConfined)
@@ -47,6 +47,9 @@ extension HistoryService {
         var answer = SearchDocument()
         answer.rows = await self.rows(call, search.rows, of: cluster, for: own)
         answer.hasSubjects = filter.subjects != .noMail && self.recordsSubjects(of: account)
+        // That a word finds nothing also tells something of the subjects.
+        let hasCompared = query.subject != nil || answer.hasSubjects && query.text != nil
+        await call.auditSubjects(if: hasCompared || answer.rows.contains(where: \.event.hasContent))
         answer.isByStart = search.cursor.phase == .start
         if !search.isAtEnd {
             (answer.next, answer.reached) = (search.cursor.text, search.reached?.rfc3339)

@@ -163,8 +163,12 @@ extension Call {
         var request = given
         request.account = try self.account(named: given.account)?.lowercased()
         guard self.account != nil, let maker = self.caller.key else { return request }
-        guard Role(rawValue: given.role)?.mayHaveAccount == true else {
+        guard let role = Role(rawValue: given.role), role.mayHaveAccount else {
             throw .invalid("role takes send, manage or support")
+        }
+        guard Role(rawValue: maker.role)?.includes(role) == true else {
+            throw APIError(
+                .forbidden, "the role \(given.role) may do more than this key; ask the operator")
         }
         try self.checkAccess(isTestData: given.isTest != false)
         if self.reachesOnlyTestData { request.isTest = true }

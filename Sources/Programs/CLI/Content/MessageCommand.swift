@@ -127,13 +127,20 @@ struct MessageResend: APICommand {
             count > 1
         {
             try api.terminal.confirm(
-                "Send it again to all \(count) recipients?",
-                declined: "nothing is sent; add --to ADDRESS, or --yes for all \(count) recipients")
+                "Send it again to \(count) recipients?",
+                declined: "nothing is sent; add --to ADDRESS, or --yes for \(count) recipients")
         }
         var request = ResendRequest()
         request.to = self.to.isEmpty ? nil : self.to
-        try api.callAndShow(API.resendMessage, path, body: request) {
-            Human.safe($0.messages.first?.id ?? "") + "\n"
+        let answer = try api.callAndShow(API.resendMessage, path, body: request) {
+            Human.safe($0.accepted.messages.first?.id ?? "") + "\n"
+        }
+        for address in answer.waiting {
+            api.terminal.tell(
+                "posthouse: \(Human.safe(address)) is left out: the original still waits for it")
+        }
+        for entry in answer.accepted.messages where entry.status == "suppressed" {
+            api.terminal.tell("posthouse: \(Human.safe(entry.to)) is left out: it is suppressed")
         }
     }
 }

@@ -130,7 +130,10 @@ package struct TraceCommand: CLICommand {
         let ended = Set(events.filter { $0.kind?.isFinal == true }.map { $0["to"] })
         let waits = events.contains { $0["to"] != nil && !ended.contains($0["to"]) }
         let subject = first["subject"].map { "Subject: \($0)\n" } ?? ""
-        return head.compactMap { $0 }.joined(separator: "  ") + "\n" + subject + table.text
+        let resends = (message["resent_as"]?.asList ?? []).compactMap(\.asText)
+        let top = head.compactMap { $0 }.joined(separator: "  ") + "\n" + subject
+        return top + table.text
+            + resends.map { "Resent as \(Human.safe($0))\n" }.joined()
             + (waits ? "Not finished; see: posthouse queue show \(id)\n" : "")
     }
 }

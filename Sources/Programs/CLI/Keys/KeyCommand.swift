@@ -19,7 +19,7 @@ struct KeyCreate: APICommand {
     static let configuration = CommandConfiguration(
         commandName: "create", abstract: "Make an API key, and print its token once.",
         discussion: "metrics only scrapes. read also sees status, queue and history, but no "
-            + "message's content. operate also reads content, sends, and changes the queue. admin "
+            + "message's content. operate also sends, and reads and changes queued mail. admin "
             + "also changes members, settings, users and keys, and makes backups. With "
             + "--account: send only sends mail, and manage also reaches that "
             + "account's domains, keys, "

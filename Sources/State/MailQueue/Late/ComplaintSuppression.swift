@@ -12,15 +12,22 @@ extension MailQueue {
     mutating func suppressReader(of event: LateEvent) {
         let copy = event.copy
         guard copy.message.roles[copy.recipient] != .copy else { return }
+        let owner = self.listOwner(of: copy)
         var scope = Self.scope(of: copy)
         if self.usesWishRules, scope == .allLists, !copy.message.isBulk {
-            let options = self.managedAccount(named: copy.account.name)?.options
+            let options = self.managedAccount(named: owner.name)?.options
             if (options ?? copy.message.carriedOptions).complaintsStopAll { scope = .unmarked }
         }
         self.recordOptOut(
             event.kind == .complained ? .complaint : .unsubscribe, of: copy.address,
-            account: copy.account.name, scope: scope, reason: "Message \(copy.id.text)")
-        self.noteBulkSender(copy.sender, of: copy.account, hasWishes: true)
+            account: owner.name, scope: scope, reason: "Message \(copy.id.text)")
+        self.noteBulkSender(copy.sender, of: owner, hasWishes: true)
+    }
+
+    /// A stranger must not learn the reader's address, and the wish must not be lost. The sender's
+    /// next account inherits the list of mail without an account.
+    private func listOwner(of copy: SentCopy) -> AccountID {
+        self.hasLostName(copy.account) ? .noAccount : copy.account
     }
 
     private static func scope(of copy: SentCopy) -> SuppressionScope {
@@ -43,7 +50,8 @@ extension MailQueue {
     /// Whether the reader has already stopped the list of this message.
     package func hasOptedOut(_ copy: SentCopy) -> Bool {
         let scopes = [Self.scope(of: copy)]
-        for entry in self.entries(of: copy.address, account: copy.account.name, scopes: scopes)
+        let owner = self.listOwner(of: copy)
+        for entry in self.entries(of: copy.address, account: owner.name, scopes: scopes)
         where entry.suppressionCause == .complaint || entry.suppressionCause == .unsubscribe {
             // An import can be undone, and the reader's own wish must outlast that.
             if !entry.isOfImport, !self.isLifted(entry.version, by: nil) { return true }

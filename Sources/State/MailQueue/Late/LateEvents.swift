@@ -31,7 +31,8 @@ extension MailQueue {
         self.count(event)
         guard self.isOwn(copy) else { return .done }
         if event.kind == .bounced {
-            if !self.hasLeftList(copy.account) { self.recordBounce(event) }
+            let isGone = self.hasLeftList(copy.account) || self.hasLostName(copy.account)
+            if !isGone { self.recordBounce(event) }
         } else {
             self.suppressReader(of: event)
         }

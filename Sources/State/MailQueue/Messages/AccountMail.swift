@@ -31,6 +31,11 @@ extension MailQueue {
         self.accountRow(id.name).map { $0.keepsSuppressions && $0.id == id } ?? false
     }
 
+    /// Whether this is a former `[[account]]` whose name a platform has taken for a customer.
+    func hasLostName(_ id: AccountID) -> Bool {
+        !id.isManaged && self.managedAccount(named: id.name)?.isMadeByPlatform == true
+    }
+
     private func accountRow(_ name: String) -> ManagedAccount? {
         self.tables.row(ManagedAccount.self, RowKey(name), at: self.time)
     }

@@ -116,6 +116,11 @@ def test_resend(rig: ContentRig) -> None:
     wait_for("two deliveries", lambda: len(node.events(id=sent, event="delivered")) == 2)
     path = f"/v1/messages/{sent}/resend"
     rig.refused(node.request(path, {"to": [slow]}), 409, "still waits")
+    partial = node.request(path, {})
+    rig.equal("who is left out", (len(partial.json["messages"]), partial.json["waiting"]),
+              (2, [slow]))
+    told = node.run("message", "resend", sent, "--yes")
+    rig.check("the command to say so", f"{slow} is left out" in told.stderr, told.stderr)
     del rig.host.replies[slow]
     wait_for("its delivery", lambda: node.run("queue", "retry", "--all", "--yes")
              and sent in listed(node))
@@ -131,6 +136,9 @@ def test_resend(rig: ContentRig) -> None:
     rig.equal("the new message", [event[name] for name in ("account", "to", "tags", "meta")],
               ["shop", fine, {"invoice": "7"}, {"order": 1}])
     rig.equal("its original", event["resend_of"], sent)
+    rig.equal("the original's resends", shop.get(f"/v1/messages/{sent}")["resent_as"],
+              [partial.id, told.stdout.strip(), again])
+    rig.check("them in its trace", f"Resent as {again}\n" in node.command("trace", sent))
     early = send(shop, fine, send_at=time.strftime("%FT%TZ", time.gmtime(time.time() + 86_400)))
     node.request(f"/v1/messages/{early}", method="DELETE")
     rig.refused(node.request(f"/v1/messages/{early}/resend", {}), 404, "not kept")

@@ -48,6 +48,7 @@ def test_finding(rig: HistoryRig) -> None:
     node.settings["rewrite"] = [{"from": "cron@box.test", "to": "ops@client.test"}]
     filtered = rig.behind(rig.milter("plain"))
     shop = start(rig)
+    staff = Application(node, "shop", "support")
     rig.expect_mail(DANA, "jordana@far.test", "odd@far.test")
     invoice = shop.request("/v1/messages", mail(
         DANA, return_path="b-17@shop.test", subject="=1+1, \"Rechnung\" für März",
@@ -63,18 +64,18 @@ def test_finding(rig: HistoryRig) -> None:
                           ({"subject": "reminder"}, 0), ({"q": f"{DANA} hello"}, 0),
                           ({"meta": "order=4711"}, 1), ({"meta": "order=471"}, 0),
                           ({"meta": "city"}, 1), ({"stream": "bulk"}, 0)):
-        rig.equal(f"the account's {query}", len(found(shop, **query)), wanted)
+        rig.equal(f"the account's {query}", len(found(staff, **query)), wanted)
     rig.equal("before a rewrite", [one["id"] for one in found(node, q="cron@box.test")], [cron])
     for words in ([SHOP], [DANA, "--subject", "märz"], [f"{DANA} märz"], ["--meta", "order=4711"]):
         rig.check(f"trace {words}", "für März" in node.command("trace", *words))
-    record = shop.get(f"/v1/messages/{invoice}")
+    record = staff.get(f"/v1/messages/{invoice}")
     rig.equal("the record", (record["from"], record["header_from"], [
         (one["to"], one["status"], len(one["events"])) for one in record["recipients"]]),
               ("b-17@shop.test", SHOP, [(DANA, "delivered", 2)]))
     rig.equal("another's record", shop.request(f"/v1/messages/{cron}").status, 404)
     for text in (node.command("trace", DANA, "-o", "csv"),
                  node.command("events", "--to", DANA, "--event", "accepted", "-o", "csv"),
-                 shop.request("/v1/search", headers=AS_CSV).text):
+                 staff.request("/v1/search", headers=AS_CSV).text):
         rig.equal("a formula as text", column(text, "subject"), ["'" + record["subject"]])
 
     subjects = {Header(text, charset).encode().encode(): text for charset, text in (
@@ -118,7 +119,8 @@ def test_subject_is_content(rig: HistoryRig) -> None:
     deferred = node.wait_for_event(id=sent, event="deferred")
     tokens = {role: node.request("/v1/keys", {"name": role, "role": role}).json["token"]
               for role in ("read", "support")}
-    tokens |= {"own": shop.token, "test": tester.token, "rival": rig.customer("rival").token}
+    tokens |= {"own": Application(node, "shop", "support").token, "test": tester.token,
+               "rival": Application(node, "rival", "support").token}
     for who, token in tokens.items():
         headers, may = {"Authorization": f"Bearer {token}"}, who in ("support", "own")
         for path in ("search", "events", f"trace?q={sent}", f"messages/{sent}", "queue",
@@ -149,7 +151,7 @@ def test_refusals(rig: HistoryRig) -> None:
     submission = node.add_submission()
     node.settings["relay"]["max_recipients"] = 5000
     shop = start(rig)
-    loud = Application(node, "shop", "send")
+    loud, staff = Application(node, "shop", "send"), Application(node, "shop", "support")
     node.command("suppress", "add", DANA, "--account", "shop")
     crowd = mail(*(f"r{number}@crowd.test" for number in range(1500)), subject="Sale")
     rig.equal("the flood",
@@ -169,7 +171,7 @@ def test_refusals(rig: HistoryRig) -> None:
     rig.equal("its record", [one["status"] for one in
                              shop.get(f"/v1/messages/{event['id']}")["recipients"]], ["refused"])
     rig.equal("a whole message",
-              [(one["to"], one["header_from"]) for one in found(shop, q="reset")],
+              [(one["to"], one["header_from"]) for one in found(staff, q="reset")],
               [("b@far.test", "a@other.test"), ("a@far.test", "a@other.test")])
     rig.equal("a stranger's", found(node, q="stranger@nowhere.test"), [])
     rig.equal("another account's", found(rig.customer("rival")), [])

@@ -5,9 +5,11 @@ import socket
 from concurrent.futures import ThreadPoolExecutor
 
 from kit.system import LOOPBACK, PATIENCE_SECONDS
+from tenants.feedback.marks_rig import RETURN_DOMAIN, MarksRig, link
 from tenants.roles.role_rig import Key, RoleRig
 from tenants.statistics.stats_rig import StatsRig
 from tenants.statistics.test_brake import start
+from tenants.suppression.test_wishes import SENDER, WEEKLY, is_stopped
 
 SHOP = "/v1/accounts/shop"
 
@@ -66,6 +68,30 @@ def test_name_passes_during_a_request(rig: RoleRig) -> None:
             rig.customer("shop")
             connection.sendall(body)
             rig.check("no mail for the later account", b"no_such_account" in answers.read())
+
+
+def test_name_of_a_removed_account(rig: MarksRig) -> None:
+    node = rig.relay
+    node.settings["history"] = {"subjects": True, "keep_content": "1d"}
+    node.settings["account"] = [{"name": "shop", "networks": [LOOPBACK]}]
+    rig.start()
+    readers = [rig.reader() for _ in range(3)]
+    left, angry, dead = (rig.submit(WEEKLY, SENDER, to) for to in readers)
+    rig.wait_until_empty()
+    node.settings["account"] = [{"name": "letters", "networks": [LOOPBACK]}]
+    node.reload()
+    mall = Key(node, "mall", "platform")
+    rig.equal("the creation", mall.run("account create shop"), 0)
+    rig.equal("the old link", rig.click(link(left)).status, 200)
+    rig.accepted(rig.complain(angry))
+    rig.accepted(rig.bounce(f"bounces@{RETURN_DOMAIN}", readers[2], dead.content))
+    sent = node.wait_for_event(event="bounced")["id"]
+    for path in ("events", "search", "messages", "stats?by=list", "suppressions"):
+        answer = mall.call("GET", f"/v1/{path}", None, "shop")
+        rig.equal(f"what {path} tells", (answer.status, [
+            word for word in (*readers, "weekly") if word in answer.text]), (200, []))
+    rig.equal("content", mall.call("GET", f"/v1/messages/{sent}/raw", None, "shop").status, 404)
+    rig.check("the wishes to hold", all(is_stopped(rig, to, WEEKLY) for to in readers[:2]))
 
 
 def test_limits(rig: RoleRig) -> None:

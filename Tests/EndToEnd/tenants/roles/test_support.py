@@ -5,6 +5,7 @@ import smtplib
 import pytest
 
 from kit.application import Application
+from kit.http_client import request
 from kit.node import Node
 from kit.system import LOOPBACK, wait_for
 from tenants.api.test_confinement import send
@@ -37,8 +38,57 @@ def test_a_ticket(rig: RoleRig) -> None:
     rig.equal("the account", node.wait_for_event(id=again, event="delivered")["account"], "shop")
     client = shop.get(f"/v1/events?id={again}")["events"][0]["client"]
     rig.equal("the staff, as the shop sees it", (client["user"], client["ip"]), ("operator", None))
-    raw = shop.request(f"/v1/messages/{again}/raw").text
+    raw = anna.call("GET", f"/v1/messages/{again}/raw").text
     rig.check("no staff in the header", "Invoice" in raw and LOOPBACK not in raw, raw)
+
+
+def test_only_the_queue_for_operate_and_manage(rig: RoleRig) -> None:
+    rig.start()
+    node, shop, to, held = rig.relay, rig.customer("shop"), rig.recipient(), rig.recipient()
+    node.command("queue", "hold", "--to", held, "--for", "1h", "--yes")
+    gone, queued = send(shop, to, subject="Diagnosis"), send(shop, held, subject="Reminder")
+    rig.arrived(to)
+    wait_for("the kept message", lambda: node.get("/v1/messages")["messages"])
+    manager = Key(node, "max", "manage", account="shop")
+    for key, may in ((Key(node, "otto", "operate"), False), (manager, False),
+                     (Key(node, "anna", "support"), True)):
+        for path in ("search", "events", f"trace?q={to}", f"address?address={to}", "messages",
+                     *(f"messages/{gone}{last}" for last in ("", "/content", "/raw"))):
+            for form in ("application/json", "text/csv"):
+                answer = request(node.admin, f"/v1/{path}", None,
+                                 {"Authorization": f"Bearer {key.token}", "Accept": form})
+                rig.equal(f"the subject in {path}", "Diagnosis" in answer.text, may)
+        for path in ("search?q=diagnosis", "search?subject=diag", "messages?subject=diag"):
+            rig.equal(f"a match of {path}", to in key.call("GET", f"/v1/{path}").text, may)
+        for method, last in (("GET", "parts/0"), ("POST", "resend")):
+            rig.equal(last, key.call(method, f"/v1/messages/{gone}/{last}").status < 300, may)
+        for path in ("queue", f"messages/{queued}", f"messages/{queued}/content"):
+            rig.check(f"queued mail in {path}", "Reminder" in key.call("GET", f"/v1/{path}").text)
+    rig.refused(manager.call("POST", "/v1/keys", {"name": "own", "role": "support"}), 403,
+                "may do more")
+    node.command("queue", "drop", "--id", queued, "--yes")
+
+
+def test_subjects_are_audited(rig: RoleRig) -> None:
+    rig.start()
+    node, shop, to = rig.relay, rig.customer("shop"), rig.recipient()
+    node.command("queue", "hold", "--to", to, "--for", "1h", "--yes")
+    sent, dropped = (send(shop, to, subject="Diagnosis") for _ in range(2))
+    node.command("queue", "drop", "--id", dropped, "--yes")
+    node.wait_for_event(id=dropped, event="dropped")
+    paths = {"searchMail": "search", "listEvents": "events", "traceMessages": f"trace?q={to}",
+             "showAddress": f"address?address={to}", "listKeptMessages": "messages",
+             "getMessage": f"messages/{sent}", "listQueue": "queue", "showMessage": f"queue/{sent}"}
+    for name, role, asked, noted in (
+            ("anna", "support", [*paths.values()], sorted(paths)),
+            ("rita", "read", [*paths.values()], []),
+            ("ben", "support", ["search?q=cancer", "events?after=now"], ["searchMail"])):
+        key = Key(node, name, role)
+        for path in asked * 3:
+            key.call("GET", f"/v1/{path}")
+        entries = node.get(f"/v1/audit?by={name}")["entries"]
+        rig.equal(f"the entries of {name}", sorted(one["action"] for one in entries), noted)
+    node.command("queue", "drop", "--id", sent, "--yes")
 
 
 def test_dropped_mail(rig: RoleRig) -> None:
@@ -50,7 +100,7 @@ def test_dropped_mail(rig: RoleRig) -> None:
     node.wait_for_event(id=sent, event="dropped")
     path = f"/v1/messages/{sent}/resend"
     rig.refused(Key(node, "anna", "support").call("POST", path, {}), 403, "was dropped")
-    rig.equal("an operator", Key(node, "otto", "operate").call("POST", path, {}).status, 202)
+    rig.equal("an administrator", Key(node, "ada", "admin").call("POST", path, {}).status, 202)
 
 
 def test_who_decides_what_is_kept(rig: RoleRig) -> None:
@@ -62,6 +112,8 @@ def test_who_decides_what_is_kept(rig: RoleRig) -> None:
         rig.equal(f"the answers to {change}",
                   [key.call("PATCH", "/v1/accounts/shop", change).status for key in keys],
                   [200 if "priority" in change else 403, 200])
+    new = {"name": "new", "keep_content": "400d"}
+    rig.equal("a new account", keys[0].call("POST", "/v1/accounts", new).status, 403)
 
 
 def test_last_use(rig: RoleRig) -> None:

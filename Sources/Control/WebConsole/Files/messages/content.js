@@ -3,14 +3,15 @@
 import { may, path, post, request, session } from "../core/api.js";
 import { dialog } from "../core/dialog.js";
 import { fill, h, lines } from "../core/dom.js";
-import { bytes, count, sentence, shellWord, time } from "../core/format.js";
+import { bytes, count, counted, sentence, shellWord, time } from "../core/format.js";
 import { button, card, choice, empty, facts, field, link, notice } from "../core/parts.js";
 import { url } from "../core/view.js";
-import { outsideLink, sandbox } from "./sandbox.js";
+import { embedded, outsideLink, sandbox } from "./sandbox.js";
 
 const DOWNLOAD_MS = 600000;
 const LINKS_MAX = 200;
 const VALUE_MAX = 300;
+const NAMED_MAX = 5;
 
 /** @param {string} target @param {string} name */
 async function download(target, name) {
@@ -21,18 +22,29 @@ async function download(target, name) {
   setTimeout(() => URL.revokeObjectURL(href), 60000);
 }
 
+/** @param {string[]} addresses @param {string} why */
+const leftOut = (addresses, why) => addresses.length > 0 && notice("warn", "Left out: ",
+  h("b", addresses.slice(0, NAMED_MAX).join(", ")),
+  addresses.length > NAMED_MAX && ` and ${count(addresses.length - NAMED_MAX)} more`, `. ${why}`);
+
 /** @param {any} content @param {string | undefined} to the recipient that is shown @param {Element} news */
 async function resend(content, to, news) {
   const all = content.resend_to;
+  const everyone = content.waiting.length > 0 ? `${count(all.length)} of its ${count(content.recipients)} recipients`
+    : `all ${count(all.length)} recipients`;
+  const stillQueued = "The original still waits for them.";
   const chosen = (/** @type {Record<string, string>} */ given) => to && !given.all ? [to] : undefined;
   const answer = await dialog({ title: "Send this message again?", verb: "Resend",
-    body: [h("p", "A new message with the same content goes to ", h("b", to ?? `all ${count(all.length)} recipients`), "."),
-      to && all.length > 1 && field(`Send it to all ${count(all.length)} recipients`, "all", { type: "checkbox" })],
+    body: [h("p", "A new message with the same content goes to ", h("b", to ?? everyone), "."),
+      to && all.length > 1 && field(`Send it to ${everyone}`, "all", { type: "checkbox" }),
+      leftOut(content.waiting, stillQueued)],
     command: given => `posthouse message resend ${content.id}${chosen(given) ? ` --to=${shellWord(to ?? "")}` : ""}`,
     act: given => post(path`/v1/messages/${content.id}/resend`, { to: chosen(given) }) });
   if (!answer) return;
   const { id } = answer.messages[0];
-  fill(news, notice("good", "Queued again as ", link(url(["messages", id]), id), "."));
+  const suppressed = answer.messages.flatMap((/** @type {any} */ one) => one.status === "suppressed" ? [one.to] : []);
+  fill(news, h("div.stack", notice("good", "Queued again as ", link(url(["messages", id]), id), "."),
+    leftOut(answer.waiting, stillQueued), leftOut(suppressed, "Mail to them is suppressed.")));
 }
 
 /** @param {string} text */
@@ -60,12 +72,10 @@ function forms(content) {
   return draw(offered[0][0]);
 }
 
-/** @param {any} content */
-const attachments = content => content.attachments.length > 0 && h("div.stack",
-  h("ul.attachments", { "aria-label": "Attachments" }, content.attachments.map((/** @type {any} */ one) => h("li",
-    button([h("span", one.name ?? one.file), h("small.quiet", bytes(one.size))],
-      () => download(path`/v1/messages/${content.id}/parts/${one.part}`, one.file))))),
-  cutNotice(content, "attachments"));
+/** @param {string} id @param {any[]} parts @param {string} label */
+const files = (id, parts, label) => h("ul.attachments", { "aria-label": label }, parts.map(one => h("li",
+  button([h("span", one.name ?? one.file), h("small.quiet", bytes(one.size))],
+    () => download(path`/v1/messages/${id}/parts/${one.part}`, one.file)))));
 
 /** @param {any} content @param {any} about @param {boolean} waits */
 function loaded(content, about, waits) {
@@ -77,11 +87,16 @@ function loaded(content, about, waits) {
     const value = content.header.find((/** @type {any} */ one) => one.name.toLowerCase() === name.toLowerCase())?.value;
     return [name, value && h("bdi", value.length > VALUE_MAX ? `${value.slice(0, VALUE_MAX)}…` : value)];
   }
+  const pictures = embedded(content.html ?? "", content.attachments);
+  const attached = content.attachments.filter((/** @type {any} */ one) => !pictures.includes(one));
   return card({ id: "content", title: "Content", hint: content.kept_until && ["Kept until ", time(content.kept_until), "."],
     actions: [button("Download .eml", () => download(path`/v1/messages/${content.id}/raw`, `${content.id}.eml`)),
       may("resend") && !waits && all.length > 0 && button("Resend…", () => resend(content, to, news), "main")] },
-  news, facts([...["Subject", "From", "Reply-To", "To", "Cc"].map(pair), ["Attached", attachments(content)]]),
-  forms(content));
+  news, facts([...["Subject", "From", "Reply-To", "To", "Cc"].map(pair),
+    ["Attached", attached.length > 0 && files(content.id, attached, "Attachments")]]),
+  cutNotice(content, "attachments"), forms(content),
+  pictures.length > 0 && h("details", h("summary", counted(pictures.length, "embedded picture")),
+    files(content.id, pictures, "Embedded pictures")));
 }
 
 /**
@@ -105,8 +120,9 @@ export function contentCard(view, about, waits) {
     actions: button("Show the content", async () => (await show()).querySelector("button")?.focus()) }));
   if (session.caller.test && !about.test) return place;
   if (waits && !about.test) return offer("The audit log records who reads it.");
-  show().catch(error => error.status === 404
-    ? fill(place, h("p.quiet", { id: "unkept" }, "The content of this message is not kept."))
+  show().catch(error => [403, 404].includes(error.status)
+    ? fill(place, h("p.quiet", { id: "unkept" }, error.status === 404 ? "The content of this message is not kept."
+      : "The content of this message is kept. Reading it needs the role support."))
     : offer(sentence(error.message)));
   return place;
 }

@@ -11,7 +11,7 @@ import { timeline, verdict } from "./story.js";
 import { reasonText, verbButtons } from "./verbs.js";
 
 /** @typedef {import("../core/view.js").View} View */
-/** @typedef {{events: any[], waiting: any, about: any, gaps: any[]}} Way */
+/** @typedef {{events: any[], waiting: any, about: any, gaps: any[], resends?: string[]}} Way */
 
 const POLL_MS = 30000;
 const RECIPIENTS_MAX = 50;
@@ -41,11 +41,11 @@ async function queuedWay(view, id) {
 /** @param {View} view @param {string} id @param {string | number} recipient @returns {Promise<Way | null>} */
 async function tracedWay(view, id, recipient) {
   const { messages: [message], gaps } = await view.get("/v1/trace", { q: id, recipient, limit: 1 });
-  return message ? { events: message.events, waiting: message.waiting[0], about: message.events[0], gaps } : null;
+  return message ? { events: message.events, waiting: message.waiting[0], about: message.events[0], gaps, resends: message.resent_as } : null;
 }
 
-/** @param {any} about an event, or a message of the queue */
-function factsCard(about) {
+/** @param {any} about an event, or a message of the queue @param {string[]} [resends] */
+function factsCard(about, resends) {
   /** @param {import("../core/api.js").Query} query @param {import("../core/dom.js").Child} text */
   const search = (query, text) => link(url(["messages"], query), text);
   const from = (/** @type {string} */ address) => address ? search({ from: address }, address) : sender(address);
@@ -56,6 +56,7 @@ function factsCard(about) {
     ["From", from(written)], ["Envelope from", about.from !== written && from(about.from)],
     ["Before rewrite", about.original_from],
     ["Resend of", about.resend_of && link(url(["messages", about.resend_of]), about.resend_of)],
+    ["Resent as", resends?.map(id => h("div", link(url(["messages", id]), id)))],
     ["Accepted", about.accepted_at && time(about.accepted_at)],
     ["Scheduled for", about.send_at && time(about.send_at)], ["Expires", about.expires_at && time(about.expires_at)],
     ["Size", about.size && bytes(about.size)],
@@ -147,7 +148,7 @@ export async function showMessage(view, id) {
           return view.refresh();
         }) }), h("div", { id: "verdict" }, verdict(events, waiting)), gapNotice(gaps));
     const steps = card({ title: "Timeline", id: "timeline" }, timeline(events, waiting));
-    update(right, recipientsCard(rows, about, waiting), factsCard(about));
+    update(right, recipientsCard(rows, about, waiting), factsCard(about, way.resends));
     if (may("read_content") && about.event !== "refused" && (!waiting || !content.hasChildNodes())) {
       fill(content, contentCard(view, about, Boolean(waiting)));
     }

@@ -25,6 +25,15 @@ const folded = text => text.replace(/%([0-7][\da-f])/gi, (_, code) => String.fro
 const picturesOf = attachments => new Map(attachments.filter(one => one.content).map(one => [folded(`cid:${one.content_id}`),
   `data:${/^image\/[\w.+-]+$/.test(one.content_type) ? one.content_type : "image/png"};base64,${one.content}`]));
 
+/**
+ * The parts that the HTML uses as its pictures.
+ * @param {string} html @param {any[]} attachments
+ */
+export function embedded(html, attachments) {
+  const names = new Set(html.match(/cid:[^'"()<>\s]+/gi)?.map(folded));
+  return attachments.filter(one => one.content && names.has(folded(`cid:${one.content_id}`)));
+}
+
 /** @param {string} html @param {Map<string, string>} pictures */
 function withBackgrounds(html, pictures) {
   let left = BACKGROUNDS_MAX;

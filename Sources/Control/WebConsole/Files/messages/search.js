@@ -10,6 +10,8 @@ import { commonFields, gapNotice, including, mailColumn, pick, top, words } from
 
 /** @typedef {import("./shared.js").Filter} Filter */
 
+const maySearchSubjects = () => may(session.caller.test ? "read_content" : "read_kept");
+
 /** The pause of a search that follows is this many times as long as the search, within these ends. */
 const FOLLOW = { factor: 30, minMs: 3000, maxMs: 60000 };
 const FILTERS = ["subject", "meta", "stream", "list", "from", "domain", "account", "tag", "outcome", "since", "until"];
@@ -71,11 +73,11 @@ function searchForm(filter) {
       ? { ...rest, since: utc(since, filter.since), until: utc(until, filter.until) }
       : { ...rest, since: chosen }));
   }, { role: "search", "aria-label": "History" },
-  field(`Address, @domain, id, or words of ${may("read_content") ? "subject, " : ""}tags and meta`, "q",
+  field(`Address, @domain, id, or words of ${maySearchSubjects() ? "subject, " : ""}tags and meta`, "q",
     { type: "search", value: filter.q, wide: true, placeholder: "dana@example.org invoice" }),
   h("button.main", "Search"),
   h("details.filters", { open: isOpen }, h("summary", "Filters"), h("div.fields",
-    may("read_content") && field("Subject", "subject", { value: filter.subject }), commonFields(filter),
+    maySearchSubjects() && field("Subject", "subject", { value: filter.subject }), commonFields(filter),
     field("Meta", "meta", { value: filter.meta, placeholder: "name=value" }),
     field("Outcome", "outcome", { value: filter.outcome, options: including(OUTCOMES, filter.outcome) }),
     field("Time", "period", { value: period, options: including(PERIODS, period),
@@ -91,7 +93,7 @@ function nothing(filter, { oldest, subjects }) {
   if (!Object.keys(filter).length) return empty("No mail has been sent yet.");
   return h("div.empty.stack", h("b", "No mail matches."),
     !subjects && Boolean(filter.subject || /(^| )[^@ ]+( |$)/.test(filter.q ?? "")) && h("p",
-      !may("read_content") ? "Your role cannot search subjects."
+      !maySearchSubjects() ? "Your role cannot search subjects."
         : session.caller.account ? "Subjects are not recorded for this account."
           : ["Subjects are recorded only with the setting ", h("code", "history.subjects"), "."]),
     h("p", oldest && ["The history begins at ", time(oldest), ". "],

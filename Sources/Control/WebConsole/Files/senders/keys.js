@@ -15,7 +15,7 @@ import { SLOW_MS, about, pager } from "./owner.js";
 const PAGE_KEYS = 100;
 const DAY_MS = 86400000;
 /** @type {[string, string][]} */
-const ACCOUNT_ROLES = [["send", "send: sends mail"], ["manage", "manage: everything of the account"],
+const ACCOUNT_ROLES = [["send", "send: sends mail"], ["manage", "manage: runs the account"],
   ["support", "support: finds, reads and resends its mail"]];
 /** @type {[string, string][]} */
 const OPERATOR_ROLES = [["read", "read: sees all but the content of mail"],
@@ -62,7 +62,7 @@ export function showKeys(owner) {
 async function create({ view, account }) {
   const key = await dialog({ title: "Make an API key", verb: "Make the key",
     body: [field("Name", "name", { required: true, hint: "Who or what uses it." }),
-      field("Role", "role", { options: account ? ACCOUNT_ROLES : OPERATOR_ROLES }),
+      field("Role", "role", { options: account ? ACCOUNT_ROLES.filter(([role]) => role !== "support" || may("read_kept")) : OPERATOR_ROLES }),
       field("Expires", "days", { options: LIFETIMES }),
       account && field("Stream", "stream",
         { options: [["", "Each message decides"], ["transactional", "Transactional"], ["bulk", "Bulk"]] }),

@@ -72,6 +72,8 @@ package struct ManagedAccount: Equatable, Sendable {
     package var platform = ""
     /// An operator has set its limits, so its platform cannot change them.
     package var hasFixedLimits = false
+    /// A platform has chosen its name, so it is no successor of an `[[account]]` of that name.
+    package var isMadeByPlatform = false
     package private(set) var expiry: QueueTime?
 
     package init(name: String, createdAt: WallTime) {
@@ -106,7 +108,7 @@ extension ManagedAccount: TableRow {
         case keepsSender = 24, declinesBounces
         case reportsAsEvents = 30, skipsSuppressed, complaintsStopAll, keepsSubjects, keepContent
         case keepContentBytes, platform
-        case hasFixedLimits = 40, pauseIsByPlatform, keepsSuppressions
+        case hasFixedLimits = 40, pauseIsByPlatform, keepsSuppressions, isMadeByPlatform
     }
 
     package var key: RowKey { RowKey(self.name) }
@@ -142,6 +144,7 @@ extension ManagedAccount: TableRow {
         facts[number: .keepsSender] = self.replacesSender ? nil : 1
         facts[number: .declinesBounces] = self.forwardsBounces ? nil : 1
         facts[number: .hasFixedLimits] = self.hasFixedLimits ? 1 : nil
+        facts[number: .isMadeByPlatform] = self.isMadeByPlatform ? 1 : nil
         facts[number: .pauseIsByPlatform] = self.pause?.isByPlatform == true ? 1 : nil
         facts[number: .expiry] = self.expiry?.milliseconds
         let options = self.options
@@ -188,6 +191,7 @@ extension ManagedAccount: TableRow {
         self.options.keepContentBytes = facts[number: .keepContentBytes]
         self.platform = texts[3]
         self.hasFixedLimits = facts.has(.hasFixedLimits)
+        self.isMadeByPlatform = facts.has(.isMadeByPlatform)
         self.pause?.isByPlatform = facts.has(.pauseIsByPlatform)
         self.expiry = number(.expiry).map { QueueTime(milliseconds: UInt64($0)) }
     }

@@ -82,6 +82,7 @@ extension MailQueue {
         }
         var names: [String] = []
         for other in others where other.name != name && !names.contains(other.name) {
+            if self.hasLostName(other) { continue }
             let now = self.hasLeftList(other) ? other : self.currentAccount(named: other.name)
             let isOtherKind = now.isManaged != account.isManaged || now.name.isEmpty != name.isEmpty
             if isOtherKind, now == other || !other.isManaged { names.append(other.name) }
