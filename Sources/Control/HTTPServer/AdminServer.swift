@@ -85,6 +85,14 @@ package final class AdminServer: Sendable {
         }
     }
 
+    /// Serves the same port on a further address, until cancelled.
+    package func run(alsoOn host: String, onListening: @escaping @Sendable () -> Void) async throws
+    {
+        try await self.serve(.hostname(host, port: self.listen.port), self.secure) { _ in
+            onListening()
+        }
+    }
+
     /// Serves the same routes to root and the relay's user, until cancelled. Without the socket,
     /// commands still find the port, so a failure is only logged.
     ///

@@ -7,7 +7,36 @@ import MailQueue
 package import Primitives
 
 /// What the index knows a message or an event by.
-enum SearchKey {
+struct SearchKey {
+    private var state: UInt64 = 0xCBF2_9CE4_8422_2325
+    private(set) var isASCII = true
+    private(set) var hasPlus = false
+
+    /// Angle brackets and the case of ASCII letters do not count.
+    mutating func add(_ bytes: [UInt8], _ span: Range<Int>) {
+        var key = self
+        bytes.withUnsafeBufferPointer { all in
+            guard let base = all.baseAddress else { return }
+            var place = span.lowerBound
+            while place < span.upperBound {
+                let byte = base[place]
+                place += 1
+                if byte == 0x3C || byte == 0x3E { continue }
+                if byte == 0x2B { key.hasPlus = true }
+                if byte >= 0x80 { key.isASCII = false }
+                let folded = byte >= 0x41 && byte <= 0x5A ? byte | 0x20 : byte
+                key.state = (key.state ^ UInt64(folded)) &* 0x100_0000_01B3
+            }
+        }
+        self = key
+    }
+
+    var value: UInt64 {
+        var hash = StableHash()
+        hash.add(self.state)
+        return hash.value
+    }
+
     static func of(_ id: QueueID) -> UInt64 {
         var hash = StableHash()
         hash.add(id.session.raw)
@@ -15,23 +44,11 @@ enum SearchKey {
         return hash.value
     }
 
-    /// The key of an address or a Message-ID. Angle brackets and the case of ASCII letters do not
-    /// count.
+    /// The key of a Message-ID, or of an address as it is written.
     static func of(_ bytes: [UInt8], _ span: Range<Int>) -> UInt64 {
-        bytes.withUnsafeBufferPointer { all in
-            guard let base = all.baseAddress else { return 0 }
-            var (place, state) = (span.lowerBound, UInt64(0xCBF2_9CE4_8422_2325))
-            while place < span.upperBound {
-                let byte = base[place]
-                place += 1
-                if byte == 0x3C || byte == 0x3E { continue }
-                let folded = byte >= 0x41 && byte <= 0x5A ? byte | 0x20 : byte
-                state = (state ^ UInt64(folded)) &* 0x100_0000_01B3
-            }
-            var hash = StableHash()
-            hash.add(state)
-            return hash.value
-        }
+        var key = SearchKey()
+        key.add(bytes, span)
+        return key.value
     }
 
     static func of(_ text: String) -> UInt64 { Self.of(Array(text.utf8), 0..<text.utf8.count) }
@@ -157,17 +174,16 @@ struct RecordReader {
 
     /// Whether the queue id, the Message-ID, a sender or the recipient has this key.
     func has(_ key: UInt64) -> Bool {
-        key == SearchKey.of(self.id) || key == SearchKey.of(self.bytes, self.address)
-            || key == SearchKey.of(self.bytes, self.sender)
-            || key == SearchKey.of(self.bytes, self.messageID)
-            || !self.original.isEmpty && key == SearchKey.of(self.bytes, self.original)
-            || self.hasOtherSender(key)
-    }
-
-    private func hasOtherSender(_ key: UInt64) -> Bool {
+        func isOf(_ span: Range<Int>) -> Bool {
+            SearchKey.ofAddress(self.bytes, span) { $0 == key }
+        }
+        if key == SearchKey.of(self.id) || isOf(self.address) || isOf(self.sender)
+            || key == SearchKey.of(self.bytes, self.messageID) || isOf(self.original)
+        {
+            return true
+        }
         let spans = self.detailSpans
-        return !spans.author.isEmpty && key == SearchKey.of(self.bytes, spans.author)
-            || !spans.givenSender.isEmpty && key == SearchKey.of(self.bytes, spans.givenSender)
+        return isOf(spans.author) || isOf(spans.givenSender)
     }
 
     /// Nil for a kind that a later version has added.

@@ -5,6 +5,7 @@
 
 package import MailQueue
 package import Primitives
+package import SMTP
 
 /// A file cannot be read now, for example for want of descriptors.
 package struct HistoryFault: Error, Sendable {
@@ -85,9 +86,9 @@ extension EventStore {
         into page: inout EventPage
     ) throws {
         let since = filter.since?.milliseconds ?? 1
-        let key = filter.key
-        let blockKey = key ?? filter.account?.searchKey
-        let wanted = segment.index.newest < since ? [] : try blockKey.map { try segment.find([$0]) }
+        let keys = filter.keys
+        let blockKeys = keys ?? filter.account?.searchKey.map { [$0] }
+        let wanted = segment.index.newest < since ? [] : try blockKeys.map { try segment.find($0) }
         let table = wanted?.isEmpty == true ? [] : try segment.table()
         for (number, row) in table.enumerated() where row.last > page.next.index {
             guard blocks > 0, page.events.count < limit else { return }
@@ -97,7 +98,7 @@ extension EventStore {
                 var entries = EntryReader(bytes)
                 while let entry = try entries.next() {
                     guard entry.index > page.next.index, entry.time >= since else { continue }
-                    guard try self.read(entry, in: bytes, filter, key, limit, into: &page) else {
+                    guard try self.read(entry, in: bytes, filter, keys, limit, into: &page) else {
                         return
                     }
                 }
@@ -109,8 +110,8 @@ extension EventStore {
 
     /// Returns false if the page became full before the entry's end.
     private func read(
-        _ entry: EntrySpan, in bytes: [UInt8], _ filter: EventFilter, _ key: UInt64?, _ limit: Int,
-        into page: inout EventPage
+        _ entry: EntrySpan, in bytes: [UInt8], _ filter: EventFilter, _ keys: [UInt64]?,
+        _ limit: Int, into page: inout EventPage
     ) throws -> Bool {
         if entry.index > page.next.index + 1 { page.next = EventPosition(index: entry.index - 1) }
         var (records, count) = (RecordReader(entry, in: bytes), 0)
@@ -122,7 +123,7 @@ extension EventStore {
             guard
                 filter.kinds.isEmpty
                     || filter.kinds.contains(where: { $0.rawValue == records.kind }),
-                key.map(records.has) != false,
+                keys?.contains(where: records.has) != false,
                 try filter.accounts.map({ try records.isOf($0) }) != false,
                 let event = try records.event(of: self.cluster), filter.matches(event)
             else { continue }
@@ -141,11 +142,12 @@ extension EventStore {
     /// - Parameter since: messages without an event from this time on are left out.
     package func trace(
         _ texts: [String], since: WallTime?, limit: Int, account: AccountID? = nil,
-        isConfined: Bool = false, recipient: Int? = nil
+        isConfined: Bool = false, recipient: Int? = nil, local: LocalAddresses? = nil
     ) throws(HistoryFault) -> Trace {
         let ids = texts.compactMap { QueueID(text: $0) }
+        let keys = texts.flatMap { SearchAddress($0, local: local).keys }
         func search(_ ids: [QueueID]) -> Search {
-            var search = Search(texts, ids: ids, since: since?.milliseconds ?? 1, limit: limit)
+            var search = Search(keys, ids: ids, since: since?.milliseconds ?? 1, limit: limit)
             search.account = account
             search.isConfined = isConfined
             search.recipient = recipient

@@ -88,7 +88,7 @@ package struct MailSearch: Sendable {
     /// A block can have a match only if it has one key of each list.
     var keys: [[UInt64]] {
         let whole = self.cursor.phase == .start ? nil : self.text?.keys
-        return [whole, self.filter.key.map { [$0] }, self.filter.account?.searchKey.map { [$0] }]
+        return [whole, self.filter.keys, self.filter.account?.searchKey.map { [$0] }]
             .compactMap { $0 }
     }
 

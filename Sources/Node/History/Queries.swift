@@ -65,10 +65,10 @@ package struct EventFilter: Hashable, Sendable {
     /// A member of `meta`: `name=value`, or `name` for any value.
     package var meta: String?
     package var id: QueueID?
-    package var from: String?
+    package var from: SearchAddress?
     /// `from` may also be the header's From, or the sender before a rewrite.
     package var takesAnySender = false
-    package var to: String?
+    package var to: SearchAddress?
     package var domain: String?
     /// A pattern of `MessageTags`.
     package var tag: String?
@@ -103,21 +103,22 @@ package struct EventFilter: Hashable, Sendable {
         return event.selected(for: account, isConfined: self.isConfined)
     }
 
-    /// A key that every match has.
-    var key: UInt64? {
-        if let id { return SearchKey.of(id) }
-        if let to { return SearchKey.of(to) }
-        return self.from.flatMap { $0.isEmpty || $0.hasPrefix("@") ? nil : SearchKey.of($0) }
+    /// Every match has one of these keys.
+    var keys: [UInt64]? {
+        if let id { return [SearchKey.of(id)] }
+        if let to { return to.keys }
+        return self.from.flatMap { $0.text.isEmpty || $0.text.hasPrefix("@") ? nil : $0.keys }
     }
 
     func matches(_ event: Event) -> Bool {
         if let webhook, !webhook.matches(event) { return false }
-        if let from = self.from?.lowercased() {
-            let senders = (self.takesAnySender ? event.senders : [event.sender]).map {
-                $0.lowercased()
+        if let from {
+            let isFound = (self.takesAnySender ? event.senders : [event.sender]).contains {
+                from.text.hasPrefix("@")
+                    ? $0.lowercased().hasSuffix(from.text.lowercased())
+                    : $0 == from.text || from.finds($0)
             }
-            guard senders.contains(where: { from.hasPrefix("@") ? $0.hasSuffix(from) : $0 == from })
-            else { return false }
+            guard isFound else { return false }
         }
         guard let event = self.shown(event) else { return false }
         if let meta, !event.message.hasMeta(meta) { return false }
@@ -125,11 +126,7 @@ package struct EventFilter: Hashable, Sendable {
             let subject = Array((event.message.subject ?? "").utf8)
             guard word.occurs(in: subject, subject.indices) else { return false }
         }
-        if let to = self.to?.lowercased(), event.address.lowercased() != to,
-            event.original.isEmpty || event.original.lowercased() != to
-        {
-            return false
-        }
+        if let to, !to.finds(event.address), !to.finds(event.original) { return false }
         if let stream, event.stream != stream { return false }
         if let list, event.message.list != list { return false }
         if let tag, !event.message.tags.matches(tag) { return false }

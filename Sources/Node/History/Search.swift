@@ -29,9 +29,9 @@ struct Search {
     private var hasMore = false
     private var bytes = 0
 
-    /// - Parameter ids: if there are any, `texts` are not looked for.
-    init(_ texts: [String], ids: [QueueID], since: Int64, limit: Int) {
-        self.asked = Set(ids.isEmpty ? texts.map(SearchKey.of) : ids.map(SearchKey.of))
+    /// - Parameter ids: if there are any, `keys` are not looked for.
+    init(_ keys: [UInt64], ids: [QueueID], since: Int64, limit: Int) {
+        self.asked = Set(ids.isEmpty ? keys : ids.map(SearchKey.of))
         self.isForOneID = ids.count == 1
         self.since = since
         self.limit = limit
@@ -83,9 +83,7 @@ struct Search {
         guard let event = whole?.selected(for: account, isConfined: self.isConfined) else {
             return false
         }
-        let texts = [event.address, event.original, event.messageID] + event.senders
-        return self.asked.contains(SearchKey.of(event.id))
-            || texts.contains { self.asked.contains(SearchKey.of($0)) }
+        return self.asked.contains(where: event.has)
     }
 
     var trace: Trace {

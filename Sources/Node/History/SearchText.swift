@@ -1,9 +1,10 @@
 // SearchText.swift - compares what somebody searches for with an event's stored bytes.
 //
-// Cost      runs for every event that a search reads, so it neither decodes nor allocates.
+// Cost      runs for every event that a search reads, so only text beyond ASCII allocates.
 
 import MailQueue
 import Primitives
+package import SMTP
 
 /// What somebody has typed: words, of which one may name mail by an address.
 package struct SearchText: Sendable {
@@ -12,14 +13,14 @@ package struct SearchText: Sendable {
     private let alternative: SearchWord?
     private let words: [SearchWord]
 
-    package init(_ typed: String) {
+    package init(_ typed: String, local: LocalAddresses? = nil) {
         // An address may have blanks in quotes.
         let isOne = typed.contains("\"@") && QueueFilter.address(typed, isSender: false) != nil
         var parts = isOne ? [typed[...]] : typed.split(whereSeparator: \.isWhitespace)
         let named = parts.firstIndex { $0.contains("@") && $0 != "@" || $0.hasSuffix("*") }
         let isLone = parts.count == 1
         self.alternative = isLone && named == nil ? SearchWord.all(in: typed).first : nil
-        self.name = (isLone ? 0 : named).map { SearchName(String(parts.remove(at: $0))) }
+        self.name = (isLone ? 0 : named).map { SearchName(String(parts.remove(at: $0)), local) }
         self.words = parts.flatMap { SearchWord.all(in: $0) }
     }
 
@@ -44,10 +45,7 @@ package struct SearchText: Sendable {
     }
 
     func matches(_ event: Event, whole: Bool) -> Bool {
-        let names = [event.address, event.original, event.messageID] + event.senders
-        return self.matches(SearchedTexts(event), whole: whole) { key in
-            key == SearchKey.of(event.id) || names.contains { key == SearchKey.of($0) }
-        }
+        self.matches(SearchedTexts(event), whole: whole, hasKey: event.has)
     }
 }
 
@@ -59,7 +57,7 @@ private struct SearchName {
     private let patterns: [AddressPattern]
 
     /// `<text>` is only a whole name, and `text*` only a start.
-    init(_ typed: String) {
+    init(_ typed: String, _ local: LocalAddresses?) {
         self.isAddress = typed.drop { $0 != "@" }.dropLast().contains(".")
         let isOpen = typed.hasSuffix("*")
         let isClosed = typed.hasPrefix("<") && typed.hasSuffix(">")
@@ -69,7 +67,8 @@ private struct SearchName {
         let domain = isDomain || !text.contains("@") ? QueueFilter.domain(text) : nil
         let texts = [text] + [QueueFilter.address(text, isSender: false)].compactMap { $0 }
         self.keys =
-            texts.map(SearchKey.of) + [QueueID(text: text)].compactMap { $0 }.map(SearchKey.of)
+            SearchAddress(text, local: local).keys
+            + [QueueID(text: text)].compactMap { $0 }.map(SearchKey.of)
         self.firstPhase = isOpen || isDomain ? .start : isClosed ? .whole : .trying
         let domains = Set([isDomain ? String(text.dropFirst()) : text, domain].compactMap { $0 })
         self.patterns =
@@ -82,15 +81,18 @@ private struct SearchName {
     }
 }
 
-/// The case of ASCII letters does not count.
+/// Neither case nor Unicode form counts.
 struct AddressPattern {
     enum Part { case start, domain, domainStart }
 
     private let part: Part
     private let wanted: [UInt8]
+    private let isASCII: Bool
 
     init(_ part: Part, _ text: String) {
-        (self.part, self.wanted) = (part, text.utf8.map(Self.fold))
+        self.part = part
+        self.wanted = Array(Suppression.folded(text).utf8)
+        self.isASCII = self.wanted.allSatisfy { $0 < 0x80 }
     }
 
     private static func fold(_ byte: UInt8) -> UInt8 { byte &- 0x41 < 26 ? byte | 0x20 : byte }
@@ -101,6 +103,13 @@ struct AddressPattern {
     }
 
     func matches(_ bytes: [UInt8], _ span: Range<Int>) -> Bool {
+        if self.isASCII { return self.compare(bytes, span) }
+        guard span.contains(where: { bytes[$0] >= 0x80 }) else { return false }
+        let folded = Array(Suppression.folded(String(decoding: bytes[span], as: UTF8.self)).utf8)
+        return self.compare(folded, folded.indices)
+    }
+
+    private func compare(_ bytes: [UInt8], _ span: Range<Int>) -> Bool {
         var (start, place) = (span.lowerBound, 0)
         if self.part != .start {
             start = span.upperBound
@@ -117,7 +126,7 @@ struct AddressPattern {
 
 /// Rejects most events that an `EventFilter` would, before they are decoded.
 struct RecordPrefilter {
-    private let key: UInt64?
+    private let keys: [UInt64]?
     private let senderDomain: AddressPattern?
     private let domain: AddressPattern?
     private let account: AddressPattern?
@@ -132,14 +141,15 @@ struct RecordPrefilter {
         func pattern(_ part: AddressPattern.Part, _ text: String?) -> AddressPattern? {
             text.flatMap { $0.utf8.allSatisfy { $0 < 0x80 } ? AddressPattern(part, $0) : nil }
         }
-        self.key = filter.key
+        self.keys = filter.keys
         self.subject = filter.subjectWords
         self.meta = (filter.meta ?? "").split { !$0.isLetter && !$0.isNumber }.map {
             SearchWord($0)
         }
-        self.needsNullSender = filter.from == ""
+        let from = filter.from?.text
+        self.needsNullSender = from == ""
         self.senderDomain = pattern(
-            .domain, filter.from.flatMap { $0.hasPrefix("@") ? String($0.dropFirst()) : nil })
+            .domain, from.flatMap { $0.hasPrefix("@") ? String($0.dropFirst()) : nil })
         self.domain = pattern(.domain, filter.domain)
         self.account = pattern(.start, filter.account?.name)
         self.tag = filter.tag.map { SearchWord($0) }
@@ -155,7 +165,7 @@ struct RecordPrefilter {
         guard self.subject.allSatisfy({ $0.occurs(in: texts.bytes, texts.details.subject) }),
             self.meta.allSatisfy({ $0.occurs(in: texts.bytes, texts.details.meta) })
         else { return false }
-        if let key, !records.has(key) { return false }
+        if let keys, !keys.contains(where: records.has) { return false }
         return self.tag?.occurs(in: texts.bytes, texts.details.tags) != false
     }
 }

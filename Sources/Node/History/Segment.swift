@@ -72,6 +72,13 @@ final class Segment {
             self.recent[place] = word
             self.keys.append(word)
         }
+
+        func add(address span: Range<Int>, of bytes: [UInt8]) {
+            _ = SearchKey.ofAddress(bytes, span) { key in
+                self.add(key)
+                return false
+            }
+        }
     }
 
     let cluster: ClusterID
@@ -139,17 +146,17 @@ final class Segment {
         guard let open else { unreachable("a sealed segment takes no entries") }
         var records = RecordReader(entry, in: bytes)
         while try records.next() {
-            open.add(SearchKey.of(bytes, records.address))
-            if !records.original.isEmpty { open.add(SearchKey.of(bytes, records.original)) }
+            open.add(address: records.address, of: bytes)
+            open.add(address: records.original, of: bytes)
             guard records.isNewMessage else { continue }
             open.add(SearchKey.of(records.id))
-            open.add(SearchKey.of(bytes, records.sender))
+            open.add(address: records.sender, of: bytes)
             open.add(SearchKey.of(bytes, records.messageID))
             let spans = records.detailSpans
             if !spans.resendOf.isEmpty { open.add(SearchKey.of(bytes, spans.resendOf)) }
             if !spans.account.isEmpty { open.add(SearchKey.ofAccount(bytes, spans.account)) }
-            if !spans.author.isEmpty { open.add(SearchKey.of(bytes, spans.author)) }
-            if !spans.givenSender.isEmpty { open.add(SearchKey.of(bytes, spans.givenSender)) }
+            open.add(address: spans.author, of: bytes)
+            open.add(address: spans.givenSender, of: bytes)
         }
         bytes.withUnsafeBytes {
             let start = $0.baseAddress?.advanced(by: entry.whole.lowerBound)

@@ -4,6 +4,7 @@
 //           Several tables may follow each other, each with its titles.
 
 import CommandIO
+import Primitives
 
 protocol ExportReader {
     var text: ExportText { get }
@@ -84,12 +85,12 @@ struct TableExport: ExportReader {
         if address.first == "'" {
             address = address.dropFirst().dropLast(address.last == "'" ? 1 : 0)
         }
-        var row = ExportRow(line: line, address: String(address))
+        var row = ExportRow(line: line, address: CSV.unmarkedInside(String(address)))
         for (place, field) in self.layout.fields.enumerated()
         where place != self.layout.addressColumn {
             // A row that was cut short may have lost the word that it is active.
             if place >= cells.count, field == .status { row.fault = "the row has too few columns" }
-            var value = place < cells.count ? cells[place] : ""
+            var value = place < cells.count ? CSV.unmarkedInside(cells[place]) : ""
             if value.first == "'" { value.removeFirst() }
             row.take(value, titled: self.layout.titles[place], as: field, by: self.rules)
         }

@@ -59,12 +59,11 @@ struct DevCommand: AsyncParsableCommand {
             loaded: loaded, settings: settings, path: path, ignoresCluster: true)
         let status = await Serve.serve(start, sink: sink)
         sink.stop()
-        if status == .inputOutput { say("posthouse: --smtp and --http choose other ports") }
         return status
     }
 
     static func greet(_ server: Server) {
-        let smtp = server.reception.addresses.map {
+        let smtp = server.reception.addresses.prefix(1).map {
             Endpoint(host: "\($0.address)", port: $0.port).description
         }
         let lines = [

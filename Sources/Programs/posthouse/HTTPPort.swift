@@ -33,6 +33,7 @@ final class HTTPPort: Sendable {
     private let server: AdminServer
     private let task: Task<Void, any Error>
     private let socket: (file: AdminSocket, task: Task<Void, Never>)
+    private let ipv6: Task<Void, any Error>?
     private let listen: Endpoint
     private let boundURL = Mutex("")
     private let hasNodeCertificate: Bool
@@ -68,6 +69,8 @@ final class HTTPPort: Sendable {
         ) { boundSource.yield($0) }
         // First, so that a command on this machine finds it whenever the port is open.
         self.socket = await Self.openSocket(of: server, in: settings.node.data)
+        let isOnBoth = settings.isDev && settings.admin.listen.host == "127.0.0.1"
+        self.ipv6 = isOnBoth ? await Self.openIPv6(of: server) : nil
         self.task = Task {
             defer { boundSource.finish() }
             try await server.run()
@@ -99,6 +102,17 @@ final class HTTPPort: Sendable {
         let task = Task { await server.run(on: socket) { source.finish() } }
         for await _ in opened {}
         return (socket, task)
+    }
+
+    /// `DevPort` has found the port free, so the task fails only on a machine without `::1`.
+    private static func openIPv6(of server: AdminServer) async -> Task<Void, any Error> {
+        let (opened, source) = AsyncStream<Void>.makeStream()
+        let task = Task {
+            defer { source.finish() }
+            try await server.run(alsoOn: "::1") { source.finish() }
+        }
+        for await _ in opened {}
+        return task
     }
 
     private func announce(_ bound: AsyncStream<Int>) async throws(StartFailure) -> Int {
@@ -149,6 +163,7 @@ final class HTTPPort: Sendable {
 
     func stop() {
         self.task.cancel()
+        self.ipv6?.cancel()
         self.socket.task.cancel()
         self.socket.file.remove()
     }

@@ -21,7 +21,7 @@ struct Searches {
         var filter = EventFilter()
         filter.subjects = .allMail
         set(&filter)
-        return MailSearch(text.map(SearchText.init), filter, until: until, limit: 50)
+        return MailSearch(text.map { SearchText($0) }, filter, until: until, limit: 50)
     }
 
     private var all: [(String, MailSearch)] {

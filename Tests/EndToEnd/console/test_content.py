@@ -67,7 +67,7 @@ def test_content(rig: KeepingRig) -> None:
     page.shows("#inbox", "No mail yet")
     invoice = send(rig, app, "Your invoice 4711", INVOICE.replace("OUTSIDE", url))
     tricks = send(rig, app, f"{HOSTILE} {'long ' * 2000}", TRICKS.replace("OUTSIDE", url))
-    page.shows("#inbox", "Your invoice 4711", DANA)
+    page.shows("#inbox", "Your invoice 4711", DANA, "Ledger <billing@ledger.test>")
     page.check_looks("inbox")
     as_support(rig, invoice)
     sandbox(rig, tricks)

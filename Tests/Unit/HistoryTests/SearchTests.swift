@@ -49,7 +49,7 @@ import Testing
         set(&filter)
         for _ in 0..<5000 {
             let given = MailSearch(
-                text.map(SearchText.init), filter, until: until, limit: limit, from: cursor)
+                text.map { SearchText($0) }, filter, until: until, limit: limit, from: cursor)
             let search = try store.advance(given) { pauses }
             #expect(search.rows.count <= limit)
             rows += search.rows
@@ -94,8 +94,8 @@ import Testing
         }
         #expect(try self.rows(store, "@d1").isEmpty)
         #expect(try self.rows(store, "@shop.example") == all)
-        #expect(try self.rows(store) { $0.from = "@shop.example" } == all)
-        #expect(try self.rows(store) { $0.from = "" }.isEmpty)
+        #expect(try self.rows(store) { $0.from = SearchAddress("@shop.example") } == all)
+        #expect(try self.rows(store) { $0.from = SearchAddress("") }.isEmpty)
         let tagged = try self.rows(store) { $0.tag = "invoice=12" }
         #expect(tagged.map(\.address) == ["v12@d0.example", "U12@d0.example"])
         #expect(try self.rows(store, tagged[0].id.text) == tagged)
@@ -128,6 +128,27 @@ import Testing
             #expect(one.isAtEnd && one.blocksRead == plain.blocksRead)
             #expect(one.rows.count == (word == "invoice" ? 1 : 0))
         }
+    }
+
+    @Test(arguments: ["JÖRG@far.example", "jo\u{308}rg+News@far.example"])
+    func `another spelling is found in the index`(_ stored: String) throws {
+        self.log.settle(self.log.accept(stored), .delivered)
+        self.mixedMail()
+        let store = self.stored()
+        for text in [stored, "jörg@far.example"] {
+            let given = MailSearch(SearchText(text), EventFilter(), limit: 50)
+            let search = try store.advance(given) { false }
+            #expect(search.rows.map(\.address) == [stored])
+            #expect(search.blocksRead == 1)
+        }
+    }
+
+    @Test func `an address keeps the key that earlier indexes have`() {
+        var hash = StableHash()
+        hash.add(UInt64(0x9C41_D6C6_6629_1995))
+        #expect(SearchAddress("<JÖRG+x@far.example>").keys.first == hash.value)
+        #expect(SearchKey.ofAddress("JÖRG+x@far.example") { $0 == hash.value })
+        #expect(SearchAddress("<Ann+x@far.example>").keys.count == 1)
     }
 
     @Test func `nothing of the header is stored below its level`() throws {

@@ -26,7 +26,11 @@ import Testing
 
     private mutating func drain() -> [RefusedMail] {
         var all: [RefusedMail] = []
-        while !self.backlog.isEmpty { all += self.backlog.takeBatch() }
+        while !self.backlog.isEmpty {
+            let batch = self.backlog.nextBatch(at: self.now)
+            self.backlog.remove(batch.count)
+            all += batch
+        }
         return all
     }
 
@@ -65,6 +69,16 @@ import Testing
         let all = self.drain()
         #expect(all.first { $0.client == "quiet" }?.replies.count == Limit.seldom)
         #expect(all.map(\.replies.count).reduce(0, +) == Limit.waiting)
+    }
+
+    @Test mutating func `a batch that fails comes again, until it is too old`() {
+        self.refuse(Limit.batch, of: "first")
+        self.now = self.now + Limit.age
+        self.refuse(1, of: "second")
+        let clients = [0, 0, 1].map { (late: Int) in
+            self.backlog.nextBatch(at: self.now + .seconds(late)).map(\.client)
+        }
+        #expect(clients == [["first"], ["first"], ["second"]])
     }
 
     @Test mutating func `long meta counts several times`() {

@@ -50,6 +50,7 @@ import Testing
     @Test(arguments: [
         ("=1+1", "\"'=1+1\""), ("+1", "\"'+1\""), ("@a", "\"'@a\""), (" =1", "\"' =1\""),
         ("a\",=1", "\"a\"\",=1\""), ("\t=1\r\n", "\"?=1??\""), ("büro.test", "\"büro.test\""),
+        ("a;=1;b", "\"a;'=1;b\""),
     ])
     func `a name stays one cell of text`(name: String, cell: String) {
         var (document, row) = (StatsDocument(), StatsRow())

@@ -4,6 +4,7 @@ package import Primitives
 
 package struct KeptQuery: Document {
     package var to: String?
+    package var from: String?
     package var subject: String?
     package var account: String?
     package var limit: Int?
@@ -13,6 +14,9 @@ package struct KeptQuery: Document {
 
     package mutating func visitMembers(_ visitor: inout MemberVisitor) {
         visitor.visitIfPresent("to", &self.to, "A recipient's address, in any case.")
+        visitor.visitIfPresent(
+            "from", &self.from,
+            "The sender of the envelope or of the header; `@example.com` for a domain.")
         visitor.visitIfPresent(
             "subject", &self.subject, "A part of the recorded subject, in any case.")
         visitor.visitIfPresent("account", &self.account, "Only this account's mail.")
@@ -40,6 +44,7 @@ package struct KeptMail: Document {
     package var account: String?
     package var from = ""
     package var headerFrom: String?
+    package var fromName: String?
     package var to: [String] = []
     package var recipients = 0
     package var subject: String?
@@ -54,6 +59,7 @@ package struct KeptMail: Document {
         visitor.visit("account", &self.account)
         visitor.visit("from", &self.from, "The envelope's sender.")
         visitor.visit("header_from", &self.headerFrom, "The address in the From field.")
+        visitor.visit("from_name", &self.fromName, "The name there, if subjects are recorded.")
         visitor.visit("to", &self.to, "The envelope's recipients; in a list, the first 100.")
         visitor.visit("recipients", &self.recipients, "Their number.")
         visitor.visit("subject", &self.subject, "In a list, only if recorded, with `read_kept`.")

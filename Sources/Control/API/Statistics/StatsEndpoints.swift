@@ -189,6 +189,6 @@ extension StatsDocument {
         for scalar in text.unicodeScalars {
             cell += scalar == "\"" ? "\"\"" : scalar.isControlling ? "?" : String(scalar)
         }
-        return cell + "\""
+        return CSV.markedInside(cell) + "\""
     }
 }

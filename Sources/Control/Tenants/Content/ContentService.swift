@@ -60,6 +60,7 @@ struct ReadableMessage: Sendable {
         mail.headerFrom = self.envelope.facts[text: .author].map {
             $0.isEmpty ? self.envelope.sender : $0
         }
+        mail.fromName = self.envelope.facts[text: .authorName]
         mail.to = self.recipients
         mail.recipients = mail.to.count
         mail.subject = self.envelope.facts[text: .subject]

@@ -73,6 +73,9 @@ extension ContentService {
         // The queue comes first, so that mail which leaves it meanwhile is not missed.
         let queued = call.rules.isDev ? try await self.queuedMail() : []
         var runs = try await self.runs(after: cursor, with: queued)
+        let local = self.messages.history.local
+        let to = query.to.map { WantedAddress($0, local) }
+        let from = query.from.map { WantedAddress($0, local) }
         var list = KeptListDocument()
         for _ in 0..<Self.examinedMax where list.messages.count < query.limit ?? 50 {
             let heads = runs.enumerated().compactMap { index, run in run.first.map { (index, $0) } }
@@ -83,7 +86,10 @@ extension ContentService {
             try await self.advance(&runs[index])
             guard self.belongs(message, to: call), message.isTest || !call.reachesOnlyTestData,
                 account == nil || account == message.account.name.lowercased(),
-                now < self.end(of: message), case var mail = message.document, query.matches(mail)
+                now < self.end(of: message), case var mail = message.document,
+                query.hasSubject(of: mail),
+                to?.isAmong(mail.to) != false,
+                from?.isAmong([mail.from, mail.headerFrom ?? mail.from]) != false
             else { continue }
             mail.to = Array(mail.to.prefix(Self.listedRecipientsMax))
             if !hasSubjects { mail.subject = nil }
@@ -154,13 +160,25 @@ extension ContentService {
     }
 }
 
-extension KeptQuery {
-    fileprivate func matches(_ mail: KeptMail) -> Bool {
-        if let to = self.to.map(ReadableMessage.comparable),
-            !mail.to.contains(where: { ReadableMessage.comparable($0) == to })
-        {
-            return false
+/// An address or `@domain`. Unlike in a search, a `+tag` counts: tests tell their mail apart by it.
+private struct WantedAddress {
+    private let forms: [String]
+
+    init(_ text: String, _ local: LocalAddresses?) {
+        let address = QueueFilter.address(text, isSender: true) ?? text
+        let completed = address.isEmpty ? [] : [local?.recipient(address), local?.sender(address)]
+        self.forms = ([text, address] + completed.compactMap(\.self)).map(Suppression.folded)
+    }
+
+    func isAmong(_ addresses: [String]) -> Bool {
+        addresses.lazy.map(Suppression.folded).contains { address in
+            self.forms.contains { $0.hasPrefix("@") ? address.hasSuffix($0) : address == $0 }
         }
+    }
+}
+
+extension KeptQuery {
+    fileprivate func hasSubject(of mail: KeptMail) -> Bool {
         guard let words = self.subject?.lowercased(), !words.isEmpty else { return true }
         return mail.subject?.lowercased().firstRange(of: words) != nil
     }

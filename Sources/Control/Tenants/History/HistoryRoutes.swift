@@ -66,7 +66,7 @@ extension HistoryService {
 
     fileprivate func events(_ call: Call, _ query: EventsQuery) async throws -> EventsDocument {
         let (start, wait) = (try query.start(), try query.waitTime())
-        var filter = try query.filter()
+        var filter = try query.filter(self.local)
         if filter.kinds.isEmpty { filter.kinds = EventKind.allCases.filter { !$0.isOptIn } }
         let (account, own) = try self.reader(call, asking: query.account)
         filter.select(account, isConfined: call.isConfined)
@@ -172,14 +172,14 @@ extension EventsQuery {
         } ?? .zero
     }
 
-    func filter() throws(APIError) -> EventFilter {
+    func filter(_ local: LocalAddresses?) throws(APIError) -> EventFilter {
         var filter = EventFilter()
         filter.id = try parseParameter("id", self.id, as: "a queue id") { QueueID(text: $0) }
         filter.from = try parseParameter("from", self.from, as: "an address or @domain") {
-            QueueFilter.address($0, isSender: true)
+            QueueFilter.address($0, isSender: true).map { SearchAddress($0, local: local) }
         }
         filter.to = try parseParameter("to", self.to, as: "an address") {
-            QueueFilter.address($0, isSender: false)
+            QueueFilter.address($0, isSender: false).map { SearchAddress($0, local: local) }
         }
         filter.domain = try parseParameter("domain", self.domain, as: "a domain") {
             QueueFilter.domain($0)

@@ -49,6 +49,7 @@ package final class HistoryService: Sendable {
     let searchLock = KeyedLock()
     /// `stated` is by the name of an `[[account]]`, in lower case.
     let keepsSubjects = Mutex((usual: false, stated: [String: Bool]()))
+    let localAddresses = Mutex<LocalAddresses?>(nil)
 
     package init(
         _ node: NodeAccess, accounts: ManagedAccounts, keys: APIKeyDirectory, queue: any TenantQueue
@@ -156,12 +157,12 @@ package final class HistoryService: Sendable {
         _ text: String, since: WallTime?, limit: Int, account: AccountID? = nil,
         isConfined: Bool = false, recipient: Int? = nil
     ) async throws(HistoryFailure) -> (cluster: ClusterID, trace: Trace) {
-        let texts = [text] + [QueueFilter.address(text, isSender: false)].compactMap { $0 }
+        let local = self.local
         let job: @Sendable (EventStore) throws(HistoryFault) -> Trace = {
             store throws(HistoryFault) in
             try store.trace(
-                texts, since: since, limit: limit, account: account, isConfined: isConfined,
-                recipient: recipient)
+                [text], since: since, limit: limit, account: account, isConfined: isConfined,
+                recipient: recipient, local: local)
         }
         var trace = try await self.ask(job)
         // Another node may have accepted the message a moment ago.

@@ -14,8 +14,10 @@ extension HistoryService {
         self.use(settings)
         admission.recorder.attach { [node = self.node] refused in
             let level = await node.peek { queue, _ in queue.level }
-            guard level >= FeatureLevel.messageRecord else { return }
-            _ = try await node.propose(.refusals(refused))
+            guard level >= FeatureLevel.messageRecord else { return true }
+            let result = await node.proposeUntilAnswered(.refusals(refused))
+            guard result == .refused(.sessionClosed) else { return true }
+            return await node.error(for: result) == .stopping
         }
     }
 
@@ -23,7 +25,14 @@ extension HistoryService {
         var stated: [String: Bool] = [:]
         for account in settings.accounts { stated[account.name.lowercased()] = account.subjects }
         self.keepsSubjects.withLock { $0 = (settings.history.subjects, stated) }
+        let local = LocalAddresses(
+            hostname: settings.node.hostname, domain: settings.relay.defaultDomain,
+            routes: settings.routedDomains)
+        self.localAddresses.withLock { $0 = local }
     }
+
+    /// How admission completes `root@localhost`, and so how the history has it.
+    var local: LocalAddresses? { self.localAddresses.withLock { $0 } }
 
     func recordsSubjects(of account: AccountID?) -> Bool {
         account.flatMap { self.accounts.row($0.name)?.options.keepsSubjects }

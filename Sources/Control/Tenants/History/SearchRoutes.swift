@@ -7,6 +7,7 @@ import HummingbirdCore
 import MailQueue
 import Networking
 import Primitives
+import SMTP
 import Settings
 
 extension RouteList<HistoryService> {
@@ -25,7 +26,7 @@ extension RouteList<HistoryService> {
 
 extension HistoryService {
     fileprivate func search(_ call: Call, _ query: SearchQuery) async throws -> SearchDocument {
-        var filter = try query.filter()
+        var filter = try query.filter(self.local)
         filter.subjects = await call.subjectAccess
         if query.subject != nil, filter.subjects == .noMail {
             throw APIError.needsReadKept("a search by subject")
@@ -40,7 +41,7 @@ extension HistoryService {
             SearchCursor(text: $0)
         }
         let wanted = MailSearch(
-            try query.searchText(), filter, until: until,
+            try query.searchText(self.local), filter, until: until,
             limit: query.limit ?? SearchQuery.usualLimit, from: cursor)
         let search = try await self.run(wanted, for: call.account)
         let (cluster, gaps, oldest) = try await self.historyExtent(since: filter.since)
@@ -83,27 +84,29 @@ extension HistoryService {
 }
 
 extension SearchQuery {
-    fileprivate func searchText() throws(APIError) -> SearchText? {
+    fileprivate func searchText(_ local: LocalAddresses?) throws(APIError) -> SearchText? {
         guard let text, !text.allSatisfy(\.isWhitespace) else { return nil }
         var pasted = TraceQuery()
         pasted.text = text
         let subject = try pasted.subject()
-        guard !subject.contains(where: \.isWhitespace) else { return SearchText(subject) }
+        guard !subject.contains(where: \.isWhitespace) else {
+            return SearchText(subject, local: local)
+        }
         let inner = subject.trimmingPrefix("*@").dropLast()
         // A star is legal in an address, but far more often it is meant as a wildcard.
         guard !inner.contains("*") || QueueFilter.address(subject, isSender: false) != nil else {
             throw .invalid("q takes a * only at its end; write @example.com for a domain")
         }
-        return SearchText(subject)
+        return SearchText(subject, local: local)
     }
 
-    fileprivate func filter() throws(APIError) -> EventFilter {
+    fileprivate func filter(_ local: LocalAddresses?) throws(APIError) -> EventFilter {
         var same = EventsQuery()
         (same.id, same.from, same.to) = (self.id, self.from, self.to)
         (same.domain, same.tag) = (self.domain, self.tag)
         same.stream = self.stream
         same.list = self.list
-        var filter = try same.filter()
+        var filter = try same.filter(local)
         filter.takesAnySender = true
         filter.select(
             subject: try parseParameter("subject", self.subject, as: "words") { $0 } ?? "")

@@ -18,6 +18,8 @@ package struct RefusalBacklog: Sendable {
         package static let seldom = 10
         /// A batch ends with the message that reaches this.
         package static let batch = 200
+        /// An older refusal is given up, since its event would have the time of the commit.
+        package static let age = Duration.seconds(300)
         static let unitBytes = 512
         /// Clients and accounts in each of two generations. An older one begins anew.
         static let known = 20_000
@@ -32,7 +34,7 @@ package struct RefusalBacklog: Sendable {
 
     /// Never iterated.
     private var known: (new: [String: Allowance], old: [String: Allowance]) = ([:], [:])
-    private var waiting: [(mail: RefusedMail, units: Int)] = []
+    private var waiting: [(mail: RefusedMail, units: Int, at: Instant)] = []
     private var waitingUnits = 0
 
     package init() {}
@@ -66,7 +68,7 @@ package struct RefusalBacklog: Sendable {
             } else if room / weight == count {
                 mail.note = "Further refusals of this client may not be recorded"
             }
-            self.waiting.append((mail, count * weight))
+            self.waiting.append((mail, count * weight, now))
             self.waitingUnits += count * weight
             own.missed = 0
             own.used += Double(count * weight)
@@ -84,16 +86,21 @@ package struct RefusalBacklog: Sendable {
         return allowance
     }
 
-    /// The oldest, for one log entry.
-    package mutating func takeBatch() -> [RefusedMail] {
+    /// The oldest, for one log entry. They keep their room, and come again, until they are removed.
+    package mutating func nextBatch(at now: Instant) -> [RefusedMail] {
+        self.remove(self.waiting.prefix { now - $0.at > Limit.age }.count)
         var batch: [RefusedMail] = []
         var units = 0
         while batch.count < self.waiting.count, units < Limit.batch {
             units += self.waiting[batch.count].units
             batch.append(self.waiting[batch.count].mail)
         }
-        self.waiting.removeFirst(batch.count)
-        self.waitingUnits -= units
         return batch
+    }
+
+    /// Removes the oldest messages.
+    package mutating func remove(_ count: Int) {
+        for one in self.waiting.prefix(count) { self.waitingUnits -= one.units }
+        self.waiting.removeFirst(count)
     }
 }

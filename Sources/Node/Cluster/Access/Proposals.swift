@@ -77,6 +77,15 @@ extension NodeAccess {
         return try result.get()
     }
 
+    /// Waits through any outage, so the caller never repeats a command that is still under way.
+    package func proposeUntilAnswered(_ action: Command.Action) async -> CommandResult {
+        await withCheckedContinuation { continuation in
+            self.node.onLoop { node in
+                node.propose(action, .answer { continuation.resume(returning: $0) })
+            }
+        }
+    }
+
     /// Maps the queue's refusal to an error for the operator.
     package func error(for result: CommandResult) async -> NodeError {
         if case .tables(let refusal) = result { return NodeError(refusal) }

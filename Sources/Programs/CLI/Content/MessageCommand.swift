@@ -28,6 +28,7 @@ struct MessageList: APICommand {
         commandName: "list", abstract: "List the kept messages, the newest first.")
     @OptionGroup var server: AdminOptions
     @Option(help: "Only those to this address.") var to: String?
+    @Option(help: "Only those from this address or @domain.") var from: String?
     @Option(help: "Only those whose recorded subject has this text.") var subject: String?
     @Option(help: "Only this account's.") var account: String?
     @Option(help: "The most that are listed.") var limit = 50
@@ -39,6 +40,7 @@ struct MessageList: APICommand {
     func perform(_ api: APISession) throws(CommandFailure) {
         var query = KeptQuery()
         query.to = self.to
+        query.from = self.from
         query.subject = self.subject
         query.account = self.account
         var all = KeptListDocument()

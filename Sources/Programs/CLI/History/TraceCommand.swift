@@ -64,8 +64,10 @@ package struct TraceCommand: CLICommand {
         if let failure = failures.first { throw CommandFailure(failure.status) }
         guard messages.isEmpty else { return }
         let begins = answer["oldest"]?.asText.map { "; it begins at \(EventLine.time($0)) UTC" }
-        let start = Human.safe(shellWord(self.text + "*"))
-        let hint = "; for addresses that begin so: posthouse trace \(start)"
+        let name = self.text.split(separator: "<").last ?? ""
+        let start = name.prefix(1) + name.dropFirst().prefix { $0 != "@" && $0 != "+" }
+        let similar = Human.safe(shellWord("\(start)*"))
+        let hint = "; for similar addresses: posthouse trace \(similar)"
         throw CommandFailure(
             .noSuchThing,
             "the history has no mail for \(Human.safe(self.text))\(begins ?? "")\(hint)")

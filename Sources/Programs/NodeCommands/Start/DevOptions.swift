@@ -35,11 +35,13 @@ package struct DevOptions: ParsableArguments {
 
     /// Makes the data directory, with the settings in it, and returns its path.
     package func prepare(_ terminal: Terminal) throws(CommandFailure) -> String {
-        let smtp = try Self.address(self.smtp, of: "--smtp")
-        let http = try Self.address(self.http, of: "--http")
-        guard smtp != http || smtp.port == 0 else {
+        let smtpPort = try DevPort(self.smtp, of: "--smtp")
+        let httpPort = try DevPort(self.http, of: "--http")
+        guard smtpPort.endpoint != httpPort.endpoint || smtpPort.endpoint.port == 0 else {
             throw CommandFailure(.usage, "--smtp and --http need different ports")
         }
+        let smtp = try smtpPort.reserve()
+        let http = try httpPort.reserve()[0]
         let temporary = terminal.variable("TMPDIR") ?? "/tmp"
         let name = "\(Self.mark).\(String(UInt64.random(in: 0...UInt64.max), radix: 36))"
         let data = try SetupFiles.absolute(self.data ?? "\(temporary)/\(name)")
@@ -64,23 +66,7 @@ package struct DevOptions: ParsableArguments {
         return data
     }
 
-    /// Also takes "1025", ":1025" and "localhost:1025".
-    private static func address(_ given: String, of option: String) throws(CommandFailure)
-        -> Endpoint
-    {
-        let parts = given.split(separator: ":", omittingEmptySubsequences: false)
-        var host = parts.dropLast().joined(separator: ":").filter { $0 != "[" && $0 != "]" }
-        if host.isEmpty || host == "localhost" { host = "127.0.0.1" }
-        guard let port = UInt16(parts.last ?? ""), IPAddress(host)?.isLoopback == true else {
-            throw CommandFailure(
-                .usage,
-                "\(option) takes a loopback address with a port, since posthouse dev asks for no "
-                    + "key; in a container, share the network with your application")
-        }
-        return Endpoint(host: host, port: Int(port))
-    }
-
-    private static func settings(_ data: String, smtp: Endpoint, http: Endpoint) -> String {
+    private static func settings(_ data: String, smtp: [Endpoint], http: Endpoint) -> String {
         """
         # posthouse dev writes this anew at each start. Do not edit it.
         [node]
@@ -90,9 +76,7 @@ package struct DevOptions: ParsableArguments {
         loops = 1
         log = "warning"
 
-        [[listener]]
-        address = "\(smtp)"
-
+        \(smtp.map { "[[listener]]\naddress = \"\($0)\"\n" }.joined())
         [admin]
         listen = "\(http)"
 

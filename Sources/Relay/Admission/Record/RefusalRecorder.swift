@@ -13,7 +13,8 @@ package import SMTP
 import Synchronization
 
 package final class RefusalRecorder: Sendable {
-    package typealias Commit = @Sendable ([RefusedMail]) async throws -> Void
+    /// Returns false if the batch must be repeated.
+    package typealias Commit = @Sendable ([RefusedMail]) async -> Bool
 
     private static let pause = Duration.milliseconds(100)
 
@@ -37,18 +38,18 @@ package final class RefusalRecorder: Sendable {
         }
         guard let starting else { return }
         Task {
-            while let batch = self.takeBatch() {
-                // It is not repeated, since it may still take effect. The node's log has its lines.
-                try? await starting(batch)
+            while let batch = self.nextBatch() {
+                if await starting(batch) { self.state.withLock { $0.backlog.remove(batch.count) } }
                 try? await Task.sleep(for: Self.pause)  // nothing cancels this task
             }
         }
     }
 
-    private func takeBatch() -> [RefusedMail]? {
+    private func nextBatch() -> [RefusedMail]? {
         self.state.withLock { state in
-            state.isRunning = !state.backlog.isEmpty
-            return state.isRunning ? state.backlog.takeBatch() : nil
+            let batch = state.backlog.nextBatch(at: SystemClock.bootTime())
+            state.isRunning = !batch.isEmpty
+            return state.isRunning ? batch : nil
         }
     }
 }
@@ -68,7 +69,9 @@ extension AdmissionService {
     ) {
         let refused = refused.filter { !Self.unrecorded.contains($0.reply) }
         let policy = self.rules.policy
-        guard !refused.isEmpty, !principal.isRelay, policy.keepsHistory, self.intake.obstacle == nil
+        let obstacle = self.intake.obstacle
+        guard !refused.isEmpty, !principal.isRelay, policy.keepsHistory,
+            obstacle != .full, obstacle != .overQuota, obstacle != .stopping
         else { return }
         var principal = principal
         policy.confineToTests(&principal)

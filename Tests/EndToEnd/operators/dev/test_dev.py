@@ -1,16 +1,24 @@
 """It catches all mail without a key, delivers none, and keeps web pages and real queues out."""
 
+import json
+import re
 import smtplib
+import socket
 import subprocess
 import time
+from http.client import HTTPConnection
+from pathlib import Path
+
+import pytest
 
 from kit.application import Application
 from kit.node import toml
-from kit.system import LOOPBACK, PATIENCE_SECONDS, write_secret
+from kit.system import LOOPBACK, PATIENCE_SECONDS, Daemon, write_secret
 from operators.dev.dev_rig import DevRig
 from tenants.webhooks.webhook_rig import Endpoint
 
 KEY_ID = "PH" + "A" * 18
+NO_IPV6 = Path("/proc/sys/net/ipv6/conf/lo/disable_ipv6")
 
 
 def test_catching(rig: DevRig) -> None:
@@ -49,6 +57,52 @@ def test_catching(rig: DevRig) -> None:
     rig.check("little disk", 0 < disk < 32 << 20, disk)
     node.stop()
     rig.equal("what is left", list(rig.temporary.iterdir()), [])
+
+
+def test_senders(rig: DevRig) -> None:
+    node = rig.dev()
+    node.send("jo@far.test", sender="b-1@bounces.test", header="From: Shop <Billing@shop.test>")
+    node.send("jo+2@far.test", sender="app@club.test", header="From: Club <app@club.test>")
+    for query in ("from=billing@shop.test", "from=b-1@bounces.test", "from=@shop.test",
+                  "to=jo@far.test"):
+        listed = node.get(f"/v1/messages?{query}")["messages"]
+        rig.equal(query, [one["from_name"] for one in listed], ["Shop"])
+    rig.equal("the command", len(node.ask("message list --from @club.test")["messages"]), 1)
+
+
+@pytest.mark.skipif(not NO_IPV6.exists(), reason="needs IPv6")
+def test_both_loopbacks(rig: DevRig) -> None:
+    daemon = Daemon(rig.program, "dev", "--smtp", "0", "--http", "0", TMPDIR=str(rig.temporary))
+    rig.callback(daemon.kill)
+    smtp, http = (int(re.findall(r"127\.0\.0\.1:(\d+)", daemon.wait_for_line(words))[0])
+                  for words in ("without TLS", "Console, API"))
+    for count, host in enumerate((LOOPBACK, "::1"), 1):
+        with smtplib.SMTP(host, smtp, "client.test") as client:
+            client.login("anybody", "anything")
+            client.sendmail("a@shop.test", "jo@far.test", "Subject: Hi\r\n\r\nHi.\r\n")
+        reader = HTTPConnection(host, http, PATIENCE_SECONDS)
+        rig.callback(reader.close)
+        reader.request("GET", "/v1/messages")
+        rig.equal(f"the mail at {host}", len(json.load(reader.getresponse())["messages"]), count)
+        reader.request("GET", "/v1/messages", headers={"Host": "evil.test"})
+        rig.equal("another Host", reader.getresponse().status, 400)
+    for host, family in ((LOOPBACK, socket.AF_INET), ("::1", socket.AF_INET6)):
+        for option, port in (("--smtp", 1025), ("--http", 8025)):
+            with socket.create_server((host, port), family=family):
+                ended = subprocess.run([rig.program, "dev"], capture_output=True, text=True,
+                                       timeout=PATIENCE_SECONDS)
+            rig.equal(f"{host} is busy at {port}",
+                      (ended.returncode, re.findall(r"--\w+|admin", ended.stderr)), (74, [option]))
+
+
+def test_without_ipv6(rig: DevRig) -> None:
+    """The switch is that of the test's own network."""
+    try:
+        NO_IPV6.write_text("1")
+    except OSError:
+        pytest.skip("cannot turn IPv6 off")
+    rig.dev().send("jo@far.test")
+    rig.equal("the mail", rig.caught("jo@far.test")["subject"], "Hello")
 
 
 def test_nothing_leaves(rig: DevRig) -> None:

@@ -3,6 +3,7 @@
 import csv
 import io
 import json
+import time
 from email.header import Header
 from urllib.parse import quote, urlencode
 
@@ -106,6 +107,35 @@ def test_words_as_typed(rig: HistoryRig) -> None:
     for text in ("you're", "STRASSE", "straße", "5-7", "iptal", f"{DANA} stra*", "müller books"):
         rig.equal(f"the search for {text}", [one["id"] for one in found(node, q=text)], [sent])
     rig.equal("a name is no subject", found(node, subject="books"), [])
+
+
+def test_spellings(rig: HistoryRig) -> None:
+    node = rig.relay
+    node.settings["relay"]["default_domain"] = "office.test"
+    start(rig)
+    tomorrow = time.strftime("%FT%TZ", time.gmtime(time.time() + 86_400))
+    stored = ["JÖRG@far.test", "jo\u0308rg+A@far.test", "ann@far.test", "Ann+x@far.test",
+              "ann+y@far.test", "anna@far.test", "ann+x@near.test", "joe@localhost",
+              "bo-x@far.test"]
+    ids = [node.request("/v1/messages", mail(
+        to, send_at=tomorrow, return_path=f"b+{number}@shop.test")).id
+           for number, to in enumerate(stored)]
+    node.wait_for_event(id=ids[-1])
+    for index in ("in memory", "on the disk"):
+        for text, wanted in (("jörg@far.test", ids[:2]), ("JÖRG+a@far.test", ids[1:2]),
+                             ("ann@far.test", ids[2:5]), ("ann+X@far.test", ids[3:4]),
+                             ("joe@localhost", ids[7:8])):
+            lists = (found(node, q=text), found(node, to=text),
+                     node.get(f"/v1/events?to={quote(text)}")["events"],
+                     node.ask(f"trace {text}")["messages"])
+            rig.equal(f"{text} with the index {index}",
+                      [{one["id"] for one in each} for each in lists], [set(wanted)] * 4)
+        node.stop()
+        node.start()
+    rig.equal("a start", len(found(node, q="jör*")), 2)
+    rig.equal("senders", len(found(node, **{"from": "b@shop.test"})), len(ids))
+    hint = node.run("trace", "bo@far.test").stderr.partition("addresses: ")[2]
+    rig.check("the hint finds it", "bo-x@far.test" in node.call(hint).stdout, hint)
 
 
 def test_subject_is_content(rig: HistoryRig) -> None:

@@ -7,11 +7,12 @@ import re
 from tenants.feedback.marks_rig import MarksRig, link
 
 ENTRIES = [
-    {"address": "jo@far.test", "list": "weekly", "cause": "unsubscribe", "reason": "=1+1"},
+    {"address": "jo@far.test", "list": "weekly", "cause": "unsubscribe",
+     "reason": "=1+1;=2;\t+3\n@4; \"-5;'=6;'seven'"},
     {"address": "jo@far.test", "list": "**", "cause": "complaint", "reason": "transient"},
     {"address": "+1@far.test", "list": "-x", "reason": "'tis \"so\";\n  ü, b@far.test"},
     {"address": "'t@far.test", "cause": "manual", "since": "1999-01-02T03:04:05.678Z"},
-    {"address": '"a,b"@far.test', "list": "*"}, {"address": "#jörg@far.test"},
+    {"address": '"a,b;=c"@far.test', "list": "*"}, {"address": "#jörg@far.test"},
     {"address": "closed@far.test", "cause": "bounce", "automatic": True,
      "expires": "2099-01-01T12:00:00Z"}]
 
@@ -39,7 +40,10 @@ def test_export(rig: MarksRig) -> None:
     rows = list(csv.reader(text.splitlines(keepends=True)))
     rig.equal("rows, and the erased address", (len(rows), "erased@" in text), (9, False))
     rig.check("the expiry", "2099-01-01T12:00:00.000Z,yes" in text, text)
-    rig.equal("formulas", [cell for row in rows for cell in row if cell[:1] in set("=+-@")], [])
+    for mark in ",;\t":
+        cells = [cell for row in csv.reader(text.splitlines(), delimiter=mark) for cell in row]
+        rig.equal(f"formulas if {mark!r} divides",
+                  [cell for cell in cells if cell.lstrip(' "')[:1] in set("=+-@")], [])
     listing = table(rig, "list", "--account", "old", "-o", "csv")
     rig.equal("the listing, which has a fingerprint in place of the key",
               re.sub(r"@\w{16}\.erased", "@", listing), re.sub(r"@\w{32}\.erased", "@", text))

@@ -6,7 +6,7 @@ import { fill, h, update } from "../core/dom.js";
 import { bytes, count, counted, time } from "../core/format.js";
 import { button, card, field, form, link, table, toast } from "../core/parts.js";
 import { url } from "../core/view.js";
-import { pick, sender, top } from "./shared.js";
+import { author, pick, top } from "./shared.js";
 
 const POLL_MS = 1000;
 
@@ -14,7 +14,7 @@ const POLL_MS = 1000;
 const COLUMNS = [
   { title: "Subject", kind: "text", cell: mail => h("bdi.clipped", mail.subject || "(no subject)") },
   { title: "To", cell: mail => [mail.to[0], mail.recipients > 1 && h("span.quiet", ` +${count(mail.recipients - 1)}`)] },
-  { title: "From", kind: "optional", cell: mail => sender(mail.header_from ?? mail.from) },
+  { title: "From", kind: "optional", cell: author },
   { title: "Size", kind: "number optional", cell: mail => bytes(mail.size) },
   { title: "Accepted", kind: "tight", cell: mail => time(mail.accepted_at) }];
 
@@ -31,10 +31,11 @@ async function clear(view) {
 
 /** @param {import("../core/view.js").View} view */
 export async function showInbox(view) {
-  const filter = pick(view.query, ["to", "subject"]);
+  const filter = pick(view.query, ["to", "from", "subject"]);
   const list = h("div.stack", { id: "inbox" });
   fill(view.root, top("Inbox", {}), card("", form(given => location.assign(url(["messages", "inbox"], given)),
     field("To", "to", { value: filter.to, placeholder: "dana@example.org" }),
+    field("From", "from", { value: filter.from }),
     field("Subject", "subject", { value: filter.subject }), h("button.main", "Filter"),
     may("administer") && button("Delete all…", () => clear(view), "danger")), list));
   await view.every(POLL_MS, async () => {
