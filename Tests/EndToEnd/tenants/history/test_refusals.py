@@ -67,7 +67,7 @@ def test_a_million(rig: HistoryRig) -> None:
                 client.say("RSET")
         sizes.append((memory_bytes(node.daemon)["RssAnon"],
                       sum(file.stat().st_blocks * 512 for file in node.data.rglob("*")),
-                      sum(map(len, node.daemon.lines()))))
+                      sum(map(len, node.daemon.lines))))
     allowance = 1001 + time.monotonic() - began
     wait_for("each refusal of the other key", lambda: len(found(shop, to=DANA)) == len(sizes))
     recorded = len(found(shop, domain="crowd.test"))
