@@ -230,12 +230,13 @@ extension EventStore {
         }
     }
 
-    /// The newest resends of this event's message, the oldest of them first.
+    /// The last resends of a message since this event of it, the oldest first.
     package func resends(of original: Event) throws(HistoryFault) -> [QueueID] {
         let text = original.id.text
         return try self.repairing {
             var (ids, blocks) = ([QueueID](), Limit.traceBlocks)
-            for segment in self.segments.reversed() where segment.cluster == original.cluster {
+            for segment in self.segments.reversed()
+            where segment.cluster == original.cluster && segment.last >= original.index {
                 try self.reading(segment) {
                     let numbers = try segment.find([SearchKey.of(text)]).sorted(by: >)
                     let table = numbers.isEmpty ? [] : try segment.table()

@@ -41,8 +41,10 @@ struct ReadableMessage: Sendable {
     /// Each recipient as the sender has named it; nil for the operator's copies.
     var named: [String?] {
         let roles = RecipientRoles(in: self.envelope.facts)
+        // A client's own ORCPT may name somebody who was no recipient.
+        let aliases = self.envelope.hiddenAliases
         return self.envelope.recipients.enumerated().map {
-            roles.address(at: $0, queued: $1.address, original: $1.original)
+            roles.address(at: $0, queued: $1.address, original: aliases[$0] ?? $1.original)
         }
     }
 

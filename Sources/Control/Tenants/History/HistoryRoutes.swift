@@ -112,7 +112,8 @@ extension HistoryService {
 
     /// - Parameter events: those of one message. Nil if it has not been sent again.
     func resends(of events: [Event]) async throws(HistoryFailure) -> [String]? {
-        guard let original = events.last else { return nil }
+        let cluster = events.last?.cluster
+        guard let original = events.first(where: { $0.cluster == cluster }) else { return nil }
         let ids = try await self.ask { store throws(HistoryFault) in
             try store.resends(of: original)
         }

@@ -17,8 +17,9 @@ import pytest
 from kit.application import Application
 from kit.http_client import Answer, request
 from kit.messages import PASSWORD, SENDER
-from kit.node import TOKEN, Table, form_cluster
+from kit.node import TOKEN, Node, Table, form_cluster
 from kit.rig import Rig
+from kit.smtp_client import Client
 from kit.system import LOOPBACK, ROOT, Failure, free_port, run, wait_for
 
 TOOLS = ROOT / ".build/openapi/bin"
@@ -45,6 +46,8 @@ class FuzzRig(Rig):
         relay.add_api()
         relay.settings["suppression"] = {"enabled": True}
         relay.settings["account_webhooks"] = {"allow": [LOOPBACK]}
+        relay.settings["history"] = {"subjects": True, "keep_content": "1d"}
+        relay.settings["feedback"] = {"domain": "bounces.relay.test"}
 
     def finish(self) -> None:
         self.equal("failed requests", self.relay.logged("an HTTP request has failed"), [])
@@ -148,11 +151,43 @@ def examples(known: dict[str, list[str]]) -> dict[str, Table]:
         **{name: {"body": body, "media_type": "application/json"} for name, body in bodies.items()}}
 
 
+def body(members: Table) -> Table:
+    return {"body": members, "media_type": "application/json"}
+
+
+def operator_examples(node: Node) -> dict[str, Table]:
+    """As `examples`, for what has to be stored first."""
+    node.request("/v1/keys", {"name": "mall", "role": "platform"})
+    node.request("/v1/config/apply", {"text": "[relay]\nmax_errors = 29\n"})
+    with Client(node.port, "127.0.0.2") as client:
+        client.submit(b"Subject: Hi\r\n\r\nHi.\r\n", "complaints@bounces.relay.test").must_be(250)
+    report = {"path_parameters": {"id": node.get("/v1/reports")["reports"][0]["id"]}}
+    seal = node.request("/v1/seal/export", method="POST").json
+    return {
+        "showReport": report, "dropReports": report,
+        "compareConfigVersions": {"query": {"version": 1}},
+        "importSealKeys": body({"text": seal["text"]}),
+        "updatePlatform": {"path_parameters": {"name": "mall"}} | body({"rate": "600/h"}),
+        "showAddress": {"query": {"address": "later@far.test"}},
+        "eraseAddress": body({"address": "never@far.test"})}
+
+
+def content_examples(shop: Application) -> dict[str, Table]:
+    """One recipient waits, so a manage key reads the message, and no request clears it."""
+    mail = {"from": "ann@shop.test", "to": ["ok@far.test", "later@far.test"], "subject": "Hi",
+            "text": "Hello", "attachments": [{"filename": "a.pdf", "content": "YQ=="}]}
+    sent = shop.request("/v1/messages", mail).id
+    shop.node.wait_for_event(id=sent, event="delivered")
+    shop.request(f"/v1/messages/{sent}/resend", {})
+    part = shop.get(f"/v1/messages/{sent}/content")["attachments"][0]["part"]
+    message = {"path_parameters": {"id": sent}}
+    return {**dict.fromkeys(("getMessage", "showContent", "getRawMessage"), message),
+            "getMessagePart": {"path_parameters": {"id": sent, "part": part}},
+            "resendMessage": message | body({}), "sendBatch": body({"messages": [mail]})}
+
+
 def account_examples(shop: Application, is_operator: bool) -> dict[str, Table]:
     """As `examples`, for what an account owns. Nobody answers its webhooks."""
-    def body(members: Table) -> Table:
-        return {"body": members, "media_type": "application/json"}
-
     def named(answer: Answer) -> Table:
         if answer.status >= 300:
             raise Failure(answer.text)
@@ -166,7 +201,7 @@ def account_examples(shop: Application, is_operator: bool) -> dict[str, Table]:
             "send_at": tomorrow.isoformat()}
     shown, cancelled = (named(shop.request("/v1/messages", mail)) for _ in range(2))
     since = datetime.datetime.now(datetime.UTC).isoformat()
-    shared = {
+    shared = content_examples(shop) | {
         "createWebhook": body(hook | {"account": shop.account}), "deleteWebhook": gone,
         **dict.fromkeys(("showWebhook", "testWebhook", "listWebhookAttempts"), kept),
         "updateWebhook": kept | body({"description": "Orders"}), "rotateWebhook": kept | body({}),
@@ -174,7 +209,7 @@ def account_examples(shop: Application, is_operator: bool) -> dict[str, Table]:
         "replayWebhook": kept | body({"since": since}), "cancelMessage": cancelled}
     if is_operator:
         return shared | {"showAccount": {"path_parameters": {"name": shop.account}}}
-    return shared | {"showMessage": shown, "getMessageContent": shown,
+    return shared | {"showMessage": shown, "getMessageContent": shown, "showOwnAccount": {},
                      "addSuppressions": body({"entries": [{"address": "a@far.test"}]})}
 
 
@@ -191,6 +226,7 @@ def fuzz(rig: Rig, *selection: str) -> None:
     rig.start()
     known = fill(rig)
     given = examples(known) | account_examples(Application(rig.relay, "shop"), is_operator=True)
+    given |= operator_examples(rig.relay)
     try_out(rig, rig.relay.admin, TOKEN, known, given, *selection)
 
 
@@ -215,7 +251,8 @@ def try_out(rig: Rig, address: str, token: str, known: dict[str, list[str]],
     seen = [line.split() for line in answers.read_text().splitlines()]
     unreached = {name for name, _ in seen} - {name for name, status in seen if status[0] == "2"}
     rig.equal("operations that never succeeded", sorted(unreached & given.keys()), [])
-    for name in sorted(unreached - given.keys()):
+    # An operator has no account, so only `test_applications` gets that answer.
+    for name in sorted(unreached - given.keys() - {"showOwnAccount"}):
         print(f"skipped part: the answer of {name}: no request succeeded; add one to `examples`")
     statuses = collections.Counter(status for _, status in seen)
     rig.figures.append(f"{len(seen)} requests: {dict(sorted(statuses.items()))}")

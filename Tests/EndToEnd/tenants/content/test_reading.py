@@ -169,6 +169,22 @@ def test_resend_of_smtp_mail(rig: ContentRig) -> None:
     rig.refused(node.request(f"/v1/messages/{foreign}/resend", {}), 409, "may not relay")
 
 
+def test_resend_ignores_orcpt(rig: ContentRig) -> None:
+    node = rig.relay
+    node.settings["alias"] = [{"match": "team@old.test", "to": ["jo@void.test"]}]
+    rig.start()
+    with Client(node.port) as client:
+        for line in ("EHLO client.test", "MAIL FROM:<app@client.test>",
+                     "RCPT TO:<team@old.test> ORCPT=rfc822;everybody@void.test"):
+            client.say(line).must_be(250)
+        client.say("DATA").must_be(354)
+        client.send_lines("Subject: Hi", "", "Hello.")
+        sent = client.say(".").must_be(250).queue_id
+    rig.wait_until_kept(sent)
+    again = node.request(f"/v1/messages/{sent}/resend", {}).id
+    rig.equal("who gets it", node.wait_for_event(id=again, event="delivered")["to"], "jo@void.test")
+
+
 def test_pages_and_clear(rig: ContentRig) -> None:
     node, ids = rig.relay, []
     for _ in range(2):
