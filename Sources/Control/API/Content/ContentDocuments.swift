@@ -59,7 +59,7 @@ package struct KeptMail: Document {
         visitor.visit("account", &self.account)
         visitor.visit("from", &self.from, "The envelope's sender.")
         visitor.visit("header_from", &self.headerFrom, "The address in the From field.")
-        visitor.visit("from_name", &self.fromName, "The name there, if subjects are recorded.")
+        visitor.visit("from_name", &self.fromName, "The name there; listed like `subject`.")
         visitor.visit("to", &self.to, "The envelope's recipients; in a list, the first 100.")
         visitor.visit("recipients", &self.recipients, "Their number.")
         visitor.visit("subject", &self.subject, "In a list, only if recorded, with `read_kept`.")

@@ -92,12 +92,15 @@ extension ContentService {
                 from?.isAmong([mail.from, mail.headerFrom ?? mail.from]) != false
             else { continue }
             mail.to = Array(mail.to.prefix(Self.listedRecipientsMax))
-            if !hasSubjects { mail.subject = nil }
+            if !hasSubjects {
+                mail.subject = nil
+                mail.fromName = nil
+            }
             list.messages.append(mail)
         }
         try call.checkKey()
         await call.auditSubjects(
-            if: query.subject != nil || list.messages.contains { $0.subject != nil })
+            if: query.subject != nil || list.messages.contains { $0.subject ?? $0.fromName != nil })
         if runs.contains(where: { $0.first != nil }) {
             list.next = runs.compactMap { $0.examined?.text }.joined(separator: ".")
         }

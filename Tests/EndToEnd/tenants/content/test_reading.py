@@ -182,7 +182,7 @@ def test_resend_ignores_orcpt(rig: ContentRig) -> None:
         sent = client.say(".").must_be(250).queue_id
     rig.wait_until_kept(sent)
     again = node.request(f"/v1/messages/{sent}/resend", {}).id
-    rig.equal("who gets it", node.wait_for_event(id=again, event="delivered")["to"], "jo@void.test")
+    rig.equal("who gets it", node.wait_for_event(id=again, event="accepted")["to"], "jo@void.test")
 
 
 def test_pages_and_clear(rig: ContentRig) -> None:

@@ -3,7 +3,7 @@
 import { may, path, session } from "../core/api.js";
 import { fill, h, update } from "../core/dom.js";
 import { bytes, count, sentence, shellWord, time } from "../core/format.js";
-import { card, copyButton, copyable, empty, facts, heading, link, stateBadge } from "../core/parts.js";
+import { card, copyButton, copyable, empty, facts, heading, link, notice, stateBadge } from "../core/parts.js";
 import { url } from "../core/view.js";
 import { contentAlone, contentCard } from "./content.js";
 import { author, gapNotice, sender } from "./shared.js";
@@ -44,8 +44,8 @@ async function tracedWay(view, id, recipient) {
   return message ? { events: message.events, waiting: message.waiting[0], about: message.events[0], gaps, resends: message.resent_as } : null;
 }
 
-/** @param {any} about an event, or a message of the queue @param {string[]} [resends] */
-function factsCard(about, resends) {
+/** @param {any} about an event, or a message of the queue */
+function factsCard(about) {
   /** @param {import("../core/api.js").Query} query @param {import("../core/dom.js").Child} text */
   const search = (query, text) => link(url(["messages"], query), text);
   const from = (/** @type {string} */ address) => address ? search({ from: address }, address) : sender(address);
@@ -56,7 +56,6 @@ function factsCard(about, resends) {
     ["From", from(written)], ["Envelope from", about.from !== written && from(about.from)],
     ["Before rewrite", about.original_from],
     ["Resend of", about.resend_of && link(url(["messages", about.resend_of]), about.resend_of)],
-    ["Resent as", resends?.map(id => h("div", link(url(["messages", id]), id)))],
     ["Accepted", about.accepted_at && time(about.accepted_at)],
     ["Scheduled for", about.send_at && time(about.send_at)], ["Expires", about.expires_at && time(about.expires_at)],
     ["Size", about.size && bytes(about.size)],
@@ -114,7 +113,8 @@ export async function showMessage(view, id) {
   let rows = await recipients();
   const named = view.query.to && rows.length > 0 ? (await view.get("/v1/search", { id, to: view.query.to })).rows : [];
   // Who opens a message wants to know about the recipient that it has not reached.
-  const chosen = named[0] ?? [...rows].reverse().find(row => row.event.event !== "delivered") ?? rows.at(-1);
+  const chosen = named.find(row => row.event.to === view.query.to) ?? named[0]
+    ?? [...rows].reverse().find(row => row.event.event !== "delivered") ?? rows.at(-1);
   const recipient = view.query.recipient ?? chosen?.event.recipient ?? 0;
   const [head, news] = [h("div.stack"), h("div.stack", { role: "status", id: "news" })];
   const [left, right, content] = [h("div.stack"), h("div.stack"), h("div.news")];
@@ -146,9 +146,10 @@ export async function showMessage(view, id) {
         isAlone ? { id: about.id } : { id: about.id, to: about.to }, done => {
           fill(news, done);
           return view.refresh();
-        }) }), h("div", { id: "verdict" }, verdict(events, waiting)), gapNotice(gaps));
+        }) }), h("div", { id: "verdict" }, verdict(events, waiting)), gapNotice(gaps),
+    way.resends && notice("plain", "Resent as ", way.resends.map((one, at) => [at > 0 && ", ", link(url(["messages", one]), one)]), "."));
     const steps = card({ title: "Timeline", id: "timeline" }, timeline(events, waiting));
-    update(right, recipientsCard(rows, about, waiting), factsCard(about, way.resends));
+    update(right, recipientsCard(rows, about, waiting), factsCard(about));
     if (may("read_content") && about.event !== "refused" && (!waiting || !content.hasChildNodes())) {
       fill(content, contentCard(view, about, Boolean(waiting)));
     }
