@@ -52,6 +52,8 @@ package final class EventStore {
     private static let openMax = 2
 
     package var limits: HistoryLimits
+    /// Space that will be free again shortly. No event is given up for it.
+    package var borrowedBytes: @Sendable () -> Int = { 0 }
     let folder: SegmentFolder
     var erasure = ErasureProgress()
     /// Ascending by `last`. Those of other clusters are from before a recovery.
@@ -308,7 +310,7 @@ package final class EventStore {
 
     private func makeRoom() throws(FileFault) {
         guard self.isLoaded else { return }
-        var free = try self.folder.files.space(self.folder.path).free
+        var free = try self.borrowedBytes() + self.folder.files.space(self.folder.path).free
         var bytes = self.segments.reduce(0) { $0 + $1.bytes }
         let (cutoff, floor) = (self.now.milliseconds - self.limits.keep.inMilliseconds, self.floor)
         var keepsOwn = false

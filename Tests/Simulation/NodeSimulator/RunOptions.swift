@@ -10,6 +10,8 @@ package struct RunOptions {
     package var hasRealTLS = false
     /// False: only every fifth seed has them.
     package var hasZones = false
+    /// Content is kept, and operators erase addresses.
+    package var hasErasures = false
     /// Nil: the seed chooses, if all faults may strike.
     package var drill: Drill?
     /// The cluster stays at the feature level before outliers and placement, so drills must fail.

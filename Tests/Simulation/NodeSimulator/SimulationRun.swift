@@ -57,11 +57,13 @@ package struct SimulationRun {
         let chaos = Chaos(truth, losses)
         let operators = Operators(truth, losses, wantsNodes: scenario.wantsNodes)
         let tableUsers = TableUsers(truth)
+        let erasers = Erasers(truth)
         self.cut(nodes[0], world)
         world.network.latency = scenario.wireLatency
         for node in nodes { node.start() }
         for client in clients { client.begin() }
         chaos.begin()
+        if scenario.hasErasures { erasers.begin() }
         if self.options.scale == nil, !self.options.isUnfinalized { tableUsers.begin() }
         if !self.options.faults.isEmpty, self.cutSync == nil, self.options.scale == nil {
             servers.begin()
@@ -76,6 +78,7 @@ package struct SimulationRun {
         chaos.heal()
         operators.heal()
         tableUsers.heal()
+        erasers.heal()
         self.rest(truth, clients, operators, servers)
         self.rest(truth, tableUsers)
         for node in nodes {
@@ -107,6 +110,10 @@ package struct SimulationRun {
             scenario.means = [(.stop, .seconds(3))]
         }
         if self.certificates == nil { (scenario.nodes, scenario.founders) = (1, 1) }
+        scenario.hasErasures = self.options.hasErasures
+        if scenario.hasErasures, !self.seed.isMultiple(of: 4) {
+            scenario.limits.firstLevel = FeatureLevel.newest
+        }
         if self.options.isUnfinalized { scenario.limits.firstLevel = FeatureLevel.outliers - 1 }
         return scenario
     }

@@ -37,6 +37,13 @@ struct SimulatedClusterTests {
         #expect(lines.allSatisfy { $0.contains("broken 0:") && $0.contains("limitsReached") })
     }
 
+    @Test func `erasures and kept content cost nobody else mail under faults`() throws {
+        let seeds = ["--seeds", "1..\(Campaign.size(short: 4, long: 200))", "--jobs", "1"]
+        let line = try #require(
+            try self.tool.lines(seeds + ["--seconds", "30", "--erasures"]).last)
+        #expect(["broken 0:", "kept ", "erased ", "erasedInFlight "].allSatisfy(line.contains))
+    }
+
     @Test(arguments: ["portRefused", "hungDisk", "backlog"])
     func `mail does not wait for a sick or busy node`(drill: String) throws {
         let calm = ["--seed", "2", "--seconds", "1", "--faults", "none"]

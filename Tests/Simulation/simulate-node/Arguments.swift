@@ -16,6 +16,7 @@ struct Arguments {
           --unfinalized      stay at feature level 4, which cannot pass all drills
           --tls              real TLS in every seed
           --zones            zones in every seed, not only in every fifth
+          --erasures         content is kept, and operators erase addresses
           --alone            one node by itself
           --cuts A..B        one node, and one run for each of these syncs, in which it loses power
           --lies-about WORD  disks never sync files whose path contains WORD
@@ -54,6 +55,7 @@ struct Arguments {
         case "--alone": self.isAlone = true
         case "--zones": self.options.hasZones = true
         case "--unfinalized": self.options.isUnfinalized = true
+        case "--erasures": self.options.hasErasures = true
         case "--tls": self.options.hasRealTLS = true
         case _: return false
         }

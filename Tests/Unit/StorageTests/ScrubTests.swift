@@ -15,8 +15,10 @@ struct ScrubTests {
     private static let bodyBytes = 9000
 
     /// Deleted text is in old files, in sealed segments, in the open one and in spare files.
-    private func filled(_ files: FaultyFiles) throws -> Rig {
-        let rig = try Rig(files: files)
+    private func filled(_ files: FaultyFiles, _ options: StorageOptions = smallOptions()) throws
+        -> Rig
+    {
+        let rig = try Rig(options: options, files: files)
         rig.storage.appendNote(queueID(1000), [1])
         for (place, number) in Self.numbers.enumerated() {
             let store = number % 3 == 0 ? rig.streamed : rig.body
@@ -100,16 +102,37 @@ struct ScrubTests {
         Issue.record("no scrub came to its end")
     }
 
-    @Test(arguments: [14, 16])
-    func `the checkpoint's copy leaves the history its space`(freeMiB: Int) throws {
-        let files = FaultyFiles()
-        files.free = freeMiB << 20
+    private var withMark: StorageOptions {
         var options = smallOptions()
         options.lowWaterBytes = 10 << 20
-        let rig = try Rig(options: options, files: files)
+        return options
+    }
+
+    @Test func `the checkpoint's copy waits if it would make the node refuse mail`() throws {
+        let files = FaultyFiles()
+        files.free = 10 << 20
+        let rig = try Rig(options: self.withMark, files: files)
         #expect(rig.durable(rig.entry(1)))
         #expect(rig.checkpoint([], index: 1) == nil)
-        #expect(self.scrub(rig) == (freeMiB == 16))
+        #expect(!self.scrub(rig))
+        files.free = 11 << 20
+        let isDone = Monitor(false)
+        rig.storage.scrubCheckpoint { result in isDone.withLock { $0 = (try? result.get()) != nil }
+        }
+        #expect(rig.told.until { _ in isDone.withLock { $0 } })
+        #expect(rig.storage.borrowedBytes() == 0)
+    }
+
+    @Test func `it goes on while space is low`() throws {
+        let files = FaultyFiles()
+        files.free = 20 << 20
+        let rig = try self.filled(files, self.withMark)
+        files.free = 1 << 20
+        #expect(rig.told.until { _ in rig.storage.level == .low })
+        #expect(self.scrub(rig))
+        #expect(try self.found(rig, self.deleted) == 0)
+        rig.close()
+        try self.expectTheRest(Rig(rig.directory))
     }
 
     @Test func `kept bodies outlast a scrub, and give way to a snapshot`() throws {

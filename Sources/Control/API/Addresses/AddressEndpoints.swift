@@ -41,6 +41,8 @@ package struct AddressDocument: Document {
     package var rules: [String] = []
     package var reports: [ReportDocument] = []
     package var audit: [Change] = []
+    package var unreadReports = 0
+    package var similar: [String] = []
     package var isCut = false
 
     package init() {}
@@ -49,7 +51,7 @@ package struct AddressDocument: Document {
         visitor.visitSchema("posthouse.address/1")
         visitor.visit("address", &self.address)
         visitor.visit("erasing", &self.isErasing, "An erasure of it is under way.")
-        visitor.visit("queued", &self.queued, "Mail from or to it.")
+        visitor.visit("queued", &self.queued, "Mail from, to or about it.")
         visitor.visit("kept", &self.kept, "The ids of messages whose content is kept.")
         visitor.visit("events", &self.events, "The newest first.")
         visitor.visit("gaps", &self.gaps, "Events that this node lacks.")
@@ -57,6 +59,10 @@ package struct AddressDocument: Document {
         visitor.visit("rules", &self.rules, "The ids of standing rules that name it.")
         visitor.visit("reports", &self.reports)
         visitor.visit("audit", &self.audit)
+        visitor.visit("unread_reports", &self.unreadReports, "Queued ones that were not searched.")
+        visitor.visit(
+            "similar", &self.similar,
+            "Recent addresses with another `+tag`, or another local domain. Not included.")
         visitor.visit("cut", &self.isCut, "A list has reached its limit of \(Self.itemsMax) items.")
     }
 
@@ -98,6 +104,7 @@ package struct AddressMessage: Document {
     package var account: String?
     package var from = ""
     package var acceptedAt = ""
+    package var relation = ""
     package var isRecipient = false
     package var others = 0
 
@@ -108,7 +115,10 @@ package struct AddressMessage: Document {
         visitor.visit("account", &self.account)
         visitor.visit("from", &self.from)
         visitor.visit("accepted_at", &self.acceptedAt)
-        visitor.visit("recipient", &self.isRecipient, "False if the address has only sent it.")
+        visitor.visit(
+            "relation", &self.relation,
+            "`to`, `from`, a `resend` of such mail to others, or a `report` that names it.")
+        visitor.visit("recipient", &self.isRecipient, "Whether `relation` is `to`.")
         visitor.visit("others", &self.others, "The other recipients that wait for it.")
     }
 }
@@ -119,6 +129,8 @@ package struct ErasureDocument: Document {
     package var isUnknown = false
     package var stillQueued: [AddressMessage] = []
     package var rules: [String] = []
+    package var unreadReports = 0
+    package var similar: [String] = []
     package var nodesBehind: [String] = []
 
     package init() {}
@@ -133,6 +145,10 @@ package struct ErasureDocument: Document {
             "still_queued", &self.stillQueued,
             "Mail that stays for other recipients; at most \(AddressDocument.itemsMax).")
         visitor.visit("rules", &self.rules, "Standing rules that name the address until they end.")
+        visitor.visit("unread_reports", &self.unreadReports, "Queued ones that were not searched.")
+        visitor.visit(
+            "similar", &self.similar,
+            "Recent addresses with another `+tag`, or another local domain. Not included.")
         visitor.visit("nodes_behind", &self.nodesBehind, "They erase it when they catch up.")
     }
 }

@@ -49,11 +49,19 @@ extension AddressService {
     private func erase(_ request: ErasureRequest) async throws {
         let person = request.person
         let key = try await self.node.addressKey(of: AddressKeys.cluster)
-        try await self.eraseQueued(request)
-        while case let ids = try await self.kept(for: person, limit: Self.keptRowsMax), !ids.isEmpty
-        {
-            try await self.change(ids) { $1.delete(KeptMessage.self, KeptMessage.key($0)) }
-            if ids.count < Self.keptRowsMax { break }
+        var queued = try await self.queued(for: person, before: request.index)
+        try await self.eraseQueued(queued.own.map(\.id), of: person)
+        // That may have taken minutes.
+        if !queued.own.isEmpty { queued.resends = try await self.queued(for: person).resends }
+        while true {
+            let kept = try await self.kept(for: person, beside: queued, limit: Self.keptRowsMax)
+            let resends = kept.queuedResends.map(\.id)
+            try await self.eraseQueued(resends, of: person)
+            // A resend may have left the queue just before that.
+            try await self.change(resends + kept.ids) {
+                $1.delete(KeptMessage.self, KeptMessage.key($0))
+            }
+            if kept.ids.count < Self.keptRowsMax { break }
         }
         try await self.forgetBounces(of: person)
         try await self.hashEntries(of: person)
@@ -79,10 +87,9 @@ extension AddressService {
         }
     }
 
-    /// Waits for attempts that are under way. Mail from the person stays, but will not be kept.
-    private func eraseQueued(_ request: ErasureRequest) async throws {
-        let person = request.person
-        var ids = try await self.queued(for: person, before: request.index).map(\.id)
+    /// Waits for attempts that are under way. Mail for others stays, but will not be kept.
+    private func eraseQueued(_ messages: [QueueID], of person: Person) async throws {
+        var ids = messages
         while !ids.isEmpty {
             var left: [QueueID] = []
             for start in stride(from: 0, to: ids.count, by: ErasureStep.messagesMax) {
@@ -114,8 +121,35 @@ extension AddressService {
             }
             var new = old.row
             new.entry = try await self.hashed(new.entry, of: new.account)
-            try await self.replace(old, by: new, if: new.entry.replacement)
+            if await self.node.peek({ queue, _ in queue.isLifted(old.version, by: nil) }) {
+                try await self.replaceLifted(old, by: new)
+            } else {
+                try await self.replace(old, by: new, if: new.entry.replacement)
+            }
         }
+    }
+
+    /// A lift names the entry's version, which is known only once the entry is stored. So the old
+    /// entry stays until its lifts have moved, and a repeat finds it.
+    private func replaceLifted(_ old: Versioned<AccountSuppression>, by new: AccountSuppression)
+        async throws
+    {
+        let lifts = try await self.rows(LiftedEntry.self) { $0.version == old.version.raw }
+        var first = TableBatch()
+        first.require(old)
+        first.put(new, if: new.entry.replacement, else: .skip)
+        try await self.node.tables.commit(first)
+        var second = TableBatch()
+        second.delete(AccountSuppression.self, old.row.key, if: .version(old.version))
+        for lift in lifts { second.delete(LiftedEntry.self, lift.row.key) }
+        // An entry of an earlier erasure may have kept its place.
+        if let stored = try await self.node.tables.row(AccountSuppression.self, new.key),
+            stored.row.entry.batch == new.entry.batch, stored.row.entry.expiry == new.entry.expiry
+        {
+            second.require(stored)
+            for lift in lifts { second.put(LiftedEntry(stored.version, by: lift.row.account)) }
+        }
+        try await self.node.tables.commit(second)
     }
 
     private func hashed(_ old: Suppression, of owner: String) async throws -> Suppression {

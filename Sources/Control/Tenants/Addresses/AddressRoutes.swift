@@ -30,7 +30,10 @@ extension AddressService {
     private static let erasureTimeout = Duration.seconds(10)
 
     fileprivate func person(_ request: AddressRequest) async throws -> Person {
-        guard let address = Path.pastedAddress(request.address) else {
+        let pasted = Path.pastedAddress(request.address)
+        let address = pasted ?? request.address
+        // Mail to joe@localhost may be stored without a domain.
+        if pasted == nil, try await !self.hasEvents(Person(address, account: nil)) {
             throw NodeError.badAddress(request.address)
         }
         guard !address.hasSuffix("erased.invalid") else {
@@ -49,8 +52,13 @@ extension AddressService {
         answer.address = person.address
         let requests = try await self.rows(ErasureRequest.self) { person.has($0.person.address) }
         answer.isErasing = !requests.isEmpty
-        answer.queued = try await self.queued(for: person, limit: limit).map { AddressMessage($0) }
-        answer.kept = try await self.kept(for: person, limit: limit).map(\.text)
+        let queued = try await self.queued(for: person, limit: limit)
+        let kept = try await self.kept(for: person, beside: queued, limit: limit)
+        let reports = await self.reports(naming: person, in: queued)
+        answer.queued = AddressMessage.list(queued.own, kept.queuedResends, reports: reports.mail)
+        answer.unreadReports = reports.unread
+        answer.kept = kept.ids.map(\.text)
+        answer.similar = try await self.addresses(similarTo: person)
         answer.events = await self.history.documents(
             of: try await self.events(of: person, limit: limit), for: nil, call)
         if self.node.history != nil {
@@ -97,11 +105,9 @@ extension AddressService {
         let level = try await self.node.read { queue, _ in queue.level }
         guard level >= FeatureLevel.erasure else { throw NodeError.notFinalized }
         var answer = ErasureDocument()
-        answer.isUnknown = await self.isUnknown(person)
+        let queued = try await self.queued(for: person)
+        let resends = await self.survey(person, queued, into: &answer)
         answer.rules = try await self.rules(for: person)
-        answer.stillQueued = try await self.queued(for: person, limit: AddressDocument.itemsMax) {
-            $0.others > 0
-        }.map { AddressMessage($0) }
         // The node's log gets these facts too.
         let key = try await self.node.addressKey(of: AddressKeys.cluster)
         var facts: Logger.Metadata = ["address": "\(key.token(of: person.address))"]
@@ -118,21 +124,37 @@ extension AddressService {
             try await self.node.pause()
             answer.isFinished = try await self.isFinished(request)
         }
+        // A report may have been made meanwhile.
+        let now = queued.own.isEmpty ? queued : try await self.queued(for: person)
+        let reports = await self.reports(naming: person, in: now)
+        answer.stillQueued = AddressMessage.list(
+            queued.own.filter { $0.others > 0 }, resends, reports: reports.mail)
+        answer.unreadReports = reports.unread
+        if !answer.stillQueued.isEmpty { answer.isUnknown = false }
         answer.nodesBehind = await self.node.waitUntilPeersApply()
         return answer
     }
 
     /// A mistyped address must not look like a request that is done. The slowest search is last.
-    private func isUnknown(_ person: Person) async -> Bool {
+    ///
+    /// - Returns: the queued resends of the person's mail.
+    private func survey(
+        _ person: Person, _ queued: PersonalQueue, into answer: inout ErasureDocument
+    ) async -> [PersonalMail] {
         do {
-            guard try await self.stops(for: person).isEmpty,
-                try await self.events(of: person, limit: 1).isEmpty,
-                try await self.queued(for: person, limit: 1).isEmpty,
+            answer.similar = try await self.addresses(similarTo: person)
+            if queued.own.isEmpty, try await self.stops(for: person).isEmpty,
+                try await !self.hasEvents(person),
                 try await self.keptReports(about: person).isEmpty
-            else { return false }
-            return try await self.kept(for: person, limit: 1).isEmpty
+            {
+                answer.isUnknown = try await self.kept(for: person, beside: queued, limit: 1)
+                    .ids.isEmpty
+            }
+            guard !queued.resends.isEmpty, !answer.isUnknown else { return [] }
+            return try await self.kept(for: person, beside: queued, limit: AddressDocument.itemsMax)
+                .queuedResends
         } catch {
-            return false  // a search that fails must not hold up the erasure
+            return []  // a search that fails must not hold up the erasure
         }
     }
 
@@ -146,8 +168,18 @@ extension AddressService {
 }
 
 extension AddressMessage {
-    fileprivate init(_ mail: PersonalMail) {
+    fileprivate static func list(
+        _ own: [PersonalMail], _ resends: [PersonalMail], reports: [PersonalMail]
+    ) -> [Self] {
+        var all = own.map { Self($0, as: $0.isRecipient ? "to" : "from") }
+        all += resends.map { Self($0, as: "resend") }
+        all += reports.map { Self($0, as: "report") }
+        return Array(all.prefix(AddressDocument.itemsMax))
+    }
+
+    private init(_ mail: PersonalMail, as relation: String) {
         self.init()
+        self.relation = relation
         self.id = mail.id.text
         self.account = mail.account
         self.from = mail.sender

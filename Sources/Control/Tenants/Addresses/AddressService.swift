@@ -1,7 +1,7 @@
 // AddressService.swift - finds what is kept about one address.
 //
 // Rule      showing and erasing use the same searches, so what is shown is what gets erased.
-// See       AddressErasure; Docs/Guides/PersonalData.md.
+// See       AddressMail, AddressErasure; Docs/Guides/PersonalData.md.
 
 package import Cluster
 package import Directories
@@ -45,42 +45,6 @@ package final class AddressService: Sendable {
         return Array(found.prefix(limit))
     }
 
-    func queued(
-        for person: Person, before index: UInt64 = .max, limit: Int = .max,
-        where isWanted: (PersonalMail) -> Bool = { _ in true }
-    ) async throws -> [PersonalMail] {
-        var found: [PersonalMail] = []
-        var cursor = QueueCursor()
-        while !cursor.isDone, found.count < limit {
-            let (some, next) = try await self.node.read { [cursor] queue, _ in
-                var next = cursor
-                let some = queue.mail(of: person, before: index, cursor: &next)
-                return (some, next)
-            }
-            found += some.filter(isWanted)
-            cursor = next
-        }
-        return Array(found.prefix(limit))
-    }
-
-    /// With resends to other recipients, which have the same text. They come first, since only
-    /// their originals lead to them.
-    func kept(for person: Person, limit: Int) async throws -> [QueueID] {
-        var resends: [String: [QueueID]] = [:]
-        var found = try await self.rows(KeptMessage.self, limit: limit) { row in
-            let envelope = row.envelope
-            if person.isParty(to: envelope) { return true }
-            if let id = envelope.facts[text: .resendOf] { resends[id, default: []].append(row.id) }
-            return false
-        }.map(\.row.id)
-        var copies = found
-        while !copies.isEmpty {
-            copies = copies.flatMap { resends.removeValue(forKey: $0.text) ?? [] }
-            found = copies + found
-        }
-        return Array(found.prefix(limit))
-    }
-
     /// The newest first.
     func events(of person: Person, limit: Int) async throws -> [Event] {
         guard self.node.history != nil else { return [] }
@@ -91,6 +55,38 @@ package final class AddressService: Sendable {
             }
         }
         return Array(found.prefix(limit))
+    }
+
+    func hasEvents(_ person: Person) async throws -> Bool {
+        guard !person.address.isEmpty else { return false }
+        return try await !self.events(of: person, limit: 1).isEmpty
+    }
+
+    /// Such as `pat+news@` for `pat@`, as far as one search of the history finds them, and what
+    /// `joe@localhost` was completed to. They need not be the same person's.
+    func addresses(similarTo person: Person) async throws -> [String] {
+        guard self.node.history != nil, let at = person.address.lastIndex(of: "@") else {
+            return []
+        }
+        let user = person.address[..<at].prefix { $0 != "+" }.lowercased()
+        let domain = person.address[at...].lowercased()
+        var found: Set<String> = []
+        let search = MailSearch(SearchText(user + "+*"), EventFilter(), limit: 500)
+        for event in try await self.history.run(search, for: nil).rows
+        where person.covers(account: event.message.account.name) {
+            let names = [event.address, event.original, event.sender].map { $0.lowercased() }
+            found.formUnion(names.filter { $0.hasPrefix(user + "+") && $0.hasSuffix(domain) })
+        }
+        let local: LocalAddresses? = self.history.local
+        let forms = [
+            user + domain, local?.recipient(person.address), local?.sender(person.address),
+        ]
+        for case let form? in forms where !person.has(form) {
+            if try await self.hasEvents(Person(form, account: person.account)) {
+                found.insert(form)
+            }
+        }
+        return found.filter { !person.has($0) }.sorted()
     }
 
     /// The names under which each owner of rows in `table` may have the person.

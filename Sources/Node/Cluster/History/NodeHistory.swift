@@ -57,6 +57,8 @@ final class NodeHistory: @unchecked Sendable {
             directory: settings.node.data + "/history", files: files,
             limits: self.limits, wallClock: self.context.wallClock
         ) { status in self.context.loop.execute { self.record(status) } }
+        self.thread?.run { [bytes = self.context.storage.borrowedBytes] in $0.borrowedBytes = bytes
+        }
         self.skipToState()
         self.context.loop.execute {
             self.context.node?.tables.watch(HistoryErasure.table) { [unowned self] view in

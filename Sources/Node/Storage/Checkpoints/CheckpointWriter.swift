@@ -15,6 +15,7 @@
 import Glibc
 import Primitives
 import Raft
+import Synchronization
 import Tables
 
 /// `@unchecked Sendable`: once the thread runs, only it uses the mutable properties.
@@ -263,9 +264,15 @@ final class CheckpointWriter: @unchecked Sendable {
         let copy = CheckpointFile(
             path: core.snapshots.path("scrub"), generation: self.file.generation)
         var failure: SnapshotError?
+        defer { self.pool.scrubCopyBytes.store(0, ordering: .relaxed) }
         do {
-            // With less, the history would delete events, and then mail would be refused.
-            let room = self.pool.lowWaterBytes / 2 * 3
+            // The copy must not be the reason that mail is refused.
+            let free = try files.space(self.pool.directory).free
+            let mark = self.pool.lowWaterBytes
+            let room = free >= mark ? mark : self.pool.scrubMarginBytes
+            let bytes = try self.file.byteCount(self.connection)
+            guard free >= bytes + room, !self.pool.reserve.isInUse else { return .failure(.full) }
+            self.pool.scrubCopyBytes.store(bytes, ordering: .relaxed)
             let meta = try self.copy(to: copy.path, leaving: room, core).get()
             let descriptor = try files.open(copy.path, .readWrite)
             defer { files.close(descriptor) }

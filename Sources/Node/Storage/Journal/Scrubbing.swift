@@ -6,6 +6,7 @@
 
 import Primitives
 import Spool
+import Synchronization
 
 struct Scrub {
     enum Stage {
@@ -21,23 +22,30 @@ struct Scrub {
 }
 
 extension Storage {
-    /// Removes deleted text from all files. It waits while space is low. Call it again only after
-    /// `answer`, which does not come if the storage is closed.
+    /// Removes deleted text from all files. It waits while the disk is full. Call it again only
+    /// after `answer`, which does not come if the storage is closed.
     package func scrub(answer: @escaping @Sendable (Result<Void, SnapshotError>) -> Void) {
         self.core.wantedScrub.withLock { $0 = Scrub(answer: answer) }
+    }
+
+    /// Repeats the last step of a scrub that has answered `.full`.
+    package func scrubCheckpoint(
+        answer: @escaping @Sendable (Result<Void, SnapshotError>) -> Void
+    ) {
+        self.core.checkpointWriter.rebuild(answer)
+    }
+
+    /// Tells how much space a scrub has taken that it will give back shortly.
+    package var borrowedBytes: @Sendable () -> Int {
+        { [weak pool = self.core.pool] in pool?.scrubCopyBytes.load(ordering: .relaxed) ?? 0 }
     }
 }
 
 extension JournalCompactor {
     /// Works on one file, so that the compactor's other duties come in between.
     func continueScrub() throws(FileFault) {
-        guard self.core.level == .normal else {
-            // The journal reuses its files now, and their old bytes with them.
-            self.scrub?.stage = .spares
-            return
-        }
         if self.scrub == nil { self.scrub = self.core.wantedScrub.withLock { $0.take() } }
-        guard let scrub else { return }
+        guard let scrub, try self.hasRoomToScrub() else { return }
         switch scrub.stage {
         case .spares:
             guard try self.core.pool.replaceSpares(),
@@ -63,9 +71,19 @@ extension JournalCompactor {
         self.signal()
     }
 
+    /// No mail comes in while space is low. So the scrub may use what is left, but not the reserve.
+    private func hasRoomToScrub() throws(FileFault) -> Bool {
+        if self.core.level == .normal { return true }
+        let pool = self.core.pool
+        guard !pool.reserve.isInUse else { return false }
+        let largestFile = max(pool.segmentBytes, pool.options.bodyFileBytes)
+        return try self.core.measureSpace() >= largestFile + pool.scrubMarginBytes
+    }
+
     /// Gives up an emptied segment's file.
     func release(_ file: DataFile) throws(FileFault) {
-        if self.scrub != nil, self.core.level == .normal { return try self.core.pool.unlink(file) }
+        if self.scrub != nil, try self.hasRoomToScrub() { return try self.core.pool.unlink(file) }
+        // The journal reuses the file, and its old bytes with it.
         self.scrub?.stage = .spares
         try self.core.pool.recycle(file)
     }

@@ -34,6 +34,8 @@ final class SegmentPool: Sendable {
     let reserve: DiskReserve
     /// The size of the last snapshot that was offered, if it found no room.
     let refusedSnapshotBytes = Atomic(0)
+    /// The size of the checkpoint, while a scrub copies it.
+    let scrubCopyBytes = Atomic(0)
     private let monitor: Monitor<State>
 
     init(directory: String, options: StorageOptions, files: any FileSystem) {
@@ -70,6 +72,9 @@ final class SegmentPool: Sendable {
         let refused = self.refusedSnapshotBytes.load(ordering: .relaxed)
         return 2 * self.lowWaterBytes + max(self.checkpointBytes, refused)
     }
+
+    /// What a scrub leaves to the journal while space is low.
+    var scrubMarginBytes: Int { 2 * self.segmentBytes }
 
     /// What the reserve should have, with segments and checkpoint of the present size.
     var fullReserveBytes: Int {

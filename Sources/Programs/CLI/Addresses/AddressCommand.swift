@@ -41,6 +41,7 @@ struct AddressShow: APICommand {
                 ? "Nothing is kept about \(Human.safe(found.address)).\n"
                 : found.sections.map(\.text).joined(separator: "\n")
         }
+        api.tellOmissions(found.similar, unreadReports: found.unreadReports)
         if found.isErasing { api.terminal.tell("This address is being erased.") }
         if !found.gaps.isEmpty { api.terminal.tell("This node lacks some events; ask another.") }
         if found.isCut {
@@ -68,7 +69,7 @@ struct AddressErase: APICommand {
                 "Erase \(Human.safe(found.address))? This cannot be undone.",
                 hint: "add --yes to erase it")
         }
-        try api.callAndShow(API.eraseAddress, body: self.person.request) { done in
+        let done = try api.callAndShow(API.eraseAddress, body: self.person.request) { done in
             let state = done.isFinished ? "Erased." : "The erasure goes on in the background."
             let rest = [
                 AddressSection("Still queued for others, with unchanged text", done.stillQueued),
@@ -85,6 +86,17 @@ struct AddressErase: APICommand {
             return summary
                 + rest.filter { !$0.table.rows.isEmpty }.map { "\n" + $0.text }.joined()
         }
+        api.tellOmissions(done.similar, unreadReports: done.unreadReports)
+    }
+}
+
+extension APISession {
+    fileprivate func tellOmissions(_ similar: [String], unreadReports: Int) {
+        for address in similar {
+            self.terminal.tell("Not included, but perhaps the same person: \(Human.safe(address))")
+        }
+        guard unreadReports > 0 else { return }
+        self.terminal.tell("Queued reports that were not searched: \(Human.count(unreadReports))")
     }
 }
 
@@ -104,9 +116,12 @@ private struct AddressSection {
 
     init(_ title: String, _ mail: [AddressMessage]) {
         self.init(
-            title, ["ACCEPTED", "ID", "ACCOUNT", "FROM", "OTHER RECIPIENTS"],
+            title, ["ACCEPTED", "ID", "RELATION", "ACCOUNT", "FROM", "OTHER RECIPIENTS"],
             mail.map {
-                [EventLine.time($0.acceptedAt), $0.id, $0.account, $0.from, "\($0.others)"]
+                [
+                    EventLine.time($0.acceptedAt), $0.id, $0.relation, $0.account, $0.from,
+                    "\($0.others)",
+                ]
             }
         )
     }

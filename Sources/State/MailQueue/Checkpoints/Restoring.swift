@@ -164,16 +164,16 @@ extension Envelope {
     /// - Parameter pending: where the first recipients stood in `old`. Failed ones follow them.
     fileprivate mutating func renumberFacts(from old: Envelope, pending: [Int]) {
         self.facts[bytes: .skipped] = nil
+        guard old.facts.has(.recipientRoles) || old.facts.has(.hiddenAliases) else { return }
+        let failed = self.recipients.dropFirst(pending.count).map(old.recipients.firstIndex)
+        let formers = pending.map(Optional.some) + failed
         let hidden = old.hiddenAliases
         var moved: [Int: String] = [:]
-        for (index, former) in pending.enumerated() { moved[index] = hidden[former] }
+        for case (let index, let former?) in formers.enumerated() { moved[index] = hidden[former] }
         self.hiddenAliases = moved
         guard old.facts.has(.recipientRoles) else { return }
         let roles = RecipientRoles(in: old.facts)
-        let failed = self.recipients.dropFirst(pending.count).map {
-            old.recipients.firstIndex(of: $0).map { roles[$0] } ?? .copy
-        }
         self.facts[bytes: .recipientRoles] =
-            RecipientRoles(pending.map { roles[$0] } + failed).bytes
+            RecipientRoles(formers.map { $0.map { roles[$0] } ?? .copy }).bytes
     }
 }

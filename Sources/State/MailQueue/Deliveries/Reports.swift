@@ -23,6 +23,12 @@ extension MailQueue {
         if flags.contains(.nullSender) && !isReport { return }
         let whole = known ?? self.messages[message].recipients(at: [UInt16(recipient)])[0]
         if self.isSimulated(whole.address, of: message) { return }
+        // Only an erasure gives a report's recipient a NEVER that is not explicit.
+        if whole.notify == .never, flags.contains(.isReport),
+            self.entryLevel >= FeatureLevel.erasure
+        {
+            return
+        }
         let wanted: Notify =
             switch action {
             case .failed: .failure

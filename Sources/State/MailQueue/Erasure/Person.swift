@@ -63,6 +63,8 @@ package struct Person: Hashable, Sendable {
 
     /// Overwrites the address, and keeps the length.
     package func masked(_ text: [UInt8]) -> [UInt8] {
+        // A short name without a domain could match the lengths and tags around a text.
+        guard self.address.utf8.contains(UInt8(ascii: "@")) else { return text }
         var text = text
         for range in text.map(Syntax.lower).ranges(of: Suppression.name(self.address)) {
             for index in range { text[index] = UInt8(ascii: "x") }

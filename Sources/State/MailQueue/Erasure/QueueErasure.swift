@@ -40,7 +40,7 @@ package struct ErasureStep: Hashable, Sendable {
     }
 }
 
-/// A queued message from or to a person.
+/// A queued message that concerns a person.
 package struct PersonalMail: Equatable, Sendable {
     package var id: QueueID
     package var account: String?
@@ -49,27 +49,53 @@ package struct PersonalMail: Equatable, Sendable {
     package var isRecipient: Bool
     /// Other recipients that have not ended.
     package var others: Int
+    /// The message that it sends again.
+    package var resendOf: String?
+
+    /// - Parameter own: the recipients that stand for the person.
+    fileprivate init(_ row: MessageRow, own: Set<Int>) {
+        let head = row.head
+        let facts = head.envelope.facts
+        self.id = row.queueID
+        self.account = facts[text: .account] ?? facts[text: .reportsOnAccount]
+        self.sender = head.envelope.sender
+        self.acceptedAt = head.acceptedAt
+        self.isRecipient = !own.isEmpty
+        self.others = (0..<row.recipientCount).count {
+            !own.contains($0) && row.status($0) == .pending
+        }
+        self.resendOf = facts[text: .resendOf]
+    }
+}
+
+/// What a search of the queue has found for a person.
+package struct PersonalQueue: Sendable {
+    /// From or to the person.
+    package var own: [PersonalMail] = []
+    /// All others of these two kinds. Their envelopes do not say whom they are about.
+    package var resends: [PersonalMail] = []
+    package var reports: [PersonalMail] = []
+
+    package init() {}
 }
 
 extension MailQueue {
     /// Looks at the next messages that were enqueued before `index`, and advances `cursor`.
     package func mail(of person: Person, before index: UInt64, cursor: inout QueueCursor)
-        -> [PersonalMail]
+        -> PersonalQueue
     {
-        var found: [PersonalMail] = []
+        var found = PersonalQueue()
         self.walk(QueueFilter(), &cursor, steps: 1000) { slot in
             let row = self.messages[slot]
-            let head = row.contents
-            guard row.order < index, person.isParty(to: head.envelope) else { return true }
-            let own = Set(person.recipients(in: head.envelope))
-            found.append(
-                PersonalMail(
-                    id: row.queueID, account: head.envelope.facts[text: .account],
-                    sender: head.envelope.sender, acceptedAt: head.acceptedAt,
-                    isRecipient: !own.isEmpty,
-                    others: (0..<row.recipientCount).count {
-                        !own.contains($0) && row.status($0) == .pending
-                    }))
+            guard row.order < index else { return true }
+            let envelope = row.contents.envelope
+            if person.isParty(to: envelope) {
+                found.own.append(PersonalMail(row, own: Set(person.recipients(in: envelope))))
+            } else if envelope.facts.has(.resendOf) {
+                found.resends.append(PersonalMail(row, own: []))
+            } else if row.flags.contains(.isReport) {
+                found.reports.append(PersonalMail(row, own: []))
+            }
             return true
         }
         return found
@@ -91,7 +117,10 @@ extension MailQueue {
         guard slot != Slot.none else { return }
         var envelope = self.messages[slot].contents.envelope
         let own = person.recipients(in: envelope)
-        guard !own.isEmpty || person.hasSent(envelope) else { return }
+        // The proposer names a resend if its original was the person's.
+        guard !own.isEmpty || person.hasSent(envelope) || envelope.facts.has(.resendOf) else {
+            return
+        }
         // An attempt that is under way must cause no report either.
         for index in own { envelope.recipients[index].notify = .never }
         envelope.facts[bytes: .keepsContent] = nil
@@ -101,7 +130,11 @@ extension MailQueue {
             envelope.facts[text: .senderAfterErasure] = isSender ? Person.placeholder : shown
         }
         self.rewrite(slot, with: envelope)
-        let isInLeasedReport = self.removeReportLines(of: person, from: slot)
+        // A line does not name a hidden alias, only its target.
+        let targets = Set(own.map { envelope.recipients[$0].address })
+        let isInLeasedReport = self.removeReportLines(from: slot) {
+            person.receives(as: $0) || targets.contains($0.address)
+        }
         let pending = own.filter { self.messages[slot].status($0) == .pending }
         let drops = pending.map { index in
             QueueAction(
@@ -125,10 +158,12 @@ extension MailQueue {
     }
 
     /// - Returns: whether a report that is being written has such a line. It stays as it is.
-    private mutating func removeReportLines(of person: Person, from slot: UInt32) -> Bool {
+    private mutating func removeReportLines(from slot: UInt32, where isErased: (Recipient) -> Bool)
+        -> Bool
+    {
         var isLeased = false
         for (index, report) in self.messages[slot].reports.enumerated().reversed() {
-            let others = report.content.lines.filter { !person.receives(as: $0.recipient) }
+            let others = report.content.lines.filter { !isErased($0.recipient) }
             guard others.count < report.content.lineCount else { continue }
             guard report.session == .none else {
                 isLeased = true

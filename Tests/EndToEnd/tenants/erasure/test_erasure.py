@@ -141,6 +141,68 @@ def test_events_of_others(rig: ErasureRig) -> None:
     rig.equal("what is left", (kinds(node), node.get("/v1/messages")["messages"]), (["audit"], []))
 
 
+def test_reports_and_resends(rig: ErasureRig) -> None:
+    """Neither has her address in its envelope."""
+    node, sender, slow, gone = rig.relay, "app@far.test", "slow@far.test", "gone@far.test"
+    rig.expect_mail(DANA, OTHER, slow)
+    rig.start()
+
+    def resend(original: str, to: str) -> str:
+        node.wait_for_event(id=original, to=to, event="delivered")
+        return node.request(f"/v1/messages/{original}/resend", {"to": [to]}).id
+
+    left, unrelated = node.send(DANA, slow), node.send(slow)
+    rig.wait_until_empty()
+    rig.host.replies |= dict.fromkeys((DANA, gone), "552 5.3.4 message too big")
+    for address in (sender, slow):
+        node.command("queue", "hold", "--to", address, "--for", "1h", "--yes")
+    report, _ = (node.wait_for_event(id=node.send(to, sender=sender), event="report_sent")
+                 for to in (DANA, gone))
+    node.command("queue", "hold", "--to", DANA, "--for", "1h", "--yes")
+    waits, stays = resend(left, slow), resend(unrelated, slow)
+    kept = resend(node.send(DANA, OTHER), OTHER)
+    node.wait_for_event(id=kept, event="delivered")
+
+    def relations(mail: list[dict]) -> dict[str, str]:
+        return {one["id"]: one["relation"] for one in mail if not one["recipient"]}
+
+    expected = {waits: "resend", report["report_id"]: "report"}
+    shown = node.ask(f"address show {DANA}")
+    rig.check("the resend of her queued mail", kept in shown["kept"], shown["kept"])
+    rig.equal("what is shown", relations(shown["queued"]), expected)
+    answer = node.ask(f"address erase {DANA} --yes")
+    rig.equal("what stays", relations(answer["still_queued"]), expected)
+    wait_for("the erasure", lambda: kinds(node) == ["queued", "audit"])
+    node.ask(f"queue release --to {slow} --yes")
+    for one in (waits, stays):
+        node.wait_for_event(id=one, event="delivered")
+    rig.equal("the resends' content", [
+        node.request(f"/v1/messages/{one}/raw").status for one in (kept, waits, stays)
+    ], [404, 404, 200])
+
+
+def test_similar_addresses(rig: Rig) -> None:
+    node = rig.relay
+    names = ["pat+news@far.test", "pat@far.test", "patty+x@far.test", "pat+x@near.test"]
+    rig.expect_mail(*names)
+    rig.start()
+    node.send(*names)
+    rig.wait_until_empty()
+    # A search that runs out of time gives no hint.
+    wait_for("each to name the other", lambda: [
+        node.ask(f"address show {name}")["similar"] for name in names[:2]
+    ] == [[names[1]], [names[0]]])
+    wait_for("the hint", lambda: names[0] in node.call("address erase PAT@far.test --yes").stderr)
+    rig.check("the other address's events", node.events(to=names[0]))
+    with rig.case("a local name"):
+        node.command("queue", "hold", "--from", OTHER, "--for", "1h", "--yes")
+        node.wait_for_event(id=node.send("joe@localhost", sender=OTHER))
+        rig.equal("its stored form", node.ask("address show joe@localhost")["similar"], ["joe"])
+        node.ask("address erase joe --yes")
+        wait_for("the erasure", lambda: not node.ask("address show joe@localhost")["similar"])
+        rig.refused(node.request("/v1/address/erase", {"address": "pat"}), 400, "address")
+
+
 def test_kill_in_the_midst(rig: ErasureRig) -> None:
     """An attempt under way keeps the erasure from ending before the kill."""
     asked, released = threading.Event(), threading.Event()
@@ -183,6 +245,39 @@ def test_delivered_text_leaves_an_idle_node(rig: Rig) -> None:
     node.reload()
     wait_for_scrub(node)
     rig.equal("the places after", places(node), set())
+
+
+@pytest.mark.root
+def test_scrub_on_a_tight_disk(rig: Rig) -> None:
+    """The volume's low-water mark is 16 MiB."""
+    node = rig.relay
+    node.data.mkdir()
+    run(rig.folder, "mount", "-t", "tmpfs", "-o", "size=128m,mode=700", "v", str(node.data))
+    rig.callback(run, rig.folder, "umount", "--lazy", str(node.data))
+    rig.start()
+    node.command("queue", "hold", "--to", DANA, "--for", "1h", "--yes")
+    node.send(OTHER, body="Dear Zebedee\r\n" * 100)
+    rig.arrived(OTHER)
+    rig.wait_until_empty()
+    node.send(DANA, body="It waits.")
+
+    def leave(mebibytes: int) -> None:
+        size = shutil.disk_usage(node.data).used + (mebibytes << 20)
+        run(rig.folder, "mount", "-o", f"remount,size={size}", str(node.data))
+
+    leave(1)
+    node.settings["history"] = {"scrub_within": "2s"}
+    node.reload()
+    wait_for("the warning", lambda: node.notes("scrub_late"))
+    rig.equal("the places before", places(node, "zebedee"), {"journal"})
+    leave(12)
+    wait_for("a scrub", lambda: node.logged(SCRUBBED))
+    rig.equal("the places after", places(node, "zebedee"), set())
+    node.settings["history"] = {}
+    node.reload()
+    wait_for("no warning", lambda: not node.notes("scrub_late"))
+    node.ask("queue release --all --yes")
+    rig.equal("the queued mail", rig.arrived(DANA).body, b"It waits.\r\n")
 
 
 def test_hashes_stop_mail(rig: ErasureRig) -> None:

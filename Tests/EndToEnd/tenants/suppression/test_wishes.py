@@ -146,6 +146,14 @@ def test_moves(rig: MarksRig) -> None:
         rig.check("the former list as it was", is_stopped(rig, jo, WEEKLY))
         rig.click(links[0])
         rig.check("that the old link works again", rig.is_stopped(shop, jo, list="weekly"))
+    with rig.case("an erasure after subscribing again"):
+        jo = readers[1]
+        shop.request(REMOVE, {"addresses": [jo], "list": "weekly"})
+        node.ask(f"address erase {jo} --yes")
+        wait_for("its end", lambda: not node.ask(f"address show {jo}")["erasing"])
+        rig.equal("what is stopped, in the new and the former account",
+                  [rig.is_stopped(shop, jo, list="weekly"), is_stopped(rig, jo, WEEKLY)],
+                  [False, True])
 
 
 @pytest.mark.parametrize("successor", ["", "shop", "letters"])

@@ -78,6 +78,9 @@ final class SimulatedClient {
             self.addTimes(to: &envelope)
         }
         self.addAccount(to: &envelope)
+        if self.truth.scenario.hasErasures, self.world.chance(700) {
+            envelope.facts[number: .keepsContent] = 1
+        }
         // Without a throw of the dice, so that the other draws of a seed stay as they are.
         if count.isMultiple(of: 2) { envelope.facts.streamMark = .bulk }
         return envelope

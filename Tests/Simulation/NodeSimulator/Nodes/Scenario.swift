@@ -51,6 +51,8 @@ package struct Scenario {
     var hasRealTLS = false
     /// Clients schedule mail, and give it time limits.
     var hasTimes = false
+    /// See `RunOptions`.
+    var hasErasures = false
 
     package init() {}
 

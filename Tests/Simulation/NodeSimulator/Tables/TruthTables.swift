@@ -13,7 +13,7 @@ import Tables
 struct TableTruth {
     /// The model has no rows that `apply` counts: statistics, and providers' results and outages.
     /// Comparing the nodes' states covers those.
-    static let counted: Set<UInt8> = [59, 60, 61, 62, 120, 121]
+    var counted: Set<UInt8> = [59, 60, 61, 62, 120, 121]
 
     var model = TableModel()
     /// What the commands of earlier levels have stored; nil once it should be in the tables.
@@ -28,7 +28,7 @@ extension Truth {
         let entry = EntryStamp(index: self.queue.applied, time: self.queue.time)
         if case .refused = result { return }
         if case .change(let batch) = action {
-            self.check(batch, result, in: entry)
+            if !self.erasures.removals.contains(batch) { self.check(batch, result, in: entry) }
         } else if !self.queue.usesTables {
             _ = self.tables.legacy?.apply(self.batch(for: action), in: entry)
         } else if let legacy = self.tables.legacy.take() {
@@ -40,7 +40,7 @@ extension Truth {
         let isOwn = !self.tables.proposed.contains(batch)
         if isOwn { self.checkSweep(batch, at: entry.time) }
         let known = batch.changes.filter {
-            !isOwn || !TableTruth.counted.contains($0.table)
+            !isOwn || !self.tables.counted.contains($0.table)
                 || self.tables.model.row($0.table, $0.key) != nil
         }
         let expected = self.tables.model.apply(batch, in: entry)
@@ -138,7 +138,7 @@ extension Truth {
             key.hasPrefix(reading.prefix) && reading.after.map { $0 < key } != false
                 && reading.upTo.map { key <= $0 } != false
         }
-        let isCounted = TableTruth.counted.contains(reading.table.id)
+        let isCounted = self.tables.counted.contains(reading.table.id)
         var rest = found.filter { !isCounted || keys.contains($0.key) }[...]
         for key in keys {
             let value = rest.first?.key == key ? rest.removeFirst().value : nil

@@ -4,7 +4,7 @@
 //           of processes.
 // Gives     the first broken promise of Docs/Internals/Architecture.md#invariants, by its number.
 // See       TruthQueue (what each command may change), TruthBodies, TruthMail, TruthTables,
-//           TruthTimes, TruthZones.
+//           TruthErasures, TruthTimes, TruthZones.
 
 import Cluster
 import MailQueue
@@ -13,6 +13,7 @@ import Raft
 import Replication
 import SMTP
 import Spool
+import Tables
 
 typealias QueueID = Primitives.QueueID
 
@@ -29,6 +30,9 @@ struct MailRecord {
         var repeats = 0
         /// Arrivals of which the server's word did not reach us.
         var unsaid = 0
+        var isErased = false
+        /// A report has told of its failure.
+        var isReported = false
     }
     var queueID: QueueID
     /// Equal for what a client sends again.
@@ -43,6 +47,9 @@ struct MailRecord {
     var isMeddledWith = false
     var mayBeDropped = false
     var isFinished = false
+    var keepsContent = false
+    /// Its sender or one of its recipients is.
+    var isErased = false
     /// Recipients that were counted when the client had been told no.
     var late = 0
 }
@@ -54,6 +61,7 @@ package enum Count: String, CaseIterable, Sendable {
     case spansChecked, zonesLost, zonesWiped
     case timesKept, limitsReached, withdrawn
     case pausedMail, overQuota
+    case kept, erased, erasedInFlight
     case sickNodes, backlogs
     case batches, pages, rowsExpired, rowsEvicted, rowsMigrated
     /// With `--scale`: bytes that a node sends for each message that it takes. The leader's are for
@@ -112,6 +120,7 @@ final class Truth: @unchecked Sendable {
     var connections: [String: [String: Int]] = [:]
     var counts: [Count: Int] = [:]
     var tables = TableTruth()
+    var erasures = ErasureTruth()
     /// The zones that each new message must be in; nil while faults may excuse fewer.
     var zonesOwed: Int?
 
@@ -121,6 +130,10 @@ final class Truth: @unchecked Sendable {
     init(_ world: World, _ scenario: Scenario) {
         self.world = world
         self.scenario = scenario
+        guard scenario.hasErasures else { return }
+        self.tables.counted.formUnion([
+            KeptMessage.table.id, KeptCopy.table.id, HistoryErasure.table.id,
+        ])
     }
 
     func begin(_ nodes: [SimulatedNode]) {
@@ -175,6 +188,7 @@ final class Truth: @unchecked Sendable {
             if let product = node.running { self.checkLeader(product) }
         }
         for place in self.live { self.checkCopies(self.mail[place].queueID, "in passing") }
+        self.checkKeptBodies()
         for session in self.queue.openSessions {
             let count =
                 self.queue.leases(of: session).count + self.queue.reportLeases(of: session).count
@@ -198,6 +212,7 @@ final class Truth: @unchecked Sendable {
         self.checkContents()
         self.checkRefusals()
         self.checkPromises()
+        self.checkOtherRecipients()
         let hash = self.queue.stateHash()
         for node in self.nodes {
             self.check(

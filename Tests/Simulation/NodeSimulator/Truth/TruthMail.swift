@@ -33,7 +33,8 @@ extension Truth {
             )
             self.check(
                 1,
-                record.recipients.allSatisfy { $0.arrivals > 0 } || record.hasNullSender
+                record.recipients.allSatisfy { $0.arrivals > 0 || $0.isErased }
+                    || record.hasNullSender
                     || record.mayBeDropped || reported.contains(record.queueID),
                 "\(name) was promised, did not arrive, and nobody was told")
         }

@@ -34,6 +34,7 @@ extension Truth {
         let wasOpen = command.origin.map { self.queue.isOpen($0.session) } ?? true
         let before = self.queue.counts.messages
         let foreign = self.foreignLease(command)
+        let former = self.stateBefore(command.action, touching: touched)
         let result = self.queue.apply(
             command, index: entry.index, stamp: logged.stamp, wall: logged.wall,
             effects: &self.effects)
@@ -56,6 +57,7 @@ extension Truth {
             for part in grant.parts { self.followSplits(of: part.delivery.message) }
         }
         self.takeEffects()
+        if let former { self.checkErasures(after: former, wasKnown == nil ? result : nil) }
         for queueID in touched { self.settle(queueID, command, result) }
         if case .admin(let admin) = command.action { self.meddle(admin) }
         for queueID in self.alsoTouched() where !touched.contains(queueID) { self.settle(queueID) }
@@ -151,7 +153,7 @@ extension Truth {
     }
 
     /// Takes what time has brought as it is.
-    private func settle(_ queueID: QueueID) {
+    func settle(_ queueID: QueueID) {
         guard let place = self.places[queueID] else { return }
         let view = self.queue.view(queueID)
         var pending = Set<String>()
@@ -258,7 +260,8 @@ extension Truth {
             MailRecord(
                 queueID: queueID, content: message.receipt.digest.a, recipients: recipients,
                 hasNullSender: message.envelope.sender.isEmpty, isReport: isReport,
-                isDoubleBounce: isDoubleBounce, times: MailTimes(message)))
+                isDoubleBounce: isDoubleBounce, times: MailTimes(message),
+                keepsContent: message.envelope.facts.has(.keepsContent)))
         let holders = message.receipt.holders
         self.check(
             2, holders.count >= self.scenario.copies && Set(holders).count == holders.count,
@@ -349,7 +352,7 @@ extension Truth {
         case .admin(let admin) where admin.verb == .drop: return false
         case _: break
         }
-        if record.isDoubleBounce { return false }
+        if record.isDoubleBounce || record.recipients[recipient].isErased { return false }
         if record.isReport { return true }
         return !record.hasNullSender && record.recipients[recipient].notifies
     }

@@ -48,6 +48,21 @@ import Testing
         #expect(rig.queue.audit() == nil)
     }
 
+    @Test func `hidden aliases follow their recipients to new places`() throws {
+        let old = Rig()
+        let session = old.open("a")
+        var mail = Rig.message("a@here.example", self.three)
+        mail.envelope.hiddenAliases = [0: "done@y", 1: "failed@y", 2: "waits@y"]
+        let origin = old.origin(session)
+        old.apply(Command(origin, .enqueue(mail)))
+        let message = QueueID(session: session, sequence: origin.sequence)
+        old.settle(session, message, .delivered, recipients: [0], endsLease: false)
+        old.settle(session, message, .failed, recipients: [1], endsLease: false)
+        let envelope = try self.restored(self.saved(old)).queue.envelope(message)
+        #expect(envelope?.recipients.map(\.address) == ["c@x.example", "b@x.example"])
+        #expect(envelope?.hiddenAliases == [0: "waits@y", 1: "failed@y"])
+    }
+
     @Test func `nothing is sent or returned before the release, however long it takes`() throws {
         let old = Rig()
         let session = old.open("a")

@@ -52,6 +52,45 @@ struct QueueErasureTests {
         #expect(named == (failures == 1 ? [] : [["b@other.example"]]))
     }
 
+    @Test(arguments: [false, true])
+    func `the postmaster hears of a failed report, unless its recipient is erased`(erases: Bool)
+        throws
+    {
+        let a = self.rig.open("a")
+        let original = self.rig.enqueue(a, from: Self.dana)
+        self.rig.settle(a, original, .failed)
+        let owed = try #require(self.rig.queue.reportLeases(of: a).first)
+        let origin = self.rig.origin(a)
+        let report = Rig.message("", [Self.dana], [.explicit, .never])
+        self.rig.apply(Command(origin, .report(of: owed, message: report)))
+        let id = QueueID(session: a, sequence: origin.sequence)
+        if erases { #expect(try self.erase(id) == [Self.dana]) }
+        self.rig.settle(a, id, .failed)
+        #expect(self.rig.counts.reportsOwed == (erases ? 0 : 1))
+    }
+
+    @Test func `a hidden alias loses its targets and their report, and other aliases stay`() throws
+    {
+        let a = self.rig.open("a")
+        var message = Rig.message("a@here.example", ["a@x.example", "b@y.example", "c@z.example"])
+        message.envelope.hiddenAliases = [0: Self.dana, 1: Self.dana, 2: "team@there.example"]
+        let origin = self.rig.origin(a)
+        self.rig.apply(Command(origin, .enqueue(message)))
+        let id = QueueID(session: a, sequence: origin.sequence)
+        self.rig.settle(a, id, .deferred, delivery: 1, recipients: [1])
+        self.rig.settle(a, id, .failed, delivery: 0, recipients: [0])
+        #expect(self.rig.counts.reportsOwed == 1)
+        #expect(try self.erase(id) == [Person.placeholder, Person.placeholder, "c@z.example"])
+        #expect(self.rig.counts.recipients == 1 && self.rig.counts.reportsOwed == 0)
+        #expect(self.rig.queue.envelope(id)?.hiddenAliases == [2: "team@there.example"])
+    }
+
+    @Test func `a name without a domain masks nothing`() {
+        let text = Array("A <a@b>".utf8)
+        #expect(Person("a", account: nil).masked(text) == text)
+        #expect(Person("a@b", account: nil).masked(text) == Array("A <xxx>".utf8))
+    }
+
     @Test func `a pseudonym fits each spelling, and has its key only in an export`() throws {
         let key = AddressKey(1, .max)
         let name = key.pseudonym(of: "jörg@x.example")

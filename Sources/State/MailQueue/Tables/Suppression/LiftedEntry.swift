@@ -12,8 +12,8 @@ package struct LiftedEntry: TableRow {
         id: 124, name: "removed inherited suppressions", level: FeatureLevel.wishes,
         rowsMax: 4_000_000, kind: .large(), backup: .included)
 
-    private let account: String
-    private let version: UInt64
+    package let account: String
+    package let version: UInt64
 
     /// - Parameter account: nil for the row which says that some account has removed the entry.
     package init(_ version: RowVersion, by account: String?) {
