@@ -38,7 +38,9 @@ extension MailQueue {
         static let report = 160
         static let copy = 200
         static let body = 44
-        static let storedBytesPerByte = 256
+        /// More for a body of several chunks, and for each of them.
+        static let chunkList = 256
+        static let chunk = 16
         /// A recipient in an attempt.
         static let attempt = 64
         /// A recipient's own reply, below `FeatureLevel.sharedReplies`.
@@ -83,7 +85,10 @@ extension MailQueue {
 
     /// Storage has an entry for each body, and one for each chunk of a large body.
     private var memoryForKeptBodies: Int {
-        self.keptUsage.messages * Cost.body + self.keptUsage.bytes / Cost.storedBytesPerByte
+        let usage = self.keptUsage
+        let chunksMax = usage.bytes / KeptMessage.chunkBytesMin
+        return usage.messages * Cost.body + chunksMax * Cost.chunk
+            + min(usage.messages, chunksMax) * Cost.chunkList
     }
 
     var roomForReports: ReportRoom {

@@ -48,19 +48,19 @@ def test_cpu_cost(rig: ContentRig) -> None:
 
 
 def test_memory_cost(rig: ContentRig) -> None:
-    """After a start, when no caches and unsaved rows are counted."""
+    """Buffers of bounded size vary by 15 MB between starts, so it takes many messages."""
     node, sizes = rig.relay, []
     node.settings["history"]["enabled"] = False
     node.settings["node"]["log"] = "notice"
     begin(rig, 200)
-    for bursts in (10, 30):
+    for bursts in (10, 90):
         for _ in range(bursts):
             burst(rig, node, 10_000)
         node.stop()
         node.start()
         wait_for("the census", lambda: "posthouse_kept_lacking_copies" in node.metrics())
         sizes.append(memory_bytes(node.daemon)["RssAnon"])
-    node.wait_for_metric("kept_messages", 400_000)
-    each = (sizes[1] - sizes[0]) / 300_000
+    node.wait_for_metric("kept_messages", 1_000_000)
+    each = (sizes[1] - sizes[0]) / 900_000
     rig.figures.append(f"{each:.0f} bytes for each kept message; {sizes} in all")
     rig.check("at most 100 bytes", each <= 100, each)

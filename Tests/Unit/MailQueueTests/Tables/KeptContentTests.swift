@@ -7,8 +7,11 @@ import Testing
 @testable import MailQueue
 
 extension Rig {
-    fileprivate func enqueueToKeep(_ session: SessionID, account: String = "") -> QueueID {
+    fileprivate func enqueueToKeep(
+        _ session: SessionID, account: String = "", bytes: UInt64 = 5000
+    ) -> QueueID {
         var message = Rig.message()
+        message.receipt.originalBytes = bytes
         message.envelope.isTrusted = true
         message.envelope.facts.account = AccountID(name: account, createdIndex: nil)
         message.envelope.facts[number: .keepsContent] = 1
@@ -61,6 +64,17 @@ extension Rig {
         #expect(rig.kept(ids) == (level == 5 ? [ids[0]] : []))
         let (before, after) = (rig.queue.keptByOwner, try rig.afterRestart().keptByOwner)
         #expect(before == after)
+    }
+
+    @Test(arguments: [(UInt64(70_000), 340), (6_400_000, 1900)])
+    func `the memory of chunks counts, however well they compress`(bytes: UInt64, need: Int) {
+        let rig = Rig()
+        let session = rig.open("a")
+        for _ in 0..<10 {
+            _ = rig.settle(session, rig.enqueueToKeep(session, bytes: bytes), .delivered)
+        }
+        let each = rig.queue.memoryForKept / 10
+        #expect((need..<2 * need).contains(each))
     }
 
     @Test func `a message whose client was refused is not kept`() {

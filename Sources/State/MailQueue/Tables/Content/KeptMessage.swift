@@ -13,6 +13,10 @@ package import Tables
 package struct KeptMessage: Equatable, Sendable {
     /// Sizes are counted in this unit.
     package static let weightBytes = 256
+    /// Better compression is not counted, since a body's memory follows its original size.
+    private static let compressionMax: UInt64 = 16
+    /// So a full chunk, which has 64 KiB of content, counts at least this much.
+    static let chunkBytesMin = (64 << 10) / Int(Self.compressionMax)
     /// `evictionOrder` has the time in its low bits, and a part of the owner above them.
     static let timeBits: UInt64 = 42
 
@@ -38,7 +42,8 @@ package struct KeptMessage: Equatable, Sendable {
         self.owner = hash.value >> Table.GroupSum.weightBits
         self.copies = copies
         self.packed = Array(row.blob[row.staticStart...])
-        let bytes = min(head.storedBytes, 1 << 40) + UInt64(self.packed.count)
+        let bodyBytes = max(head.storedBytes, head.originalBytes / Self.compressionMax)
+        let bytes = min(bodyBytes, 1 << 40) + UInt64(self.packed.count)
         self.weight = min(bytes / UInt64(Self.weightBytes) + 1, Table.GroupSum.weightMax)
     }
 
