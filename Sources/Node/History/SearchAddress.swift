@@ -1,7 +1,7 @@
 // SearchAddress.swift - which stored addresses an address in a search stands for.
 //
 // Rule      it is read as admission reads it, and folded as suppression folds it. Without a `+tag`
-//           it stands for every tag.
+//           its keys find every tag.
 // Format    the key of an address as it is written comes first on both sides. Indexes of 0.3.0 have
 //           no other, and erasures look only for that one.
 
@@ -27,8 +27,9 @@ package struct SearchAddress: Hashable, Sendable {
         }
     }
 
+    /// For the filters `to` and `from`. Programs tell mail apart by its tag, so the tag counts.
     func finds(_ address: String) -> Bool {
-        SearchKey.ofAddress(address, contains: self.keys.contains)
+        !address.isEmpty && self.keys.contains(SearchKey.of(Suppression.folded(address)))
     }
 }
 

@@ -141,6 +141,8 @@ import Testing
             #expect(search.rows.map(\.address) == [stored])
             #expect(search.blocksRead == 1)
         }
+        let filtered = try self.rows(store) { $0.to = SearchAddress("jörg@far.example") }
+        #expect(filtered.count == (stored.contains("+") ? 0 : 1))
     }
 
     @Test func `an address keeps the key that earlier indexes have`() {

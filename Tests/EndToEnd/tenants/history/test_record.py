@@ -125,15 +125,17 @@ def test_spellings(rig: HistoryRig) -> None:
         for text, wanted in (("jörg@far.test", ids[:2]), ("JÖRG+a@far.test", ids[1:2]),
                              ("ann@far.test", ids[2:5]), ("ann+X@far.test", ids[3:4]),
                              ("joe@localhost", ids[7:8])):
-            lists = (found(node, q=text), found(node, to=text),
-                     node.get(f"/v1/events?to={quote(text)}")["events"],
-                     node.ask(f"trace {text}")["messages"])
+            lists = (found(node, q=text), node.ask(f"trace {text}")["messages"],
+                     found(node, to=text), node.get(f"/v1/events?to={quote(text)}")["events"])
+            # The filter `to` takes no other tag.
             rig.equal(f"{text} with the index {index}",
-                      [{one["id"] for one in each} for each in lists], [set(wanted)] * 4)
+                      [{one["id"] for one in each} for each in lists],
+                      [set(wanted)] * 2 + [{wanted[0]}] * 2)
         node.stop()
         node.start()
     rig.equal("a start", len(found(node, q="jör*")), 2)
-    rig.equal("senders", len(found(node, **{"from": "b@shop.test"})), len(ids))
+    rig.equal("senders", [len(found(node, **{name: "b@shop.test"})) for name in ("q", "from")],
+              [len(ids), 0])
     hint = node.run("trace", "bo@far.test").stderr.partition("addresses: ")[2]
     rig.check("the hint finds it", "bo-x@far.test" in node.call(hint).stdout, hint)
 
