@@ -58,7 +58,7 @@ def test_search(rig: HistoryRig) -> None:
         rig.check(f"trace {words}", re.search(rf"{first} .* Jo@a.test +delivered +250", text), text)
     text = node.command("trace", "--outcome", "failed")
     rig.check("no control characters", "such" in text and not re.search("[\x1b\u202e]", text), text)
-    for words, code, word in ((["jo@a.te"], 66, "jo@a.te*"), (["zz*"], 66, "no mail"),
+    for words, code, word in ((["jo@a.te"], 66, "trace 'jo*'"), (["zz*"], 66, "no mail"),
                               ([], 64, "filter")):
         done = node.run("trace", *words)
         rig.check(f"code {code} for {words}", done.returncode == code and word in done.stderr, done)
