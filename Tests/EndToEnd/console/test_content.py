@@ -143,7 +143,7 @@ def one_still_waits(rig: ConsoleRig, app: Application) -> None:
     wait_for("two deliveries", lambda: len(rig.relay.events(id=sent, event="delivered")) == 2)
     page = rig.open(f"messages/{sent}?recipient=0", "support")
     page.choose("Resend…")
-    page.shows("dialog", "2 of its 3 recipients", held)
+    page.shows("dialog", "1 other recipient", held)
     page.use("dialog [name=all]", Keys.SPACE)
     page.check_looks("content-partial")
     page.choose("Resend")

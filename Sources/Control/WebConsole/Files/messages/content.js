@@ -32,11 +32,11 @@ async function resend(content, to, news) {
   const all = content.resend_to;
   const everyone = content.waiting.length > 0 ? `${count(all.length)} of its ${count(content.recipients)} recipients`
     : `all ${count(all.length)} recipients`;
-  const stillQueued = "The original still waits for them.";
+  const stillQueued = "Their original is still in the queue.";
   const chosen = (/** @type {Record<string, string>} */ given) => to && !given.all ? [to] : undefined;
   const answer = await dialog({ title: "Send this message again?", verb: "Resend",
     body: [h("p", "A new message with the same content goes to ", h("b", to ?? everyone), "."),
-      to && all.length > 1 && field(`Send it to ${everyone}`, "all", { type: "checkbox" }),
+      to && all.length > 1 && field(`Also send it to ${counted(all.length - 1, "other recipient")}`, "all", { type: "checkbox" }),
       leftOut(content.waiting, stillQueued)],
     command: given => `posthouse message resend ${content.id}${chosen(given) ? ` --to=${shellWord(to ?? "")}` : ""}`,
     act: given => post(path`/v1/messages/${content.id}/resend`, { to: chosen(given) }) });

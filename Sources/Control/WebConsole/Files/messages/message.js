@@ -68,6 +68,10 @@ function factsCard(about) {
   ]), copyable(`posthouse trace ${shellWord(about.id)}`));
 }
 
+/** @param {string[]} [ids] */
+const resendsNotice = ids => ids
+  && notice("plain", "Resent as ", ids.map((id, at) => [at > 0 && ", ", link(url(["messages", id]), id)]), ".");
+
 /** @param {any[]} rows of a search @param {any} about @param {any} waiting */
 function recipientsCard(rows, about, waiting) {
   const all = rows.filter((row, at) => rows.findIndex(one => one.event.recipient === row.event.recipient) === at)
@@ -113,8 +117,7 @@ export async function showMessage(view, id) {
   let rows = await recipients();
   const named = view.query.to && rows.length > 0 ? (await view.get("/v1/search", { id, to: view.query.to })).rows : [];
   // Who opens a message wants to know about the recipient that it has not reached.
-  const chosen = named.find(row => row.event.to === view.query.to) ?? named[0]
-    ?? [...rows].reverse().find(row => row.event.event !== "delivered") ?? rows.at(-1);
+  const chosen = named[0] ?? [...rows].reverse().find(row => row.event.event !== "delivered") ?? rows.at(-1);
   const recipient = view.query.recipient ?? chosen?.event.recipient ?? 0;
   const [head, news] = [h("div.stack"), h("div.stack", { role: "status", id: "news" })];
   const [left, right, content] = [h("div.stack"), h("div.stack"), h("div.news")];
@@ -147,7 +150,7 @@ export async function showMessage(view, id) {
           fill(news, done);
           return view.refresh();
         }) }), h("div", { id: "verdict" }, verdict(events, waiting)), gapNotice(gaps),
-    way.resends && notice("plain", "Resent as ", way.resends.map((one, at) => [at > 0 && ", ", link(url(["messages", one]), one)]), "."));
+    resendsNotice(way.resends));
     const steps = card({ title: "Timeline", id: "timeline" }, timeline(events, waiting));
     update(right, recipientsCard(rows, about, waiting), factsCard(about));
     if (may("read_content") && about.event !== "refused" && (!waiting || !content.hasChildNodes())) {

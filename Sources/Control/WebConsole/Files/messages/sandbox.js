@@ -92,6 +92,11 @@ export function sandbox(html, attachments) {
     body.replaceWith(part("body") ?? "");
     const fit = () => frame.height = String(Math.min(HEIGHT.most, Math.max(HEIGHT.least, root.scrollHeight + 2)));
     fit();
+    let width = frame.clientWidth;
+    new ResizeObserver(() => {
+      if (frame.clientWidth !== width) requestAnimationFrame(fit);
+      width = frame.clientWidth;
+    }).observe(frame);
     Promise.allSettled([...root.querySelectorAll("img")].map(one => one.decode())).then(fit);
     fill(notes, blocked > 0 && h("p.quiet", `${counted(blocked, "picture")} not loaded.`),
       links.size > 0 && h("details.links", { open: links.size <= 3 }, h("summary", counted(links.size, "link")),
