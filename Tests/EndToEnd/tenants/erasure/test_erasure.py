@@ -154,8 +154,8 @@ def test_reports_and_resends(rig: ErasureRig) -> None:
     left, unrelated = node.send(DANA, slow), node.send(slow)
     rig.wait_until_empty()
     rig.host.replies |= dict.fromkeys((DANA, gone), "552 5.3.4 message too big")
-    for address in (sender, slow):
-        node.command("queue", "hold", "--to", address, "--for", "1h", "--yes")
+    rig.host.replies[sender] = "452 4.2.2 full"
+    node.command("queue", "hold", "--to", slow, "--for", "1h", "--yes")
     report, _ = (node.wait_for_event(id=node.send(to, sender=sender), event="report_sent")
                  for to in (DANA, gone))
     node.command("queue", "hold", "--to", DANA, "--for", "1h", "--yes")
@@ -179,6 +179,7 @@ def test_reports_and_resends(rig: ErasureRig) -> None:
     rig.equal("the resends' content", [
         node.request(f"/v1/messages/{one}/raw").status for one in (kept, waits, stays)
     ], [404, 404, 200])
+    node.ask("queue drop --all --yes")
 
 
 def test_similar_addresses(rig: Rig) -> None:
