@@ -2,10 +2,12 @@
 //
 // Gives     for a recipient's event, an empty record in the same place, since cursors count the
 //           events of an entry. A sender's events are the recipients' too: they lose what the
-//           sender has written.
+//           sender has written. So do the operator's copies, if no other recipient is left. In all
+//           other events of the message, its reports and its resends, the address is masked.
 
 package import MailQueue
 import Primitives
+import SMTP
 
 extension Person {
     /// See `HistoryErasure.searchKey`. The index folds only ASCII, and ORCPT may have U-labels.
@@ -16,20 +18,102 @@ extension Person {
 }
 
 struct ErasureFilter {
-    /// The keys of all blocks that may change; nil if any may.
-    let searchKeys: [UInt64]?
+    /// Each goes through all segments. Only a person's own events lead to the related ones, so
+    /// they go last, and a crash loses no lead.
+    enum Stage { case finding, related, own }
+
+    /// What all events of a message lose.
+    private struct Loss {
+        var addresses: Set<String> = []
+        var includesDetails = false
+
+        mutating func add(_ other: Loss) {
+            self.addresses.formUnion(other.addresses)
+            if other.includesDetails { self.includesDetails = true }
+        }
+    }
+
+    /// Bounds the memory for an address with very much mail.
+    private static let relatedMax = 200_000
+    /// With more, it is cheaper to read all blocks.
+    private static let lookupsMax = 10_000
+
+    private(set) var stage = Stage.finding
+    private let ownKeys: [UInt64]?
     private let addressKeys: Set<AddressKey>
     private let byHash: [UInt64: [HistoryErasure]]
+    private let copyAddresses: Set<String>
+    private var related: [ClusterID: [QueueID: Loss]] = [:]
 
-    init(_ erasures: [HistoryErasure]) {
+    init(_ erasures: [HistoryErasure], copyAddresses: [String]) {
         let keys = erasures.compactMap { $0.searchKey.map { UInt64($0) << 32 } }
-        self.searchKeys = keys.count == erasures.count ? keys : nil
+        self.ownKeys = keys.count == erasures.count ? keys : nil
         self.addressKeys = Set(erasures.map(\.addressKey))
         self.byHash = Dictionary(grouping: erasures, by: \.hash)
+        self.copyAddresses = Set(copyAddresses.map(Suppression.folded))
+    }
+
+    /// The keys of all blocks that this stage needs; nil if it needs all.
+    func searchKeys(in cluster: ClusterID) -> [UInt64]? {
+        guard self.stage == .related else { return self.ownKeys }
+        let ids = self.related[cluster, default: [:]].keys
+        // The second key finds resends.
+        return ids.count > Self.lookupsMax
+            ? nil : ids.flatMap { [SearchKey.of($0), SearchKey.of($0.text)] }
+    }
+
+    /// Returns false after the last stage.
+    mutating func advance() -> Bool {
+        guard self.stage != .own else { return false }
+        self.stage = self.stage == .finding && !self.related.isEmpty ? .related : .own
+        return true
+    }
+
+    /// Notes the messages that may have events which the person's key does not find.
+    mutating func find(in block: Block, of cluster: ClusterID, isFormer: Bool) throws(CodecError) {
+        _ = try Self.map(block) { old, index throws(CodecError) in
+            let (new, loss) = try self.withoutOwn(old, at: isFormer ? 0 : index)
+            guard !loss.addresses.isEmpty else { return old }
+            if new.records != old.records, try old.readDetails().recipients != 1 {
+                self.note(loss, for: old.id, of: cluster)
+            }
+            for record in old.records where record.isEvent {
+                guard let report = QueueID(text: record.event?.report ?? "") else { continue }
+                self.note(Loss(addresses: loss.addresses), for: report, of: cluster)
+            }
+            return old
+        }
+    }
+
+    private mutating func note(_ loss: Loss, for id: QueueID, of cluster: ClusterID) {
+        guard self.related[cluster]?.count ?? 0 < Self.relatedMax else { return }
+        self.related[cluster, default: [:]][id, default: Loss()].add(loss)
     }
 
     /// - Parameter isFormer: the block is from before a recovery, so it precedes every erasure.
-    func entries(of block: Block, isFormer: Bool) throws(CodecError) -> [UInt8] {
+    func entries(in block: Block, of cluster: ClusterID, isFormer: Bool) throws(CodecError)
+        -> [UInt8]
+    {
+        try Self.map(block) { old, index throws(CodecError) in
+            var (new, loss) = try self.withoutOwn(old, at: isFormer ? 0 : index)
+            guard self.stage == .own || loss.addresses.isEmpty else { return old }
+            guard new.records.contains(where: \.isEvent) else {
+                return Message(id: old.id, records: new.records)
+            }
+            let details = try old.readDetails()
+            for case let id? in [old.id, QueueID(text: details.resendOf ?? "")] {
+                loss.add(self.related[cluster]?[id] ?? Loss())
+            }
+            if loss.includesDetails { new.details = details.withoutSender.bytesOfRecord }
+            for address in loss.addresses.sorted() { try new.mask(Person(address, account: nil)) }
+            return new
+        }
+    }
+
+    /// - Parameter change: also gets the index of the message's entry.
+    private static func map(
+        _ block: Block, _ change: (Message, UInt64) throws(CodecError) -> Message
+    ) throws(CodecError) -> [UInt8] {
         var entries = EntryReader(block.entries)
         var out = ByteWriter(capacity: block.entries.count)
         while let entry = try entries.next() {
@@ -47,7 +131,7 @@ struct ErasureFilter {
             }
             var records = ByteWriter()
             for message in messages {
-                try self.filtered(message, at: isFormer ? 0 : entry.index).encode(into: &records)
+                try change(message, entry.index).encode(into: &records)
             }
             out.bytes += block.entries[entry.whole.lowerBound..<entry.node.upperBound]
             out.blob(records.bytes)
@@ -55,15 +139,16 @@ struct ErasureFilter {
         return out.bytes
     }
 
-    private func filtered(_ old: Message, at index: UInt64) throws(CodecError) -> Message {
-        var reader = ByteReader(old.details)
-        let details = try MessageDetails(from: &reader)
+    /// Takes out the erased recipients and the erased sender.
+    private func withoutOwn(_ old: Message, at index: UInt64) throws(CodecError) -> (Message, Loss)
+    {
+        let details = try old.readDetails()
         func isErased(_ bytes: some Collection<UInt8>) -> Bool {
             self.covers(String(decoding: bytes, as: UTF8.self), details.account.name, at: index)
         }
         var new = old
         new.records = []
-        var gone: Set<[UInt8]> = []
+        var loss = Loss()
         for record in old.records {
             let original = new.records.last.flatMap { $0.kind == EventRecord.original ? $0 : nil }
             guard record.isEvent, isErased(record.address) || isErased(original?.address ?? [])
@@ -72,25 +157,36 @@ struct ErasureFilter {
                 continue
             }
             if original != nil { new.records.removeLast() }
-            gone.insert(record.address)
+            let name = isErased(record.address) ? record.address : original?.address ?? []
+            loss.addresses.insert(String(decoding: name, as: UTF8.self))
+            loss.addresses.insert(String(decoding: record.address, as: UTF8.self))
             // Readers take the recipient's number from the details before they know the kind.
             new.records.append(Record(kind: EventRecord.erased, address: [], details: [0]))
         }
-        if !new.records.contains(where: \.isEvent) {
-            return Message(id: old.id, records: new.records)
-        }
-        // The recipients of one transaction share its last reply, which may name any of them.
-        for address in gone.sorted(by: { $0.lexicographicallyPrecedes($1) }) {
-            let person = Person(String(decoding: address, as: UTF8.self), account: nil)
-            for index in new.records.indices where new.records[index].isEvent {
-                new.records[index].details = person.masked(new.records[index].details)
+        // Only the entry that accepts a message is sure to have all its recipients.
+        if !loss.addresses.isEmpty,
+            old.records.contains(where: { $0.kind == EventKind.accepted.rawValue })
+        {
+            loss.includesDetails = new.records.allSatisfy {
+                !$0.isEvent || self.isCopy($0, details)
             }
         }
-        let isSender = isErased(old.sender) || isErased((details.givenSender ?? "").utf8)
-        guard isSender || isErased((details.author ?? "").utf8) else { return new }
-        new.details = details.withoutSender.bytesOfRecord
-        if isSender { new.sender = Array(Person.placeholder.utf8) }
-        return new
+        let sender = String(decoding: old.sender, as: UTF8.self)
+        for case let name? in [sender, details.givenSender, details.author]
+        where isErased(name.utf8) {
+            loss.add(Loss(addresses: [name], includesDetails: true))
+            if name == sender || name == details.givenSender {
+                new.sender = Array(Person.placeholder.utf8)
+            }
+        }
+        return (new, loss)
+    }
+
+    /// Only the events of a managed account say so themselves.
+    private func isCopy(_ record: Record, _ details: MessageDetails) -> Bool {
+        if details.account.isManaged { return details.roles[record.event?.recipient ?? 0] == .copy }
+        let address = String(decoding: record.address, as: UTF8.self)
+        return self.copyAddresses.contains(Suppression.folded(address))
     }
 
     private func covers(_ address: String, _ account: String, at index: UInt64) -> Bool {
@@ -103,12 +199,17 @@ struct ErasureFilter {
     }
 }
 
-private struct Record {
+private struct Record: Equatable {
     var kind: UInt8
     var address: [UInt8]
     var details: [UInt8]
 
     var isEvent: Bool { self.kind < EventRecord.erased }
+
+    var event: EventDetails? {
+        var reader = ByteReader(self.details)
+        return try? EventDetails(from: &reader)  // `try?`: damaged details must not stop erasing
+    }
 }
 
 /// A message record, and the records up to the next one.
@@ -118,6 +219,31 @@ private struct Message {
     var sender: [UInt8] = []
     var details: [UInt8] = []
     var records: [Record] = []
+
+    func readDetails() throws(CodecError) -> MessageDetails {
+        var reader = ByteReader(self.details)
+        return try MessageDetails(from: &reader)
+    }
+
+    mutating func mask(_ person: Person) throws(CodecError) {
+        func masked(address: [UInt8]) -> [UInt8] {
+            Array(person.masked(address: String(decoding: address, as: UTF8.self)).utf8)
+        }
+        let old = try self.readDetails()
+        var new = old
+        new.meta = person.masked(text: old.meta)
+        new.tags = MessageTags(text: person.masked(text: old.tags.text))
+        new.subject = old.subject.map(person.masked(text:))
+        new.authorName = old.authorName.map(person.masked(text:))
+        new.givenSender = old.givenSender.map(person.masked(address:))
+        if new != old { self.details = new.bytesOfRecord }
+        self.messageID = person.masked(self.messageID)
+        self.sender = masked(address: self.sender)
+        for (index, record) in self.records.enumerated() {
+            if old.isReport { self.records[index].address = masked(address: record.address) }
+            if record.isEvent { self.records[index].details = person.masked(record.details) }
+        }
+    }
 
     func encode(into writer: inout ByteWriter) {
         writer.u8(EventRecord.message)

@@ -21,6 +21,7 @@ struct ErasureProgress {
     var all: [HistoryErasure] = []
     var done: UInt64 = 0
     var pass: Pass?
+    var copyAddresses: [String] = []
 }
 
 /// Names the events of a segment, even if that is rewritten.
@@ -75,6 +76,9 @@ extension EventStore {
     /// - Parameter erasures: all that the cluster knows, ascending.
     package func use(erasures: [HistoryErasure]) { self.erasure.all = erasures }
 
+    /// - Parameter copyAddresses: the targets of all `[[copy]]` tables.
+    package func use(copyAddresses: [String]) { self.erasure.copyAddresses = copyAddresses }
+
     /// Takes one step. Returns false if there is none to take now.
     package func continueErasing() -> Bool {
         guard let last = self.erasure.all.last?.index, last > self.erasure.done, self.isSettled,
@@ -83,33 +87,45 @@ extension EventStore {
         var pass =
             self.erasure.pass.take()
             ?? ErasureProgress.Pass(
-                filter: ErasureFilter(self.erasure.all.filter { $0.index > self.erasure.done }),
+                filter: ErasureFilter(
+                    self.erasure.all.filter { $0.index > self.erasure.done },
+                    copyAddresses: self.erasure.copyAddresses),
                 last: last, segments: self.segments)
         // After a failure, the pass begins again.
         return self.attempt {
             guard let segment = pass.segments.popLast() else {
                 for segment in self.segments { try segment.sync() }
                 try self.folder.files.syncDirectory(self.folder.path)
+                if pass.filter.advance() {
+                    pass.segments = self.segments
+                    self.erasure.pass = pass
+                    return
+                }
                 try self.write(pass.last, as: "erased")
                 self.erasure.done = pass.last
                 return
             }
             if self.segments.contains(where: { $0 === segment }) {
-                guard try self.erase(in: segment, pass.filter) else { return }
+                guard try self.erase(in: segment, &pass.filter) else { return }
             }
             self.erasure.pass = pass
         }
     }
 
     /// Returns false if the segment was damaged.
-    private func erase(in segment: Segment, _ filter: ErasureFilter) throws -> Bool {
-        let isFormer = segment.cluster != self.cluster
+    private func erase(in segment: Segment, _ filter: inout ErasureFilter) throws -> Bool {
+        let cluster = segment.cluster
+        let isFormer = cluster != self.cluster
         // The last block of an open segment gets its final range.
         try segment.sync()
         var changed: Set<IndexRange> = []
         do {
-            try segment.visitBlocks(with: filter.searchKeys) { block in
-                if try filter.entries(of: block, isFormer: isFormer) != block.entries {
+            try segment.visitBlocks(with: filter.searchKeys(in: cluster)) { block in
+                if filter.stage == .finding {
+                    try filter.find(in: block, of: cluster, isFormer: isFormer)
+                } else if try filter.entries(in: block, of: cluster, isFormer: isFormer)
+                    != block.entries
+                {
                     changed.insert(block.range)
                 }
                 return true
@@ -119,8 +135,9 @@ extension EventStore {
             return false
         }
         guard !changed.isEmpty else { return true }
-        try self.rewrite(segment) {
-            changed.contains($0.range) ? try filter.entries(of: $0, isFormer: isFormer) : $0.entries
+        try self.rewrite(segment) { [filter] in
+            changed.contains($0.range)
+                ? try filter.entries(in: $0, of: cluster, isFormer: isFormer) : $0.entries
         }
         return self.isSettled
     }

@@ -195,3 +195,14 @@ struct SearchWord: Hashable, Sendable {
         return false
     }
 }
+
+/// Compares a subject outside the history as a search does.
+package struct SubjectWords: Sendable {
+    private let words: [SearchWord]
+
+    package init(_ typed: String) { self.words = SearchWord.all(in: typed) }
+
+    package func occur(in subject: String) -> Bool {
+        self.words.allSatisfy { $0.occurs(in: Array(subject.utf8), 0..<subject.utf8.count) }
+    }
+}

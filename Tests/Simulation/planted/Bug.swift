@@ -32,10 +32,13 @@ struct Bug {
     let name: String
     let why: String
     let edits: [Edit]
+    /// What the checker needs in order to reach the mistake.
+    let options: [String]
 
-    init(_ name: String, _ why: String, _ edits: Edit...) {
+    init(_ name: String, _ why: String, options: [String] = [], _ edits: Edit...) {
         self.name = name
         self.why = why
         self.edits = edits
+        self.options = options
     }
 }

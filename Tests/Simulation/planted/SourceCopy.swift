@@ -66,12 +66,13 @@ struct SourceCopy {
         try self.build(checker.product, with: checker.patches(for: bug))
         for arguments in checker.runs(seeds) {
             let run = try self.run(
-                ["PLANTED_BUG=\(bug.name)", ".build/release/\(checker.product)"] + arguments)
+                ["PLANTED_BUG=\(bug.name)", ".build/release/\(checker.product)"] + arguments
+                    + bug.options)
             guard let text = checker.finding(run.code, run.output) else { continue }
             if checker == .nodes {
                 let seed = String(run.output.dropFirst("seed ".count).prefix(while: \.isNumber))
-                guard try self.run([".build/release/simulate-node", "--seed", seed]).code == 0
-                else {
+                let again = [".build/release/simulate-node", "--seed", seed] + bug.options
+                guard try self.run(again).code == 0 else {
                     throw PlantingFailure(description: "seed \(seed) fails without the bug, too")
                 }
             }

@@ -26,5 +26,11 @@ enum TableBugs {
             Edit(
                 "MailQueue/LegacyState.swift", statement: "self.move(old.rules.rows)"
             )),
+        Bug(
+            "erased-mail-kept", "queued mail of an erased person gets a row of kept content",
+            options: ["--erasures"],
+            Edit(
+                "MailQueue/QueueErasure.swift",
+                statement: "envelope.facts[bytes: .keepsContent] = nil")),
     ]
 }

@@ -13,6 +13,18 @@ struct QueryTests {
         }
     }
 
+    /// `_` is a plus that means a space.
+    @Test(arguments: [
+        "to=ann+x@a.test&from=b+c%40a.test&subject=Reset_your", "q=ann+x@a.test_invoice",
+        "q=invoice_dana%2Bx%40a.test_May", "q=C++%20book", "action=queue_drop", "q&subject=",
+        "tag=lang=c++&meta=sale%3DNew_Year", "since=2026-03-02T22%3A00+01%3A00",
+        "since=2026-03-02T22:00+01:00&until=2026-03-02_22%3a00",
+    ])
+    func `a plus is a space only in free text`(query: String) {
+        let given = query.replacing("_", with: "+")
+        #expect(escapingSpaces(inQuery: given) == query.replacing("_", with: "%20"))
+    }
+
     @Test func `only a list may be repeated`() throws {
         let query = try EventsQuery(query: [("event", "held"), ("event", "dropped,expired")])
         #expect(query.kinds == ["held", "dropped,expired"])

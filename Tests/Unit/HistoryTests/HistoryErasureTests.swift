@@ -3,6 +3,7 @@
 import Foundation
 import MailQueue
 import Primitives
+import SMTP
 import Synchronization
 import Testing
 
@@ -73,6 +74,30 @@ import Testing
         let events = try store.all().events
         #expect(try events.map(\.eventID) == self.log.events().map(\.eventID))
         #expect(Set(events.map { $0.sender + $0.message.client }) == [Person.placeholder])
+    }
+
+    @Test(arguments: [false, true])
+    func `no event of her message names her, wherever a restart comes`(isCopy: Bool) throws {
+        let (ann, other) = ("ann@there.example", "joann@there.example.org")
+        var mail = self.log.message(to: [other, ann])
+        mail.envelope.sender = "b+ann=there.example@shop.example"
+        mail.envelope.facts[text: .meta] = #"{"u":"Ann%40there.example"}"#
+        let id = self.log.send(.enqueue(mail))
+        self.log.relay(240..<340)
+        self.log.settle(id, .delivered)
+        var store = self.filled()
+        for steps in 1...100 where steps == 1 || store.isErasing {
+            store.sync()
+            store = self.shelf.open()
+            store.use(copyAddresses: isCopy ? [other] : [])
+            self.erase(ann, in: store, steps: steps)
+        }
+        let events = try store.all().events.filter { $0.id == id }
+        #expect(events.map(\.address) == [other, other])
+        for event in events {
+            #expect(event.sender == "b+xxxxxxxxxxxxxxxxx@shop.example")
+            #expect(event.message.meta == (isCopy ? "" : #"{"u":"xxxxxxxxxxxxxxxxxxx"}"#))
+        }
     }
 
     @Test func `a crash while a segment is rewritten loses no event`() throws {

@@ -42,6 +42,7 @@ import Testing
         ("=?big5_tw?b?tW+yvA==?=", "發票"),
         ("Re:=?iso-8859-1*de?q?5 =80?= more", "Re:5 € more"),
         ("=?koi8-r?B?897F1A==?= =?gb2312?B?t6LGsQ==?=", "Счет发票"),
+        ("=?ISO-2022-JP?Q?a=1B$B-!-jF||b=1B(I1=1B(Bz?=", "a①㈱日髙ｱz"),
         ("=?ISO-2022-JP?B?GyRCRnxLXBsoQg==?=", "日本"), ("=?x-none?Q?a=E4?=", "aä"),
         ("=?utf-8?Q?a=0D=0A=00b=FF?=", "a   b\u{FFFD}"), ("=?utf-8?X?a?= =?", "=?utf-8?X?a?= =?"),
     ])

@@ -18,7 +18,7 @@ package struct KeptQuery: Document {
             "from", &self.from,
             "The sender of the envelope or of the header; `@example.com` for a domain.")
         visitor.visitIfPresent(
-            "subject", &self.subject, "A part of the recorded subject, in any case.")
+            "subject", &self.subject, "Words that the recorded subject has, in any case.")
         visitor.visitIfPresent("account", &self.account, "Only this account's mail.")
         visitor.visitIfPresent("limit", &self.limit, in: 1...1000, "Default: 50.")
         visitor.visitIfPresent("after", &self.after, "The `next` of the page before.")

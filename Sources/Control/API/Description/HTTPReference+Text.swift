@@ -44,6 +44,9 @@ extension HTTPReference {
         `since` and `until` take an age such as `2h`, a date, or a time such as \
         `2026-03-02 22:00` or `2026-03-02T22:00:00+0100`, as the commands do. A time without a \
         zone is in UTC. `send_at` takes the same times, but only with a zone.
+
+        Encode a query as a form does, or with `%20` for a space. A bare `+` is a space in search \
+        words, and stays a plus in `ann+x@example.org` and `+01:00`. `%2B` is always a plus.
         """
 
     static let errors = """

@@ -51,8 +51,8 @@ package enum Permission: String, CaseIterable, Sendable {
         case .operateCluster: "Changing what all senders share, in ways that can be undone."
         case .manageKeys: "Making, listing and revoking keys."
         case .administer: "Changing members, settings and users; secrets, backup and recovery."
-        case .resend: "Resending a message that one may read, to recipients that it had."
-        case .erase: "Erasing what is kept about a person; exporting a list with erased addresses."
+        case .resend: "Resending a message. Once it has left the queue, only with `read_kept`."
+        case .erase: "Exporting a list with erased addresses. Only for `admin`: erasing an address."
         case .liftBounces: "Lifting a suppression that came from bounces."
         }
     }

@@ -92,3 +92,26 @@ package func percentDecoded(_ text: Substring) -> String {
     }
     return String(decoding: bytes, as: UTF8.self)
 }
+
+/// The query of a URL with `%20` for each `+` that means a space. Forms write a space so, but
+/// people write `ann+x@example.org` and `+01:00` as they are.
+package func escapingSpaces(inQuery query: String) -> String {
+    query.split(separator: "&").map { pair in
+        let name = pair.prefix { $0 != "=" }
+        let value = pair.dropFirst(name.count + 1)
+        let escapes = value.uppercased()
+        guard !escapes.contains("%20") else { return String(pair) }
+        // A form escapes `@`, `=` and `:` too.
+        let text: Substring =
+            switch name {
+            case "subject", "action": value
+            case "q": value[(value.lastIndex(of: "@") ?? value.startIndex)...]
+            case "tag", "meta": escapes.contains("%3D") ? value : value.prefix(0)
+            case "since", "until", "send_at":
+                value.prefix(escapes.contains("%3A") ? "2026-03-02+".count : 0)
+            case _: value.prefix(0)
+            }
+        let spaced = text.replacing("+", with: "%20")
+        return "\(pair[..<text.startIndex])\(spaced)\(pair[text.endIndex...])"
+    }.joined(separator: "&")
+}

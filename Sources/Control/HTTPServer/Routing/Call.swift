@@ -122,9 +122,14 @@ package struct Call: Sendable {
     }
 
     var queryParameters: [Parameter] {
-        let all: [Parameter] = self.request.uri.queryParameters.map {
-            (String($0.key), String($0.value))
+        var uri = self.request.uri
+        // The `q` of a trace is one name, and never words.
+        if let query = uri.query, query.contains("+"),
+            self.endpoint.name != API.trace.declaration.name
+        {
+            uri = URI("/?" + escapingSpaces(inQuery: query))
         }
+        let all: [Parameter] = uri.queryParameters.map { (String($0.key), String($0.value)) }
         // A platform may name its account in the query of any endpoint.
         guard self.caller.platform != nil, self.endpoint.isForAccounts else { return all }
         return all.filter { $0.name != "account" }

@@ -6,6 +6,7 @@
 import API
 import Cluster
 import HTTPServer
+import History
 import MailQueue
 import Networking
 import Primitives
@@ -76,6 +77,7 @@ extension ContentService {
         let local = self.messages.history.local
         let to = query.to.map { WantedAddress($0, local) }
         let from = query.from.map { WantedAddress($0, local) }
+        let words = SubjectWords(query.subject ?? "")
         var list = KeptListDocument()
         for _ in 0..<Self.examinedMax where list.messages.count < query.limit ?? 50 {
             let heads = runs.enumerated().compactMap { index, run in run.first.map { (index, $0) } }
@@ -87,7 +89,7 @@ extension ContentService {
             guard self.belongs(message, to: call), message.isTest || !call.reachesOnlyTestData,
                 account == nil || account == message.account.name.lowercased(),
                 now < self.end(of: message), case var mail = message.document,
-                query.hasSubject(of: mail),
+                words.occur(in: mail.subject ?? ""),
                 to?.isAmong(mail.to) != false,
                 from?.isAmong([mail.from, mail.headerFrom ?? mail.from]) != false
             else { continue }
@@ -177,12 +179,5 @@ private struct WantedAddress {
         addresses.lazy.map(Suppression.folded).contains { address in
             self.forms.contains { $0.hasPrefix("@") ? address.hasSuffix($0) : address == $0 }
         }
-    }
-}
-
-extension KeptQuery {
-    fileprivate func hasSubject(of mail: KeptMail) -> Bool {
-        guard let words = self.subject?.lowercased(), !words.isEmpty else { return true }
-        return mail.subject?.lowercased().firstRange(of: words) != nil
     }
 }

@@ -22,10 +22,37 @@ extension Charset {
             !name.isEmpty && name != "us-ascii"
             && name.utf8.allSatisfy { Syntax.isAlphanumeric($0) || "-_.".utf8.contains($0) }
         if isName, let text = SystemCharsets.text(bytes, from: Self.meant[name] ?? name) {
-            return text
+            guard name == "iso-2022-jp", text.unicodeScalars.contains("\u{FFFD}") else {
+                return text
+            }
+            return Self.shiftJIS(bytes).flatMap { SystemCharsets.text($0, from: "cp932") } ?? text
         }
         return String(validating: bytes, as: UTF8.self) ?? SystemCharsets.text(
             bytes, from: "cp1252")
             ?? String(decoding: bytes, as: UTF8.self)
+    }
+
+    /// Browsers read ISO-2022-JP with Windows' additions, such as ①. The C library has those only
+    /// in Shift JIS. Nil if the text is broken, or has a set that browsers lack.
+    private static func shiftJIS(_ bytes: [UInt8]) -> [UInt8]? {
+        var rest = bytes[...]
+        var set = "(B"
+        var out: [UInt8] = []
+        while let byte = rest.popFirst() {
+            switch (byte, set) {
+            case (0x1B, _):
+                set = String(decoding: rest.prefix(2), as: UTF8.self)
+                rest = rest.dropFirst(2)
+            case (...0x20, _), (...0x7F, "(B"), (...0x7F, "(J"): out.append(byte)
+            case (...0x5F, "(I"): out.append(byte | 0x80)
+            case (...0x7E, "$B"), (...0x7E, "$@"):
+                guard let cell = rest.popFirst(), (0x21...0x7E).contains(cell) else { return nil }
+                let shift: UInt8 = byte.isMultiple(of: 2) ? 0x7E : cell < 0x60 ? 0x1F : 0x20
+                out.append((byte + 1) / 2 + (byte < 0x5F ? 0x70 : 0xB0))
+                out.append(cell + shift)
+            case _: return nil
+            }
+        }
+        return out
     }
 }

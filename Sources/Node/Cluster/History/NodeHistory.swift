@@ -59,6 +59,7 @@ final class NodeHistory: @unchecked Sendable {
         ) { status in self.context.loop.execute { self.record(status) } }
         self.thread?.run { [bytes = self.context.storage.borrowedBytes] in $0.borrowedBytes = bytes
         }
+        self.useCopies(settings)
         self.skipToState()
         self.context.loop.execute {
             self.context.node?.tables.watch(HistoryErasure.table) { [unowned self] view in
@@ -74,6 +75,12 @@ final class NodeHistory: @unchecked Sendable {
         self.settings = settings.history
         self.contentPolicies = ContentPolicies(settings)
         self.thread?.run { [limits] in $0.limits = limits }
+        self.useCopies(settings)
+    }
+
+    private func useCopies(_ settings: Settings) {
+        let addresses = settings.copies.flatMap(\.bcc).map(\.description)
+        self.thread?.run { $0.use(copyAddresses: addresses) }
     }
 
     /// Call once a second. The cluster's settings may keep more than this node's files say.

@@ -29,7 +29,7 @@ struct MessageList: APICommand {
     @OptionGroup var server: AdminOptions
     @Option(help: "Only those to this address.") var to: String?
     @Option(help: "Only those from this address or @domain.") var from: String?
-    @Option(help: "Only those whose recorded subject has this text.") var subject: String?
+    @Option(help: "Only those whose recorded subject has these words.") var subject: String?
     @Option(help: "Only this account's.") var account: String?
     @Option(help: "The most that are listed.") var limit = 50
 

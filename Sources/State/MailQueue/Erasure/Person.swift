@@ -61,22 +61,35 @@ package struct Person: Hashable, Sendable {
         }
     }
 
-    /// Overwrites the address, and keeps the length.
-    package func masked(_ text: [UInt8]) -> [UInt8] {
-        // A short name without a domain could match the lengths and tags around a text.
-        guard self.address.utf8.contains(UInt8(ascii: "@")) else { return text }
+    /// Overwrites the address, also as VERP and URLs write it, and keeps the length.
+    package func masked(_ text: [UInt8], signs: [String] = ["@", "=", "%40"]) -> [UInt8] {
+        let lower = text.map(Syntax.lower)
         var text = text
-        for range in text.map(Syntax.lower).ranges(of: Suppression.name(self.address)) {
-            for index in range { text[index] = UInt8(ascii: "x") }
+        for name in [self.folded, self.address.utf8.map(Syntax.lower)] {
+            // A short name without a domain could match the lengths and tags around a text.
+            guard let at = name.lastIndex(of: UInt8(ascii: "@")) else { continue }
+            for sign in signs {
+                var form = name
+                form.replaceSubrange(at...at, with: sign.utf8)
+                for index in lower.ranges(of: form).joined() { text[index] = UInt8(ascii: "x") }
+            }
         }
         return text
     }
 
+    package func masked(text: String) -> String {
+        String(decoding: self.masked(Array(text.utf8)), as: UTF8.self)
+    }
+
+    /// Another address has this one only by VERP: `joann@` does not name `ann@`.
+    package func masked(address: String) -> String {
+        if self.has(address) { return Self.placeholder }
+        return String(decoding: self.masked(Array(address.utf8), signs: ["="]), as: UTF8.self)
+    }
+
     func masked(_ reply: Reply) -> Reply {
         var masked = reply
-        masked.lines = reply.lines.map {
-            String(decoding: self.masked(Array($0.utf8)), as: UTF8.self)
-        }
+        masked.lines = reply.lines.map { self.masked(text: $0) }
         return masked
     }
 }

@@ -124,11 +124,7 @@ extension MailQueue {
         // An attempt that is under way must cause no report either.
         for index in own { envelope.recipients[index].notify = .never }
         envelope.facts[bytes: .keepsContent] = nil
-        if person.hasSent(envelope) {
-            let shown = envelope.facts[text: .senderAfterErasure] ?? envelope.sender
-            let isSender = person.has(shown) || person.has(envelope.facts[text: .givenSender] ?? "")
-            envelope.facts[text: .senderAfterErasure] = isSender ? Person.placeholder : shown
-        }
+        envelope.hideInLaterEvents(person, own: Set(own))
         self.rewrite(slot, with: envelope)
         // A line does not name a hidden alias, only its target.
         let targets = Set(own.map { envelope.recipients[$0].address })
@@ -210,5 +206,24 @@ extension MailQueue {
             self.destinations[slot].reason = new
             self.verdicts.release(old)
         }
+    }
+}
+
+extension Envelope {
+    /// - Parameter own: the recipients that stand for the person.
+    fileprivate mutating func hideInLaterEvents(_ person: Person, own: Set<Int>) {
+        for fact in [MessageFact.meta, .tags, .subject, .authorName] {
+            guard let text = self.facts[bytes: fact] else { continue }
+            self.facts[bytes: fact] = person.masked(text)
+        }
+        let roles = RecipientRoles(in: self.facts)
+        let others = self.recipients.indices.filter {
+            !own.contains($0) && self.recipients[$0].address != Person.placeholder
+        }
+        let leavesOnlyCopies = !others.isEmpty && others.allSatisfy { roles[$0] == .copy }
+        guard leavesOnlyCopies || person.hasSent(self) else { return }
+        let shown = person.masked(address: self.facts[text: .senderAfterErasure] ?? self.sender)
+        let isRewritten = person.has(self.facts[text: .givenSender] ?? "")
+        self.facts[text: .senderAfterErasure] = isRewritten ? Person.placeholder : shown
     }
 }
