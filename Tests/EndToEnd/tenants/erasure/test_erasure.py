@@ -141,6 +141,46 @@ def test_events_of_others(rig: ErasureRig) -> None:
     rig.equal("what is left", (kinds(node), node.get("/v1/messages")["messages"]), (["audit"], []))
 
 
+@pytest.mark.parametrize("is_managed", [False, True])
+def test_all_events_of_her_mail(rig: ErasureRig, is_managed: bool) -> None:
+    """Replies to her, the operator's copies, shared mail, and bounces to a VERP address."""
+    node, archive, picky = rig.relay, "archive@near.test", "picky@far.test"
+    verp = f"b+{DANA.replace('@', '=')}@far.test"
+    del node.settings["feedback"]
+    node.settings["dkim"] = {"check_dns": False}
+    node.settings["copy"] = [{"bcc": [archive], "from": ["copied@shop.test"]}]
+    rig.host.replies[picky] = f"550 5.1.1 no such user for <{DANA}>"
+    rig.expect_mail(DANA, OTHER, archive, verp)
+    rig.start()
+    shop = Application(node, "shop")
+    shop.vouch_for("shop.test")
+
+    def send(subject: str, *to: str) -> str:
+        return (shop if is_managed else node).request("/v1/messages", {
+            "from": "copied@shop.test", "to": to, "subject": subject, "text": "Hi.",
+            "meta": {"user": DANA}, "tags": {"user": DANA}}).id
+
+    send("For Mrs Quixley", DANA)
+    shared = send("For both", DANA, OTHER)
+    node.send(picky, sender=DANA)
+    rig.wait_until_empty()
+    node.wait_for_event(id=node.request(f"/v1/messages/{shared}/resend", {"to": [OTHER]}).id)
+    rig.host.replies[DANA] = "552 5.3.4 message too big"
+    node.send(DANA, sender=verp)
+    rig.wait_until_empty()
+    del rig.host.replies[DANA]
+    node.command("queue", "hold", "--to", archive, "--for", "1h", "--yes")
+    waits = send("For Mrs Quixley" if is_managed else f"For {DANA}", DANA)
+    node.wait_for_event(id=waits, to=DANA, event="delivered")
+    erase(node)
+    node.ask(f"queue release --to {archive} --yes")
+    node.wait_for_event(id=waits, to=archive, event="delivered")
+    events = node.events() + [row["event"] for row in node.get("/v1/search")["rows"]]
+    rig.equal("events with her name", [one for one in events if "quixley" in str(one).lower()], [])
+    for text in ("For both", "no such user for <xxx", "b+xxx"):
+        rig.check(f"{text} to stay", text in str(events), events)
+
+
 def test_reports_and_resends(rig: ErasureRig) -> None:
     """Neither has her address in its envelope."""
     node, sender, slow, gone = rig.relay, "app@far.test", "slow@far.test", "gone@far.test"

@@ -35,7 +35,7 @@ def mail(*to: str, **members: object) -> Table:
 def found(reader: Node | Application, **query: str) -> list[Table]:
     events, after = [], ""
     while after is not None:
-        page = reader.get(f"/v1/search?limit=200&after={after}&{urlencode(query, quote_via=quote)}")
+        page = reader.get(f"/v1/search?limit=200&after={after}&{urlencode(query)}")
         events, after = events + [row["event"] for row in page["rows"]], page["next"]
     return events
 
@@ -138,6 +138,23 @@ def test_spellings(rig: HistoryRig) -> None:
               [len(ids), 0])
     hint = node.run("trace", "bo@far.test").stderr.partition("addresses: ")[2]
     rig.check("the hint finds it", "bo-x@far.test" in node.call(hint).stdout, hint)
+
+
+def test_words_in_a_query(rig: HistoryRig) -> None:
+    node, ann = rig.relay, "ann+x@far.test"
+    node.settings["history"] = {"subjects": True, "keep_content": "1d"}
+    rig.expect_mail(ann)
+    rig.start()
+    sent = node.inject(ann, subject="Reset your ΟΔΟΣ İSTANBUL Straße").id
+    node.inject(ann, subject="Reset")
+    rig.wait_until_empty()
+    for query in (f"to={ann}&subject=Reset+your", f"subject={quote('οδος istanbul STRASSE')}"):
+        rig.equal(query, [one["id"] for one in node.get(f"/v1/messages?{query}")["messages"]],
+                  [sent])
+    for query in (f"to={ann}&subject=Reset+your", "q=your+ann%2Bx%40far.test",
+                  f"q={ann}+your&since=2020-01-01T10:00:00+01:00"):
+        wait_for(query, lambda query=query: [
+            row["event"]["id"] for row in node.get(f"/v1/search?{query}")["rows"]] == [sent])
 
 
 def test_subject_is_content(rig: HistoryRig) -> None:
