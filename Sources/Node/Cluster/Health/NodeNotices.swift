@@ -40,6 +40,7 @@ extension Node {
         if let notice { self.context.notices.append(notice) }
         self.inventories.tellChanges()
         guard before != self.context.withholdsMail else { return }
+        self.context.placement.peersChanged()
         self.updateObstacle()
         // Later: the caller may be in the midst of applying an entry.
         self.loop.execute { self.context.withholdsMail ? self.recallAll() : self.dispatch() }
@@ -48,7 +49,9 @@ extension Node {
     func receive(_ inventory: NodeInventory, of peer: NodeName) {
         let withheld = self.context.withholdsMail(peer)
         self.directory.note(inventory, of: peer)
-        if withheld, !self.context.withholdsMail(peer) { self.dispatch() }
+        guard withheld != self.context.withholdsMail(peer) else { return }
+        self.context.placement.peersChanged()
+        if withheld { self.dispatch() }
     }
 
     /// Gives back all mail that waits in Delivery. Transactions under way are finished.

@@ -18,7 +18,7 @@ struct LeasePlacement {
     static let figure = "max_connections"
     /// Present while less than half of those are open.
     static let underusedFigure = "underused"
-    /// How long the view of the peers is used, unless one is lost or slow.
+    /// How long the view of the peers is used, unless one is lost, slow or withholds mail.
     fileprivate static let viewAge = Duration.milliseconds(100)
 
     fileprivate var view: (spreading: Spreading, until: Instant)?

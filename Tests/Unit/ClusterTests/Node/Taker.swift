@@ -41,24 +41,25 @@ final class Taker: LeaseConsumer {
         }
     }
 
-    /// Returns when `isThere` holds; looks again whenever something was handed out.
+    /// Returns when `isThere` holds, or when the suite's time limit has failed the test.
     func wait(until isThere: () -> Bool) async {
-        while true {
-            if isThere() { return }
-            await withCheckedContinuation { continuation in
-                let isLate = self.state.withLock { state in
-                    state.waiters.append(continuation)
-                    return false
+        while !isThere(), !Task.isCancelled {
+            await withTaskCancellationHandler {
+                await withCheckedContinuation { continuation in
+                    self.state.withLock { $0.waiters.append(continuation) }
+                    if isThere() || Task.isCancelled { self.wake() }
                 }
-                if isLate { continuation.resume() }
-                if isThere() {
-                    let waiters = self.state.withLock { state in
-                        defer { state.waiters = [] }
-                        return state.waiters
-                    }
-                    for waiter in waiters { waiter.resume() }
-                }
+            } onCancel: {
+                self.wake()
             }
         }
+    }
+
+    private func wake() {
+        let waiters = self.state.withLock { state in
+            defer { state.waiters = [] }
+            return state.waiters
+        }
+        for waiter in waiters { waiter.resume() }
     }
 }
