@@ -19,12 +19,12 @@ struct BodyRepairTests {
     /// As many copies as there should be, each of them readable where it is said to be.
     private func waitForCopies(
         _ rig: ClusterRig, _ queueID: Primitives.QueueID, of content: [UInt8], by place: Int,
-        count: Int = 2
+        count: ClosedRange<Int> = 2...2
     ) async throws -> [Int] {
         var found: [Int] = []
         try await rig.wait {
             found = try await rig.holders(queueID, by: place)
-            guard found.count == count else { return false }
+            guard count.contains(found.count) else { return false }
             for holder in found {
                 guard try await rig.ownCopy(queueID, holder) == content else { return false }
             }
@@ -123,7 +123,8 @@ struct BodyRepairTests {
             let own = try await rig.on(bad) { $0.context.ownID(ofBody: queueID) }
             return own != queueID
         }
-        _ = try await self.waitForCopies(rig, queueID, of: content, by: bad)
+        // A node that does not yet see the returned one makes a copy too.
+        _ = try await self.waitForCopies(rig, queueID, of: content, by: bad, count: 2...3)
         #expect(try await rig.read(queueID, bad) == .success(content))
         try await rig.end()
     }
