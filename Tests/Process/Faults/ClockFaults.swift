@@ -42,6 +42,8 @@ extension FaultStory {
             "LD_PRELOAD": [library, usual["LD_PRELOAD"]].compactMap { $0 }.joined(separator: ":"),
             "FAKETIME_TIMESTAMP_FILE": file, "FAKETIME_NO_CACHE": "1",
             "FAKETIME_DONT_FAKE_MONOTONIC": "1", "DONT_FAKE_MONOTONIC": "1",
+            // Otherwise every `pthread_cond_timedwait` ends at once, and the node's threads spin.
+            "FAKETIME_FORCE_MONOTONIC_FIX": "0",
         ]
         try self.restart(place) { $0.environment = usual.merging(faked) { $1 } }
         self.step("armed")

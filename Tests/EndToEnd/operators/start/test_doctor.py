@@ -1,9 +1,9 @@
 """`doctor` finds each fault, on whichever node it is, and its remedies mend them."""
 
 import json
-from pathlib import Path
 
 from kit.certificates import Certificate
+from kit.clock import shifted_clock
 from kit.rig import Rig
 from kit.system import LOOPBACK, free_port, wait_for, write_secret
 from operators.start.start_rig import StartRig
@@ -55,8 +55,7 @@ def test_faults_of_other_nodes(rig: Rig):
     b.settings["route"][0]["via"] = f"smtp://{LOOPBACK}:{free_port()}"
     pem = write_secret(rig.folder / "old.pem", Certificate("relay.test", is_expired=True).pem())
     c.add_listener(tls="starttls", certificate=pem, key=pem)
-    library = next(Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1"))
-    c.environment = {"LD_PRELOAD": str(library), "FAKETIME": "+600", "DONT_FAKE_MONOTONIC": "1"}
+    c.environment = shifted_clock(600)
     rig.start()
     b.path.write_text(b.path.read_text() + "[relai]\n")
 

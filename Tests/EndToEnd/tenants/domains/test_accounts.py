@@ -3,12 +3,12 @@
 import datetime
 import shutil
 import time
-from pathlib import Path
 
+from kit.clock import shifted_clock
 from kit.dkim_key import Key
 from kit.name_server import Fault
 from kit.node import Table
-from kit.system import Failure, wait_for
+from kit.system import wait_for
 from tenants.domains.customer import Customer
 from tenants.domains.domain_rig import DomainRig
 
@@ -195,13 +195,9 @@ def test_loss(rig: DomainRig) -> None:
 
 def start_at(rig: DomainRig, hour: int) -> None:
     """The node's clock begins in the past, since dkimpy refuses a signature from the future."""
-    library = next(Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1"), None)
-    if not library:
-        raise Failure("libfaketimeMT.so.1 is missing: apt-get install libfaketime")
     if rig.relay.is_running:
         rig.relay.stop()
-    rig.relay.environment |= {
-        "LD_PRELOAD": str(library), "FAKETIME": f"{hour - 73:+}h", "DONT_FAKE_MONOTONIC": "1"}
+    rig.relay.environment |= shifted_clock((hour - 73) * 3600)
     rig.relay.start()
 
 

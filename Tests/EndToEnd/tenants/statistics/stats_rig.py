@@ -3,11 +3,11 @@
 import collections
 import datetime
 from collections.abc import Callable
-from pathlib import Path
 from typing import Any
 from urllib.parse import urlencode
 
 from kit.application import Application
+from kit.clock import shifted_clock
 from kit.next_host import Mail, Session
 from kit.node import Node, Table
 from kit.rig import Rig
@@ -131,13 +131,9 @@ class StatsRig(Rig):
 
     def start_at(self, time: datetime.datetime, after_kill: bool = False) -> None:
         """Starts the node anew, with its wall clock set. A stop writes a checkpoint."""
-        library = next(Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1"), None)
-        if not library:
-            raise Failure("libfaketimeMT.so.1 is missing: apt-get install libfaketime")
         if after_kill:
             self.relay.kill()
         self.relay.stop()
         offset = (time - datetime.datetime.now(datetime.UTC)).total_seconds()
-        self.relay.environment |= {
-            "LD_PRELOAD": str(library), "FAKETIME": f"{offset:+.0f}", "DONT_FAKE_MONOTONIC": "1"}
+        self.relay.environment |= shifted_clock(offset)
         self.relay.start()
