@@ -60,6 +60,8 @@ final class SessionHandler: ChannelDuplexHandler, RegisteredSession {
     var timer: Scheduled<Void>?
     var startedAt = NIODeadline.uptimeNanoseconds(0)
     var lastReadAt = NIODeadline.uptimeNanoseconds(0)
+    /// The `lastReadAt` of the last stall that was counted for the status.
+    var stalledAt: NIODeadline?
     /// Start of the current or most recent transaction.
     var transactionAt = NIODeadline.uptimeNanoseconds(0)
     /// The session timeout has passed. The session ends after its transaction.

@@ -68,9 +68,11 @@ extension SessionHandler {
         guard time >= Self.silence else { return }
         if self.session.isAwaitingAnswer {
             self.countRefusal(IntakeMeter.noAnswer)
-        } else if time < Self.silence * 2, !self.isQueueFull, self.session.unfinishedMessage != nil
+        } else if self.stalledAt != self.lastReadAt, !self.isQueueFull,
+            self.session.unfinishedMessage != nil
         {
             // Only once, since a single connection that hangs is no outage.
+            self.stalledAt = self.lastReadAt
             self.countRefusal(IntakeMeter.noContent)
         }
     }

@@ -1,3 +1,4 @@
+import Admission
 import Logging
 import NIOCore
 import NIOEmbedded
@@ -59,6 +60,25 @@ struct SessionLimitTests {
         #expect(try steady.said() == "")
         steady.loop.advanceTime(by: .seconds(60))
         #expect(try steady.send(".\r\n") == "250 2.0.0 Ok id=1-1")
+    }
+
+    @Test(arguments: [0, 2, 30_000] as [Int64])
+    func `each stall of a message counts once, however late the timer is`(
+        lateMilliseconds: Int64
+    ) throws {
+        let bench = try SessionBench(client: "127.0.0.1").hello()
+        let meter = bench.shared.admission.meter
+        bench.loop.advanceTime(by: .milliseconds(60_001))
+        try bench.send(Self.mail)
+        bench.loop.advanceTime(by: .milliseconds(9999))
+        #expect(meter.totals.refused == 0)
+        // This loop's timers are never late, so the silence is made longer instead.
+        bench.handler.lastReadAt = bench.handler.lastReadAt - .milliseconds(lateMilliseconds)
+        bench.loop.advanceTime(by: .seconds(60))
+        #expect(meter.totals.refused == 1)
+        try bench.send("more")
+        bench.loop.advanceTime(by: .seconds(60))
+        #expect(meter.totals.refused == 2)
     }
 
     // MARK: Unread replies
