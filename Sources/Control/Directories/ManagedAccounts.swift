@@ -82,6 +82,19 @@ package final class ManagedAccounts: AccountDirectory {
         self.row(name)?.id ?? AccountID(name: name, createdIndex: nil)
     }
 
+    /// The scope follows later changes of the accounts.
+    package func scope(of holder: AccountScope.Holder) -> AccountScope {
+        AccountScope(holder) { name in
+            self.state.withLock { $0.active[name]?.row ?? $0.rows?[RowKey(name)] }
+        }
+    }
+
+    /// Returns nil unless the owner is a platform or an active account.
+    package func scope(ofOwner owner: String) -> AccountScope? {
+        if let name = Platform.name(ofOwner: owner) { return self.scope(of: .platform(name)) }
+        return self.row(owner).map { self.scope(of: .account($0.id)) }
+    }
+
     package var isEmpty: Bool { self.state.withLock { $0.active.isEmpty } }
 
     /// The accounts whose deletion is not complete.

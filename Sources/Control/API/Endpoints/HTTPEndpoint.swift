@@ -40,6 +40,8 @@ package struct Declaration: Sendable {
     package let isForAccounts: Bool
     /// Served to platforms' keys whatever its permission. Its handler must obey `caller.platform`.
     package let isForPlatforms: Bool
+    /// A platform may leave the account out. The handler must then obey `call.wholePlatform`.
+    package let spansAccounts: Bool
     package let testKeys: TestKeyAccess
     package let summary: String
     /// Markdown. Links are relative to Docs/Reference.
@@ -97,7 +99,7 @@ package struct HTTPEndpoint<
     package init(
         _ method: Declaration.Method, _ path: String, name: String, topic: String,
         permission: Permission, isForAccounts: Bool = false, isForPlatforms: Bool = false,
-        testKeys: TestKeyAccess = .closed, summary: String,
+        spansAccounts: Bool = false, testKeys: TestKeyAccess = .closed, summary: String,
         parameters: Parameters.Type = Nothing.self,
         query: Query.Type = Nothing.self, headers: [Declaration.Header] = [],
         request: Request.Type = Nothing.self, answer: Answer.Type, statuses: [Int] = [200],
@@ -118,7 +120,8 @@ package struct HTTPEndpoint<
         }
         self.declaration = Declaration(
             method: method, path: path, name: name, topic: topic, permission: permission,
-            isForAccounts: isForAccounts, isForPlatforms: isForPlatforms, testKeys: testKeys,
+            isForAccounts: isForAccounts, isForPlatforms: isForPlatforms,
+            spansAccounts: spansAccounts, testKeys: testKeys,
             summary: summary, details: details, parameters: Parameters.schema.members,
             query: Query.schema.members, headers: headers, request: Request.forms,
             requestMayBeLeftOut: Request.mayBeLeftOut,

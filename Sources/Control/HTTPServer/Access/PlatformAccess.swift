@@ -2,6 +2,8 @@
 //
 // Order     `RouteList` calls `actingForAccount` after it has read a request, around every handler.
 // Why       a handler then needs to know nothing of platforms: it sees an account's `manage` key.
+// Rule      at an endpoint that `spansAccounts`, a request without an account is for the whole
+//           platform. Its `account` is then `platform:NAME`, which owns the platform's own rows.
 // See       PlatformGrant; Docs/Internals/Access.md#platforms.
 
 import API
@@ -9,6 +11,7 @@ import Cluster
 import HTTPTypes
 import Hummingbird
 import HummingbirdCore
+import MailQueue
 import Primitives
 import Synchronization
 
@@ -23,10 +26,13 @@ final class PlatformAccess: Sendable {
     var share: String { "(platform \(self.name))" }
 
     /// Never nil, so that no code can take a platform for an operator.
-    var account: String { self.grant.withLock { $0?.account.name } ?? self.share }
+    var account: String { self.grant.withLock { $0?.account.name } ?? Platform.owner(self.name) }
 }
 
 extension Call {
+    /// The platform's name if the caller is a platform that has named none of its accounts.
+    package var wholePlatform: String? { self.account.flatMap { Platform.name(ofOwner: $0) } }
+
     private static var noSuchAccount: APIError {
         APIError(.noSuchAccount, "this key has no account of that name")
     }
@@ -46,6 +52,9 @@ extension Call {
         let given = [field, inQuery, json["account"]?.asText, json["filter"]?["account"]?.asText]
         let names = Set(given.compactMap { $0?.lowercased() })
         if names.isEmpty, self.endpoint.permission == .identify { return try await handler() }
+        if self.endpoint.spansAccounts, names.isSubset(of: [Platform.owner(access.name)]) {
+            return try await handler()
+        }
         guard let name = names.first, names.count == 1 else {
             throw APIError.invalid(
                 "a platform's request names one account: with ?account=NAME or the header field "
