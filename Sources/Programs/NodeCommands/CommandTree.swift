@@ -8,15 +8,20 @@ package enum CommandTree {
     /// - Parameter servers: the commands of the program's own target, which this one cannot name.
     package static func groups(servers: [any ParsableCommand.Type]) -> [CommandGroup] {
         [
+            // A newcomer needs these commands first, and in about this order.
+            CommandGroup(
+                name: "Basic",
+                subcommands: [
+                    SetupCommand.self, DNSCommand.self, DoctorCommand.self, SendCommand.self,
+                    ClusterStatusCommand.self, TraceCommand.self, QueueCommand.self,
+                    WhyCommand.self,
+                ]),
             CommandGroup(name: "Server", subcommands: servers),
             CommandGroup(
-                name: "Setup",
+                name: "Configuration",
                 subcommands: [
-                    SetupCommand.self, DoctorCommand.self, DNSCommand.self,
                     CheckCommand.self, ConfigCommand.self, DomainCommand.self, DKIMCommand.self,
-                    UserCommand.self, TableCommand.self,
-                    ImportCommand.self,
-                    VersionCommand.self,
+                    UserCommand.self, TableCommand.self, ImportCommand.self, VersionCommand.self,
                 ]),
             CommandGroup(
                 name: "Access",
@@ -26,13 +31,12 @@ package enum CommandTree {
                 ]),
             CommandGroup(
                 name: "Sending",
-                subcommands: [SendCommand.self, SendmailCommand.self, MessageCommand.self]),
+                subcommands: [SendmailCommand.self, MessageCommand.self]),
             CommandGroup(
-                name: "Queue and delivery",
+                name: "Delivery",
                 subcommands: [
-                    QueueCommand.self, WhyCommand.self, TraceCommand.self, EventsCommand.self,
-                    StatsCommand.self, SiteCommand.self, SourceCommand.self, SuppressCommand.self,
-                    BounceCommand.self,
+                    EventsCommand.self, StatsCommand.self, SiteCommand.self, FormerSiteCommand.self,
+                    SourceCommand.self, SuppressCommand.self, BounceCommand.self,
                     WebhookCommand.self,
                 ]),
             CommandGroup(

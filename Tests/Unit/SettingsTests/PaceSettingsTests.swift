@@ -33,18 +33,18 @@ struct PaceSettingsTests {
     }
 
     @Test(arguments: [
-        (yahoo + rule("/(a+)+$/"), "f:9: site.on.reply: /(a+)+$/ is a regular expression"),
-        (yahoo + rule("*"), "f:9: site.on.reply: the pattern has no text"),
-        (yahoo + rule(String(repeating: "a", count: 201)), "f:9: site.on.reply: 201 bytes"),
-        (yahoo + rule("a", "pause"), "f:10: site.on.do: \"pause\" is not a reaction"),
+        (yahoo + rule("/(a+)+$/"), "f:9: provider.on.reply: /(a+)+$/ is a regular expression"),
+        (yahoo + rule("*"), "f:9: provider.on.reply: the pattern has no text"),
+        (yahoo + rule(String(repeating: "a", count: 201)), "f:9: provider.on.reply: 201 bytes"),
+        (yahoo + rule("a", "pause"), "f:10: provider.on.do: \"pause\" is not a reaction"),
         (yahoo + rule("a") + "scope = 'recipient'", "f:11: \"slower\" contradicts the scope"),
         (yahoo + rule("a") + rule("A", "nothing"), "f:12: the rule on line 8 says \"slower\""),
-        (yahoo + yahoo, "f:9: the site yahoo is also on line 7"),
-        ("[[site]]\nname = 'yaho'", "f:7: the site yaho is not built in"),
-        ("[[site]]\nname = '*'\nconnections = 1", "f:7: the site \"*\" takes only"),
+        (yahoo + yahoo, "f:9: the provider yahoo is also on line 7"),
+        ("[[site]]\nname = 'yaho'", "f:7: the provider yaho is not built in"),
+        ("[[site]]\nname = '*'\nconnections = 1", "f:7: the provider \"*\" takes only"),
         (
             yahoo + "mx = ['a.example']\n[[site]]\nname = 'b'\nmx = ['A.example']",
-            "f:11: a.example also belongs to the site yahoo on line 8"
+            "f:11: a.example also belongs to the provider yahoo on line 8"
         ),
         (pool + "warm_up = '2027-02-29'", "f:9: there is no day 2027-02-29"),
         ("[[pool]]\nname = 'a'\naddresses = []", "f:8: the pool has no addresses"),

@@ -54,7 +54,7 @@ extension Catalogue {
                 effect: .reload,
                 "A share of complaints counts from this many deliveries to `reporting_sites` on."),
             Key(
-                "reporting_sites", .list(of: .siteName, limit: 100, name: "list of sites"),
+                "reporting_providers", .list(of: .siteName, limit: 100, name: "list of providers"),
                 \.reportingSites, of: initial, example: "[\"yahoo\", \"outlook\"]", effect: .reload,
                 "The providers that send you complaints. Complaint rates count only mail to them."),
         ]
@@ -124,7 +124,7 @@ extension Kind where Value == String {
     /// As events and `posthouse stats --by site` show it.
     fileprivate static var siteName: Kind {
         .text(
-            "site", like: "\"yahoo\"", rule: "the name of a site",
+            "provider", like: "\"yahoo\"", rule: "the name of a provider",
             { text in
                 let isValid = text.utf8.allSatisfy { $0 > 32 && $0 < 127 }
                 return isValid && (1...255).contains(text.utf8.count) ? text.lowercased() : nil
@@ -148,7 +148,7 @@ extension Check {
             guard meant != nil || !given.contains(where: { ".:".contains($0) }) else { continue }
             let guess = (meant ?? nearest(given, among: known)).map { "did you mean \"\($0)\"? " }
             self.fault(
-                "brake.reporting_sites", "no site is named \"\(given)\"",
+                "brake.reporting_providers", "no provider is named \"\(given)\"",
                 "\(guess ?? "")posthouse stats --by site shows the names")
         }
     }

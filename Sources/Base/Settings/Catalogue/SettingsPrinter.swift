@@ -9,7 +9,7 @@ package enum SettingsPrinter {
             "# Posthouse: all settings. Check with: posthouse check config --config FILE",
             "#",
             "# A line \"#key = value\" shows the default. Sizes: \"25MB\"; durations: \"90s\",",
-            "# \"5m\", \"4h\", \"5d\". The same text as a reference: Docs/Reference/Settings.md",
+            "# \"5m\", \"4h\", \"5d\". See also Docs/Reference/Settings.md",
         ]
         for section in Catalogue.all {
             let isOff = section.isArray ? section.name != "listener" : section.name == "cluster"
@@ -39,27 +39,7 @@ package enum SettingsPrinter {
             "Generated from `Sources/Base/Settings/Catalogue` by `posthouse docs settings`; do "
                 + "not edit.",
             "",
-            "A TOML file, given by `--config`. Unknown keys are errors. Sizes are written "
-                + "`\"25MB\"` (B, KB, MB, GB by thousands; KiB, MiB, GiB by 1024), durations "
-                + "`\"90s\"` (ms, s, m, h, d). `posthouse check config` names every fault with its "
-                + "line and remedy, and warns of valid but risky settings. *Reload*: a change "
-                + "takes effect with SIGHUP; else with a restart. Certificates and keys are read "
-                + "again when their files change. "
-                + "`Config/posthouse.toml` is a complete example.",
-            "",
-            "The files `posthouse.d/*.toml` beside it are read after it, sorted by name, so that "
-                + "each customer can have a file:",
-            "",
-            "- A key in a later file replaces the earlier value. Some lists, marked below, are "
-                + "added to instead, also when the main file leaves them at their default.",
-            "- Repeated tables add up. Routes, rewrites, aliases, copies, TLS overrides and "
-                + "accounts of `posthouse.d` are tried before those of the main file. "
-                + "One for the domain `\"*\"` is tried after those of all other files.",
-            "",
-            "The cluster can keep settings too; see Docs/Guides/Configure.md. *From* says which "
-                + "value counts. `any`: that of the node's files, else the cluster's. `node`: "
-                + "only that of the node's files. `cluster`: the cluster's, else that of the "
-                + "files.",
+            Self.introduction,
         ]
         for section in Catalogue.all {
             lines += ["", "## `\(section.header)`", "", section.text]
@@ -73,8 +53,53 @@ package enum SettingsPrinter {
                     "| `\(key.name)` | \(Self.cell(key.kind)) | \(Self.cell(preset)) | "
                         + "\(key.effect) | \(owner.rawValue) | \(Self.cell(key.text)) |")
             }
+            if FormerNames.former(section.name) == section.name {
+                lines += Self.formerKeys(of: section)
+            }
+        }
+        for var section in Catalogue.all where FormerNames.former(section.name) != section.name {
+            let note = "This former name of `\(section.header)` is still accepted."
+            let keys = Self.formerKeys(of: section)
+            section.name = FormerNames.former(section.name)
+            lines += ["", "## `\(section.header)`", "", note] + keys
         }
         return lines.joined(separator: "\n") + "\n"
+    }
+
+    private static let introduction = """
+        The settings are in a TOML file, whose path you give with `--config`. Unknown keys are \
+        errors. Write a size as `"25MB"` (B, KB, MB and GB are powers of 1000; KiB, MiB and GiB \
+        are powers of 1024), and a duration as `"90s"` (ms, s, m, h or d). `posthouse check \
+        config` reports every error with its line and a remedy, and warns about valid but risky \
+        settings. `Config/posthouse.toml` is a complete example.
+
+        The column *change* shows whether a change takes effect after a reload (SIGHUP), or only \
+        after a restart. Certificates and keys are reloaded whenever their files change.
+
+        After the main file, Posthouse reads the files `posthouse.d/*.toml` beside it, in the \
+        order of their names. This lets you use a separate file for each customer.
+
+        - A key in a later file replaces the earlier value. Some lists, which are marked below, \
+        are extended instead, even if the main file leaves them at their default.
+        - The repeated tables of all files are combined. Routes, rewrites, aliases, copies, TLS \
+        overrides and accounts in `posthouse.d` are tried before those in the main file. A table \
+        for the domain `"*"` is tried after the tables of all other files.
+
+        The cluster can store settings too; see Docs/Guides/Configure.md. The column *from* shows \
+        which value applies. With `any`, the node's files take precedence over the cluster's \
+        settings. With `cluster`, the cluster's settings take precedence. With `node`, the value \
+        can only be set in the node's files.
+        """
+
+    /// Lists the keys whose full name has changed, so that readers of an older file can find them.
+    private static func formerKeys(of section: SectionText) -> [String] {
+        let rows = section.keys.compactMap { key -> String? in
+            let path = "\(section.name).\(key.name)"
+            guard FormerNames.former(path) != path else { return nil }
+            let former = FormerNames.former(key: key.name, of: section.name)
+            return "| `\(former)` | The same as `\(path)`. |"
+        }
+        return rows.isEmpty ? [] : ["", "| former key | meaning |", "|---|---|"] + rows
     }
 
     private static func cell(_ text: String) -> String {

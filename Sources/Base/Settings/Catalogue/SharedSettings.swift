@@ -139,9 +139,9 @@ extension Settings.Route {
 }
 
 extension Section {
-    /// One table as TOML, without the keys that have their default.
+    /// One repeated table as TOML, without the keys that have their default.
     fileprivate func lines(_ table: Table) -> [String] {
-        ["", SectionText(self).header]
+        ["", "[[\(FormerNames.former(self.name))]]"]
             + self.keys.filter { $0.print(table) != $0.preset }.map {
                 "\($0.name) = \($0.print(table))"
             }

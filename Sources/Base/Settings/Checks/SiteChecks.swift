@@ -5,13 +5,13 @@ extension Check {
         for (index, site) in sites.enumerated() where site.mx.isEmpty && site.domains.isEmpty {
             sites[index].name = Settings.Site.aliases[site.name] ?? site.name
         }
-        self.uniqueNames(sites.map(\.name), of: "site")
+        self.uniqueNames(sites.map(\.name), of: "provider")
         self.patterns(sites, "mx", \.mx)
         self.patterns(sites, "domains", \.domains)
         for (index, site) in sites.enumerated() {
-            self.members(of: site, at: "site[\(index)]")
+            self.members(of: site, at: "provider[\(index)]")
             for number in site.rules.indices {
-                self.rule(number, of: site.rules, at: "site[\(index)].on")
+                self.rule(number, of: site.rules, at: "provider[\(index)].on")
             }
         }
     }
@@ -21,8 +21,8 @@ extension Check {
         let cells = settings.delivery.cells
         var limits = [("delivery.connections_per_destination", settings.delivery.statedConnections)]
         for (index, site) in settings.sites.enumerated() {
-            limits.append(("site[\(index)].connections", site.connections))
-            limits.append(("site[\(index)].rate", site.rate?.kept.count))
+            limits.append(("provider[\(index)].connections", site.connections))
+            limits.append(("provider[\(index)].rate", site.rate?.kept.count))
         }
         for case (let path, let limit?) in limits where limit < cells {
             self.fault(
@@ -55,11 +55,11 @@ extension Check {
                 let owner = owners[pattern] ?? index
                 owners[pattern] = owner
                 guard owner != index else { continue }
-                let path = "site[\(index)].\(key)"
+                let path = "provider[\(index)].\(key)"
                 self.fault(
                     path,
-                    "\(pattern) also belongs to the site \(sites[owner].name) on "
-                        + self.places.line(of: "site[\(owner)].\(key)", from: path),
+                    "\(pattern) also belongs to the provider \(sites[owner].name) on "
+                        + self.places.line(of: "provider[\(owner)].\(key)", from: path),
                     "remove it from one of them")
             }
         }
@@ -72,9 +72,9 @@ extension Check {
             guard !isEmpty || limits.contains(where: { $0 != nil }) else { return }
             return self.fault(
                 "\(path).name",
-                "the site \"*\" takes only [[site.on]] rules, rate and hide_extensions",
+                "the provider \"*\" takes only [[site.on]] rules, rate and hide_extensions",
                 "set connections_per_destination or messages_per_connection in [delivery], or "
-                    + "name one site")
+                    + "name one provider")
         }
         // A name with a dot may be that of a site that is named after its MX host.
         let names = Settings.Site.builtInNames
@@ -82,9 +82,9 @@ extension Check {
             self.faulty.isDisjoint(with: ["\(path).mx", "\(path).domains", path])
         else { return }
         self.fault(
-            "\(path).name", "the site \(site.name) is not built in and has no mx or domains",
+            "\(path).name", "the provider \(site.name) is not built in and has no mx or domains",
             nearest(site.name, among: names).map { "did you mean \"\($0)\"?" }
-                ?? "add one of them; posthouse site show lists the built-in sites")
+                ?? "add one of them; posthouse site show lists the built-in providers")
     }
 
     private mutating func rule(_ number: Int, of rules: [Settings.ReplyRule], at list: String) {
@@ -92,9 +92,10 @@ extension Check {
         guard self.faulty.isDisjoint(with: [path, "\(path).reply", "\(path).do"]) else { return }
         if let scopes = rule.reaction.scopes {
             if let scope = rule.scope, !scopes.contains(scope) {
+                let choices = scopes.map(FormerNames.current).joined(separator: " or ")
                 self.fault(
                     "\(path).scope", "\"\(rule.reaction)\" contradicts the scope \(scope)",
-                    "choose the scope \(scopes.joined(separator: " or ")), or do = \"defer\"")
+                    "choose the scope \(choices), or do = \"defer\"")
             }
             if let name = rule.replyClass, name.contains("mailbox") {
                 self.fault(
@@ -132,12 +133,13 @@ extension Warnings {
                 !Settings.Site.builtInNames.contains(site.name)
             {
                 self.warn(
-                    "site[\(index)].name",
-                    "the site \(site.name) has no mx or domains, so it matches only MX hosts that "
-                        + "give this name", "if it is a domain, add domains = [\"\(site.name)\"]")
+                    "provider[\(index)].name",
+                    "the provider \(site.name) has no mx or domains, so it matches only MX hosts "
+                        + "that give this name",
+                    "if it is a domain, add domains = [\"\(site.name)\"]")
             }
             for number in site.rules.indices {
-                self.rule(number, of: site.rules, at: "site[\(index)].on")
+                self.rule(number, of: site.rules, at: "provider[\(index)].on")
             }
         }
     }

@@ -93,7 +93,7 @@ package struct SettingKey {
         var parts = [Part()]
         var depth = 0
         var isQuoted = false
-        for character in typed {
+        for character in FormerNames.current(typed) {
             let last = parts.count - 1
             if character == "\"" { isQuoted.toggle() }
             if character == "]", !isQuoted { depth -= 1 }

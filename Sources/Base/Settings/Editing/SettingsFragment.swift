@@ -8,7 +8,7 @@ extension SettingsText {
     /// The keys that tell one table of a repeated table from the others. Tables of other kinds are
     /// the same only if all their keys are.
     private static let identities: [String: [String]] = [
-        "listener": ["address"], "filter": ["name"], "site": ["name"], "pool": ["name"],
+        "listener": ["address"], "filter": ["name"], "provider": ["name"], "pool": ["name"],
         "account": ["name"], "webhook": ["name"], "tls_override": ["domains"],
         "route": Catalogue.routeConditionNames, "table": ["name"],
     ]

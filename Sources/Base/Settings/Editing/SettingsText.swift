@@ -37,7 +37,7 @@ package struct SettingsText {
 
     /// - Parameter name: the file's name, for error messages.
     package init(_ text: String, name: String = "cluster settings") throws(SettingsFaults) {
-        self.text = text
+        self.text = FormerNames.updating(toml: text)
         do {
             self.values = .table(try SettingsParser.document(text, file: nil).entries)
         } catch {
@@ -178,6 +178,7 @@ package struct SettingsText {
 
     /// Returns the values of `target`, with the comments and the layout of `source`.
     static func layout(of source: String, for target: String) -> String {
+        let target = FormerNames.updating(toml: target)
         let plain = SettingsHeading.removed(from: SavedText.readLeniently(Array(source.utf8)))
         // A source that is not TOML has no layout to keep.
         guard var result = try? Self(String(plain.drop { $0 == "\n" })) else { return target }

@@ -156,10 +156,12 @@ private struct BundleBuilder {
 
     private mutating func add(_ table: WrittenTable, isRepeated: Bool) {
         if !self.bundle.text.isEmpty { self.line("", table.place) }
-        self.line(isRepeated ? "[[\(table.section)]]" : "[\(table.section)]", table.place)
+        let section = FormerNames.former(table.section)
+        self.line(isRepeated ? "[[\(section)]]" : "[\(section)]", table.place)
         for value in table.values {
+            let key = FormerNames.former(key: value.key.name, of: table.section)
             guard let held = value.held else {
-                self.line("\(value.key.name) = \(value.toml)", value.place)
+                self.line("\(key) = \(value.toml)", value.place)
                 continue
             }
             let isSecret = value.key.content == .secret && value.reference == nil
@@ -169,7 +171,7 @@ private struct BundleBuilder {
             } else {
                 self.take(name, value)
             }
-            self.line(Settings.line(value.key.name, MemoryFile.prefix + name), value.place)
+            self.line(Settings.line(key, MemoryFile.prefix + name), value.place)
         }
     }
 

@@ -5,7 +5,7 @@ struct ShownValue: Sendable {
     var setting: String
     /// `route["*"]`; "" in a single table.
     var table: String
-    /// `route["*"].via`, `relay.allow`.
+    /// `route["*"].via`, `relay.allow`. A renamed setting has its former name, as in JSON.
     var key: String
     /// As TOML, but no secret.
     var text: String
@@ -30,7 +30,7 @@ extension WrittenSetting {
             if self.isRepeated {
                 let first = texts.first?.drop { $0 == "[" }.split(separator: ", ").first ?? ""
                 let name = first.last == "]" ? first.dropLast() : first
-                let section = table.section.drop { table.isNested && $0 != "." }
+                let section = FormerNames.former(table.section).drop { table.isNested && $0 != "." }
                 label = "\(table.isNested ? parent : "")\(section)[\(name)]"
                 counts[label, default: 0] += 1
                 if let count = counts[label], count > 1 { label += "#\(count)" }
@@ -39,7 +39,8 @@ extension WrittenSetting {
             return table.values.enumerated().map { index, value in
                 ShownValue(
                     setting: self.name, table: label,
-                    key: self.isRepeated ? "\(label).\(value.key.name)" : self.name,
+                    key: self.isRepeated
+                        ? "\(label).\(value.key.name)" : FormerNames.former(self.name),
                     text: texts[index], content: contents[index],
                     isSecret: value.key.content == .secret,
                     needsRestart: value.key.effect == "restart", place: value.place)

@@ -49,7 +49,7 @@ struct WrittenValue: Sendable {
 
 /// One table, with the keys that it states.
 struct WrittenTable: Sendable {
-    /// The table's name, such as "relay", "route" or "site.on".
+    /// The table's name, such as "relay", "route" or "provider.on".
     var section: String
     var place: Place
     var values: [WrittenValue]
@@ -128,12 +128,12 @@ struct WrittenSetting: Sendable {
     /// The lowest bit marks a hash of a secret; see `SettingsBundle.plainAdoptedHashes`.
     private func hash(isSecret: Bool, _ describe: (WrittenValue) -> (String, String)) -> UInt64 {
         var hash = StableHash()
-        hash.add(self.name)
+        hash.add(FormerNames.former(self.name))
         for table in self.tables {
-            hash.add(table.section)
+            hash.add(FormerNames.former(table.section))
             let stated = table.values.filter { !self.isRepeated || $0.toml != $0.key.preset }
             for (name, value) in stated.map(describe).sorted(by: <) {
-                hash.add(name)
+                hash.add(FormerNames.former(key: name, of: table.section))
                 hash.add(value)
             }
         }

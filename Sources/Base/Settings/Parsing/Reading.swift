@@ -110,9 +110,9 @@ struct Reading {
         self.settings.access = self.array(Catalogue.access, .init(), from: mainLast)
         self.settings.pools = self.array(Catalogue.pool, .init(), from: documents)
         for (index, table) in self.tables(Catalogue.site.name, from: documents).enumerated() {
-            var site = self.merge([table], Catalogue.site, as: "site[\(index)]", .init())
+            var site = self.merge([table], Catalogue.site, as: "provider[\(index)]", .init())
             site.rules = self.nested(
-                Catalogue.siteRule, .init(), in: table, as: "site[\(index)]",
+                Catalogue.siteRule, .init(), in: table, as: "provider[\(index)]",
                 limit: (Settings.Site.rulesMax, "rules"))
             self.settings.sites.append(site)
         }

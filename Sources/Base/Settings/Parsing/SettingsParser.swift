@@ -139,6 +139,7 @@ package enum SettingsParser {
     static func document(
         _ text: String, file: String?
     ) throws(SettingsFault) -> SettingsDocument {
+        let text = FormerNames.updating(toml: text)
         do {
             return SettingsDocument(
                 file: file, entries: try RawNode.document(text), lines: LineIndex(text))

@@ -1,6 +1,6 @@
 // TOMLScanner.swift - cuts a TOML document into headers and assignments, and tells where they are.
 //
-// Takes     a text that the TOML library has accepted, so that the scanner may be lenient. The
+// Takes     any text. The scanner is lenient, because the TOML library checks the syntax. The
 //           library reads the values, but reports neither their positions nor the comments.
 // Standard  TOML 1.0.0: keys, tables, arrays of tables, the four kinds of strings.
 

@@ -44,7 +44,7 @@ extension Settings {
             features.append("lookup tables")
         }
         features += self.routeKeysOfLevel6
-        if self.defaultRate != nil { features.append("the rate of the site \"*\"") }
+        if self.defaultRate != nil { features.append("the rate of the provider \"*\"") }
         let isAdminOpen = IPAddress(self.admin.listen.host)?.isLoopback != true
         if isAdminOpen, !self.isClustered, self.admin.certificate.isEmpty {
             features.append("admin.listen without a certificate")

@@ -94,7 +94,7 @@ extension Settings {
 
 extension Catalogue {
     static let site = Section<Settings.Site>(
-        name: "site", isArray: true,
+        name: "provider", isArray: true,
         text: "Recipient domains that share limits; see Docs/Guides/Throttling.md#throttling. "
             + "With the name of a built-in "
             + "site, each key replaces that one fact. Limits are for each source address, over "
@@ -106,7 +106,7 @@ extension Catalogue {
         ], nested: "on")
 
     static let siteRule = Section<Settings.ReplyRule>(
-        name: "site.on", isArray: true,
+        name: "provider.on", isArray: true,
         text: "What to do about a refusal by the [[site]] above. The first match wins; then come "
             + "the rules of the site \"*\", then the built-in ones. Try a reply with posthouse "
             + "site test.",
@@ -185,14 +185,15 @@ extension Kind where Value == String {
             { Syntax.isName($0) || allowAll && $0 == "*" ? $0.lowercased() : nil }, print: { $0 })
     }
 
+    /// The scope "provider" is stored under its former name, like the table.
     fileprivate static func label(_ name: String, _ labels: [String]) -> Kind {
         Kind.text(
             name, like: "\"\(labels[1])\"", rule: "a \(name)",
             { text in
                 let label = text.lowercased().replacing("organization", with: "organisation")
                     .split { " -_".contains($0) }.joined(separator: "_")
-                return labels.contains(label) ? label : nil
+                return labels.first { $0 == FormerNames.former(label) }
             }, print: { $0 }
-        ).advising("choose from \(labels.joined(separator: ", "))")
+        ).advising("choose from \(labels.map(FormerNames.current).joined(separator: ", "))")
     }
 }

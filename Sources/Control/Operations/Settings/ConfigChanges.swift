@@ -301,7 +301,8 @@ extension ConfigService {
             case .rollBack(let number): "rollback to \(number)"
             case .adopt: "adopt"
             }
-        let items = found.adopted.map { "\($0.count) × \($0.kind)" } + found.changes.map(\.key)
+        let keys = found.changes.map { FormerNames.current($0.key) }
+        let items = found.adopted.map { "\($0.count) × \($0.kind)" } + keys
         return verb + (items.isEmpty ? "" : ": \(SettingsStatus.list(items))")
             + (found.opensRelaying.isEmpty ? "" : "; opens relaying")
     }

@@ -36,6 +36,10 @@ package final class ConfigService: Sendable {
         var document = ConfigDocument(row)
         // Without the seal key, the plain text can still be shown.
         if withComments { document.written = try? self.bundle(of: row).written }
+        if document.written == nil {
+            let updated = FormerNames.updating(toml: row.text)
+            if updated != row.text { document.written = updated }
+        }
         return document
     }
 

@@ -8,14 +8,14 @@ import OpenSSL
 import Primitives
 import Settings
 
-package struct DomainCommand: ParsableCommand {
-    package static let configuration = CommandConfiguration(
-        commandName: "domain",
-        abstract: "Sign a domain's mail on all nodes, and rotate its DKIM key.",
-        subcommands: [
+/// The parent command is in NodeCommands, which adds the subcommands that read a node's files.
+package enum DomainSubcommands {
+    /// These are existentials, as ArgumentParser lists commands.
+    package static var all: [any ParsableCommand.Type] {
+        [
             DomainAdd.self, DomainList.self, DomainShow.self, DomainRotate.self, DomainRemove.self,
-        ])
-    package init() {}
+        ]
+    }
 }
 
 struct DomainOwnerOptions: ParsableArguments {
@@ -183,7 +183,7 @@ extension AdminClient {
     }
 }
 
-extension DomainCommand: CommandWithExamples {
+extension DomainSubcommands {
     package static let examples = [
         CommandExample(
             "Make a DKIM key, and print the DNS record to publish.", "domain add example.com"),

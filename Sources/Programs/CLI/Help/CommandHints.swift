@@ -16,7 +16,7 @@ package enum CommandHints {
         ["retry", "flush", "requeue", "resend"],
         ["check", "test", "verify", "validate"],
         ["serve", "start", "run"], ["refresh", "reload"], ["events", "logs", "log", "tail"],
-        ["trace", "search", "find"], ["queue", "mailq"], ["site", "provider", "providers"],
+        ["trace", "search", "find"], ["queue", "mailq"], ["provider", "providers", "sites"],
         ["cluster", "node", "nodes"], ["key", "apikey", "api-key"],
     ]
     /// What people look for under another name, and the commands that do it. The first row wins.
@@ -82,7 +82,7 @@ package enum CommandHints {
         let line = (parent.words + [word, next, ""]).joined(separator: " ")
         let topic = Self.topics.first { row in row.typed.contains { line.hasPrefix("\($0) ") } }
         if let topic { return all.filter { topic.meant.contains($0.words.joined(separator: " ")) } }
-        // `status` is only an alias, so its slips would lead to `stats`.
+        // A mistyped `status` is often just as close to `stats`.
         if parent.words.isEmpty, editDistance(word, "status") <= 1 {
             return all.filter { $0.words == ["cluster", "status"] }
         }

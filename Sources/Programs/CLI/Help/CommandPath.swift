@@ -18,7 +18,10 @@ struct CommandPath {
     var name: String { self.command._commandName }
     var line: String { (["posthouse"] + self.words).joined(separator: " ") }
 
-    var children: [Self] {
+    /// The subcommands that the help lists. `child` also finds the hidden ones.
+    var children: [Self] { self.allChildren.filter { $0.command.configuration.shouldDisplay } }
+
+    private var allChildren: [Self] {
         self.command.configuration.subcommands.map {
             var child = Self($0)
             child.words = self.words + [child.name]
@@ -28,7 +31,7 @@ struct CommandPath {
 
     var descendants: [Self] { self.children + self.children.flatMap(\.descendants) }
 
-    func child(_ name: String) -> Self? { self.children.first { $0.name == name } }
+    func child(_ name: String) -> Self? { self.allChildren.first { $0.name == name } }
 
     /// Those that the help shows, with their dashes.
     var options: [String] {

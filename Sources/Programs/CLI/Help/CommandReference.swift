@@ -70,6 +70,15 @@ package struct CommandReference {
         | `--json`; `-c`; `-y` | `--output json`; `--config`; `--yes` |
         | `--since` or `--newer`; `--event` or `--outcome` | each other |
 
+        These older commands and options still work, although the help no longer lists them:
+
+        | older form | use instead |
+        |---|---|
+        | `site`, `--site`, `--by site` | `provider`, `--provider`, `--by provider` |
+        | `queue cat` | `message cat` |
+        | `dkim check`, `dkim import` | `domain check`, `domain import` |
+        | `dkim new` | `domain add`, except for a [key file](Deliverability.md#dkim-key-files) |
+
         The package installs shell completion. Without the package, \
         `posthouse --generate-completion-script bash` prints it; `zsh` and `fish` work too.
 
@@ -79,9 +88,9 @@ package struct CommandReference {
 
         ## Choosing a node
 
-        Many commands ask a running node, and any node of the cluster will do. On a node, root \
-        needs no options. Elsewhere, `posthouse login` keeps the address, the CA and your \
-        key. To ask another node, use these options or variables:
+        Many commands contact a running node, which can be any node of the cluster. On a node, \
+        root needs no options. On another machine, `posthouse login` saves the address, the CA \
+        and your API key. To contact a different node, use these options or variables:
 
         | option | variable | meaning |
         |---|---|---|
@@ -111,7 +120,9 @@ package struct CommandReference {
             self.text +=
                 isList ? "\n```text\n\(paragraph)\n```\n" : "\n\(Self.prose(String(paragraph)))\n"
         }
-        for child in configuration.subcommands { try self.add(child, below: dump, path) }
+        for child in configuration.subcommands where child.configuration.shouldDisplay {
+            try self.add(child, below: dump, path)
+        }
         guard configuration.subcommands.isEmpty else { return }
         let examples = CommandExample.of(path, below: self.root)
         guard !examples.isEmpty else {

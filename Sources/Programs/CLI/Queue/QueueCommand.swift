@@ -130,9 +130,11 @@ struct QueueShow: APICommand {
     }
 }
 
+/// `message cat` has replaced this command, which remains for existing scripts.
 struct QueueCat: APICommand {
     static let configuration = CommandConfiguration(
-        commandName: "cat", abstract: "Print one message as it would be sent.")
+        commandName: "cat", abstract: "Print one message as it would be sent.", shouldDisplay: false
+    )
     @OptionGroup var server: AdminOptions
     @Argument(help: "Its queue id.") var id: String
 
@@ -218,7 +220,6 @@ extension QueueCommand: CommandWithExamples {
         CommandExample("See which providers the waiting mail is for.", "queue summary"),
         CommandExample("Try one domain's mail again now.", "queue retry --domain example.org"),
         CommandExample("Show a message's recipients and their last replies.", "queue show 2gpTQ1"),
-        CommandExample("Save a message to a file.", "queue cat 2gpTQ1 > mail.eml"),
         CommandExample(
             "Stop one sender's mail, also what comes in the next hour.",
             "queue hold --from news@example.com --for 1h"),

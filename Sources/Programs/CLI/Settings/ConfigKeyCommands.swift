@@ -50,7 +50,8 @@ struct ConfigGetCommand: APICommand {
             ]
         }
         api.terminal.show(json, as: api.output) {
-            let lines = key.isTable ? document.values.map { "\($0.key) = \($0.value)" } : [plain]
+            let rows = document.values.map { "\(FormerNames.current($0.key)) = \($0.value)" }
+            let lines = key.isTable ? rows : [plain]
             return lines.map { Human.safe($0) + "\n" }.joined()
         }
         for name in document.restart {

@@ -2,6 +2,7 @@
 
 import API
 import CommandIO
+import Settings
 
 struct ConfigReport {
     /// If a list is wider than this, only the entries that differ are shown.
@@ -62,10 +63,11 @@ struct ConfigReport {
     }
 
     private static func lines(_ change: ConfigChangeDocument.Change) -> [String] {
-        guard change.old != change.new else { return ["~ \(change.key): \(change.note)"] }
+        let key = FormerNames.current(change.key)
+        guard change.old != change.new else { return ["~ \(key): \(change.note)"] }
         let restart = change.needsRestart ? "  (after a restart)" : ""
         let whole = [("-", change.old), ("+", change.new)].compactMap { sign, value in
-            value.map { "\(sign) \(change.key) = \($0)\(restart)" }
+            value.map { "\(sign) \(key) = \($0)\(restart)" }
         }
         guard let old = change.old.flatMap(Self.entries),
             let new = change.new.flatMap(Self.entries),
@@ -73,8 +75,8 @@ struct ConfigReport {
         else { return whole }
         let (before, after) = (Set(old), Set(new))
         let lines =
-            old.filter { !after.contains($0) }.map { "- \(change.key): \"\($0)\"" }
-            + new.filter { !before.contains($0) }.map { "+ \(change.key): \"\($0)\"" }
+            old.filter { !after.contains($0) }.map { "- \(key): \"\($0)\"" }
+            + new.filter { !before.contains($0) }.map { "+ \(key): \"\($0)\"" }
         return lines.isEmpty ? whole : lines
     }
 

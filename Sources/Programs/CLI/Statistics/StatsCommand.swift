@@ -17,7 +17,12 @@ package struct StatsCommand: CLICommand {
     }
 
     enum Grouping: String, ExpressibleByArgument, CaseIterable {
-        case account, domain, site, source, stream, list
+        case account, domain, provider, source, stream, list
+
+        init?(argument: String) { self.init(rawValue: argument == "site" ? "provider" : argument) }
+
+        /// The HTTP API calls a provider a site.
+        var parameter: String { self == .provider ? "site" : self.rawValue }
     }
 
     enum Step: String, ExpressibleByArgument, CaseIterable {
@@ -55,7 +60,7 @@ package struct StatsCommand: CLICommand {
     package func perform(_ terminal: Terminal) throws(CommandFailure) {
         let client = try self.server.client(terminal)
         var query = StatsQuery()
-        (query.account, query.by, query.name) = (self.account, self.by?.rawValue, self.name)
+        (query.account, query.by, query.name) = (self.account, self.by?.parameter, self.name)
         (query.step, query.sort, query.limit) = (self.step?.rawValue, self.sort, self.limit)
         (query.since, query.until) = (self.since.map(Self.time), self.until.map(Self.time))
         query.isIncoming = self.incoming
@@ -127,7 +132,8 @@ package struct StatsCommand: CLICommand {
 
 extension StatsDocument {
     fileprivate var table: String {
-        let keys = [self.by?.uppercased(), self.step == nil ? nil : "TIME"].compactMap { $0 }
+        let title = self.by == "site" ? "PROVIDER" : self.by?.uppercased()
+        let keys = [title, self.step == nil ? nil : "TIME"].compactMap { $0 }
         let titles = [
             "ACCEPTED", "DELIVERED", "DEFERRED", "RETURNED", "EXPIRED", "BOUNCED", "COMPLAINED",
             "UNSUBSCRIBED", "BAD", "SPAM", "95% IN",

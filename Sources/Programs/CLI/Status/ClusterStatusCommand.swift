@@ -147,3 +147,8 @@ package struct ClusterHealthCommand: APICommand {
         }
     }
 }
+
+/// The help also lists this command at the top level, as `posthouse status`.
+extension ClusterStatusCommand: CommandWithExamples {
+    package static let examples = [CommandExample("Check whether the relay is healthy.", "status")]
+}

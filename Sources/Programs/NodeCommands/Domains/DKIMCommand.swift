@@ -1,4 +1,4 @@
-// DKIMCommand.swift - posthouse dkim new, list, check and import: keys in this machine's files.
+// DKIMCommand.swift - posthouse domain, and the commands for DKIM keys in this machine's files.
 
 import ArgumentParser
 import CLI
@@ -9,11 +9,25 @@ import OpenSSL
 import Primitives
 import Settings
 
+struct DomainCommand: CommandWithExamples {
+    static let configuration = CommandConfiguration(
+        commandName: "domain", abstract: "Manage sender domains and their DKIM keys.",
+        subcommands: DomainSubcommands.all + [DKIMCheck.self, DKIMImport.self])
+    static let examples: [CommandExample] =
+        DomainSubcommands.examples + [
+            CommandExample(
+                "See whether the published records fit the DKIM keys.", "domain check example.com"),
+            CommandExample(
+                "Take over the DKIM keys of OpenDKIM.", "domain import /etc/opendkim.conf"),
+        ]
+}
+
+/// `domain` has replaced this command, which remains for scripts and for creating key files.
 struct DKIMCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "dkim",
         abstract: "Make and import DKIM key files, and check the keys that sign mail.",
-        subcommands: [DKIMNew.self, DKIMCheck.self, DKIMImport.self])
+        shouldDisplay: false, subcommands: [DKIMNew.self, DKIMCheck.self, DKIMImport.self])
 }
 
 struct DKIMNew: CLICommand {
@@ -139,14 +153,4 @@ struct DKIMImport: CLICommand {
         }
         return "is already at \(path)"
     }
-}
-
-extension DKIMCommand: CommandWithExamples {
-    static let examples = [
-        CommandExample(
-            "Make a DKIM key, and print the DNS record to publish.", "dkim new example.com"),
-        CommandExample(
-            "See whether the published records fit the DKIM keys.", "dkim check example.com"),
-        CommandExample("Take over the DKIM keys of OpenDKIM.", "dkim import /etc/opendkim.conf"),
-    ]
 }

@@ -14,11 +14,19 @@ import Settings
 
 struct SiteCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "site", abstract: "Limits and reply rules for the providers that get mail.",
+        commandName: "provider",
+        abstract: "Limits and reply rules for the providers that get mail.",
         subcommands: [
             SiteListCommand.self, SiteShowCommand.self, SiteTestCommand.self,
             SiteResumeCommand.self,
         ])
+}
+
+/// Scripts may still use the former name of `posthouse provider`.
+struct FormerSiteCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "site", abstract: "The former name of 'posthouse provider'.",
+        shouldDisplay: false, subcommands: SiteCommand.configuration.subcommands)
 }
 
 struct SiteOptions: ParsableArguments {
@@ -48,7 +56,7 @@ extension SiteDirectory {
     func unknown(_ text: String) -> CommandFailure {
         CommandFailure(
             .noSuchThing,
-            "no site is named \(Human.safe(text)); give a domain, or one of "
+            "no provider is named \(Human.safe(text)); give a domain, or one of "
                 + self.names.joined(separator: ", "))
     }
 }
@@ -61,16 +69,24 @@ struct SiteTestCommand: CLICommand {
         discussion: "Needs no running node, and changes nothing.")
     @Argument(help: "The reply with its code, or a log line that has it; - for standard input.")
     var reply: [String]
-    @Option(help: "The provider, or a domain of it, whose own rules apply too.") var site: String?
+    @Option(help: "The provider, or a domain of it, whose own rules apply too.")
+    var provider: String?
+    @Option(help: .hidden) var site: String?
     @Option(help: "What the reply answers: connect, mail, recipient or data.") var stage: String?
     @Option(help: "Who gave the reply: mx, route or smart-host.") var host = "mx"
     @OptionGroup var options: SiteOptions
+
+    func validate() throws {
+        if self.provider != nil, self.site != nil {
+            throw ValidationError("--site is the former name of --provider; give only one of them")
+        }
+    }
 
     func perform(_ terminal: Terminal) throws(CommandFailure) {
         let directory = SiteDirectory(try self.options.settings(terminal))
         let pasted = try self.pasted(terminal)
         var name = ""
-        if let site {
+        if let site = self.provider ?? self.site {
             name =
                 (directory.known(site) ?? directory.site(ofDomain: site))?.name ?? site.lowercased()
             guard name.contains(".") || directory.known(name) != nil else {
@@ -94,7 +110,7 @@ struct SiteTestCommand: CLICommand {
         terminal.show(document, as: self.options.output) {
             """
             class      \(found.replyClass.label)
-            scope      \(found.scope.label)
+            scope      \(FormerNames.current(found.scope.label))
             action     \(found.action)\(found.alerts ? ", alert" : "")
             rule       \(Human.safe(found.rule))
             recipient  \(defers ? "deferred: tried again later" : "failed: the sender is told")
@@ -138,7 +154,7 @@ extension SiteCommand: CommandWithExamples {
         CommandExample("Show the limits for a provider.", "site show gmail.com"),
         CommandExample(
             "See what Posthouse makes of a reply.",
-            "site test '421 4.7.28 Your mail has been rate limited' --site gmail.com"),
+            "site test '421 4.7.28 Your mail has been rate limited' --provider gmail.com"),
         CommandExample(
             "Send again after a provider has lifted its block.", "site resume gmail.com"),
     ]

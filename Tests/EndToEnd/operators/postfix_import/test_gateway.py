@@ -89,7 +89,7 @@ smtpd_end_of_data_restrictions = permit_mynetworks,
             {"address": "inet:127.0.0.1:12340", "only_incoming": False, "recipients": "mailboxes"},
             {"address": "inet:127.0.0.1:10040", "stages": ["end"], "on_failure": "accept",
              "timeout": "10s"}), 1)]
-    assert {"name": "*", "rate": "1/2s"} in settings["site"]
+    assert {"name": "*", "rate": "1/2s"} in settings["provider"]
     for words in ("let systemd start it", "that this list exempted", "in place of postsrsd"):
         assert notes.count(words) == 1
 

@@ -54,7 +54,7 @@ struct SiteCommandTests {
         for name in ["gmail", "jo@A.example"] {
             let rows = run("site", "show", name, "--config", path).out.split(separator: "\n")
                 .map { $0.split(separator: " ").joined(separator: " ") }
-            #expect(rows.contains("rate [[site]] at most 5/s"), "\(rows)")
+            #expect(rows.contains("rate [[provider]] at most 5/s"), "\(rows)")
             #expect(rows.contains("connections built in 5, up to 100"), "\(rows)")
         }
         let all = run("site", "show", "--config", path, "-o", "json").out
