@@ -51,6 +51,8 @@ package struct Settings: Hashable, Sendable {
     package var brake = Brake()
     /// Set by `posthouse dev` alone; no file can state it.
     package var isDev = false
+    /// The values of its option `--host`, in lower case.
+    package var devHosts: [String] = []
     /// There, mail without an account's key belongs to this managed account.
     package static let devAccount = "dev"
     /// Warnings about valid but risky settings, in line order.
@@ -145,6 +147,8 @@ package struct Settings: Hashable, Sendable {
         package var minimumTLS = MinimumTLS.tls12
         package var oldTLSClients: [AddressRange] = []
         package var plainAuthClients: [AddressRange] = []
+        /// Only `posthouse dev` sets this. The listener then accepts any login, even with TLS.
+        package var isDev = false
         /// Nil: `relay.hidesClient`.
         package var hidesClient: Bool?
         /// Words of `Settings.hideableExtensions`.

@@ -55,6 +55,7 @@ extension RouteList<Services> {
     package static var forDevelopment: Self {
         var routes = Self.all
         routes.include(.ses) { $0.ses }
+        routes.include(.unsubscribe) { $0.feedback }
         return routes
     }
 

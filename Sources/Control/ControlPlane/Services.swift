@@ -78,7 +78,7 @@ package final class Services: Sendable {
         self.messages = MessageService(
             node, settings, admission: admission, accounts: accounts, keys: keys,
             history: self.history)
-        self.content = ContentService(node, messages: self.messages)
+        self.content = ContentService(node, messages: self.messages, tokens: self.tokens)
         self.feedback = FeedbackService(node, tokens: self.tokens, history: self.history)
         self.reports = ReportService(node, accounts: accounts, feedback: self.feedback)
         self.ses = SESService(

@@ -7,6 +7,7 @@ package struct AdminRules: Sendable {
     let token: [UInt8]?
     package let messageBytes: Int
     package let isDev: Bool
+    let devHosts: [String]
     let portPolicy: APIPortPolicy
     let singleSignOn: SingleSignOn
     /// The balancers that send PROXY headers to any port of this node.
@@ -20,6 +21,7 @@ package struct AdminRules: Sendable {
         self.portPolicy = APIPortPolicy(api: settings.api)
         self.singleSignOn = SingleSignOn(settings: settings.sso)
         self.isDev = settings.isDev
+        self.devHosts = settings.devHosts
         self.messageBytes = settings.relay.maxMessageBytes
         self.balancers =
             settings.listeners.filter(\.proxyProtocol).flatMap(\.proxyTrusted)

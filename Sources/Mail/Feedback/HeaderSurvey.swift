@@ -12,8 +12,8 @@ package struct HeaderSurvey: Sendable {
     package static let fromBytesMax = 16_384
 
     package private(set) var hasEnded = false
-    private(set) var hasUnsubscribe = false
-    private(set) var hasUnsubscribePost = false
+    package private(set) var hasUnsubscribe = false
+    package private(set) var hasUnsubscribePost = false
     private(set) var hasFeedbackID = false
     /// A DKIM signature covers Feedback-ID, so adding that field would break it (RFC 6376 §5.4).
     private(set) var signsFeedbackID = false

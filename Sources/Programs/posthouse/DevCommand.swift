@@ -18,9 +18,10 @@ struct DevCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "dev", abstract: "Catch your application's mail, and show it in the console.",
         discussion: """
-            Needs no settings and no root, listens on loopback, takes any login or key, and \
-            delivers nothing. GET /v1/messages lists the mail, and DELETE /v1/messages \
-            removes it. Events, webhooks and simulated bounces work as in production.
+            The command needs no settings, accepts any login or API key, and delivers nothing. \
+            GET /v1/messages lists the mail, and DELETE /v1/messages deletes it. Events, webhooks \
+            and simulated bounces work as in production. By default, the command listens only on \
+            loopback. On another address, everyone who can connect can send, read and delete mail.
             """)
 
     @OptionGroup var options: DevOptions
@@ -32,7 +33,7 @@ struct DevCommand: AsyncParsableCommand {
         let status: ExitStatus
         do throws(CommandFailure) {
             let data = try self.options.prepare(.system)
-            status = await Self.serve(SetupFiles.settings(inData: data))
+            status = await self.serve(SetupFiles.settings(inData: data))
             if self.options.data == nil { try SetupFiles.removeTree(data) }
         } catch {
             say("posthouse: \(error.message)", .critical)
@@ -41,7 +42,7 @@ struct DevCommand: AsyncParsableCommand {
         if status != .ok { throw ExitCode(status.rawValue) }
     }
 
-    private static func serve(_ path: String) async -> ExitStatus {
+    private func serve(_ path: String) async -> ExitStatus {
         let loaded: LoadedSettings
         do {
             loaded = try LoadedSettings.atStart(path, ignoresCluster: true).0
@@ -50,8 +51,7 @@ struct DevCommand: AsyncParsableCommand {
             return .configuration
         }
         var settings = loaded.settings
-        settings.isDev = true
-        settings.api.url = "http://\(settings.admin.listen)"
+        self.options.complete(&settings)
         _ = settings.fitFiles()
         let sink = LogSink()
         LoggingSystem.bootstrap { LogLines(label: $0, sink: sink, logLevel: .warning) }
@@ -66,13 +66,21 @@ struct DevCommand: AsyncParsableCommand {
         let smtp = server.reception.addresses.prefix(1).map {
             Endpoint(host: "\($0.address)", port: $0.port).description
         }
-        let lines = [
-            "", "Posthouse catches all mail, and delivers none. Ctrl-C ends it.",
-            "  Console, API, SES  \(server.admin.url)",
-            "  SMTP               \(smtp.joined()), without TLS, with any login or none",
+        let offersTLS = server.started.listeners.contains { $0.tls != .off }
+        let tls = offersTLS ? "with optional STARTTLS" : "without TLS"
+        var lines = [
+            "", "Posthouse catches all mail, and delivers none. Press Ctrl-C to stop it.",
+            "  Console, API, SES  \(server.started.api.url ?? server.admin.url)",
+            "  SMTP               \(smtp.joined()), \(tls), with any login or none",
             "  sendmail           POSTHOUSE_DATA=\(server.started.node.data) posthouse sendmail",
-            "",
         ]
+        if offersTLS {
+            lines.append("If a client rejects the self-signed certificate, add --no-starttls.")
+        }
+        if IPAddress(server.started.admin.listen.host)?.isLoopback != true {
+            lines.append("Everyone who can reach the HTTP port can read and delete the mail.")
+        }
+        lines.append("")
         for line in lines { say(line) }
     }
 }
@@ -81,5 +89,8 @@ extension DevCommand: CommandWithExamples {
     static let examples = [
         CommandExample("Catch mail on port 1025, and show it on port 8025.", "dev"),
         CommandExample("Keep the mail between runs.", "dev --data mail"),
+        CommandExample(
+            "Run in a container that other containers know as mail.",
+            "dev --smtp 0.0.0.0:1025 --http 0.0.0.0:8025 --host mail"),
     ]
 }

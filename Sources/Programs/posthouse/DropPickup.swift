@@ -74,6 +74,20 @@ actor DropPickup {
         Task { await self.run() }
     }
 
+    /// Waits until every file that is in the folder now has been tried, but at most `patience`.
+    func catchUp() async throws {
+        let folder = DropFolder(path: self.settings.relay.dropFolder)
+        let end = ContinuousClock.now + Self.patience
+        var awaited: Set<String>?
+        while ContinuousClock.now < end {
+            let ids = try await NIOThreadPool.singleton.runIfActive { try folder.ids(.waiting) }
+            let untried = ids.filter { self.deferred[$0] == nil && !self.stuck.contains($0) }
+            awaited = awaited?.intersection(untried) ?? Set(untried)
+            if awaited?.isEmpty == true { return }
+            try await self.node.pause()
+        }
+    }
+
     /// Takes no more files, and waits for the one in progress.
     func stop(within grace: Duration) async {
         self.isStopping = true

@@ -82,6 +82,7 @@ final class Server: Sendable {
         self.inForce = Mutex(settings)
         self.reloader = reloader
         self.logger = logger
+        services.content.attach { [pickup = self.pickup] in try await pickup.catchUp() }
     }
 
     /// If the cluster keeps settings, the listeners wait for `SettingsReloader.begin`.

@@ -13,7 +13,8 @@ extension Settings.Listener {
 
     /// Whether those networks are offered AUTH here, and may give a name that no user has.
     package func acceptsAnyLogin(_ relay: Settings.Relay) -> Bool {
-        relay.authAcceptsAny && relay.dovecot == nil && self.tls == .off && self.offersSignIn
+        self.isDev
+            || relay.authAcceptsAny && relay.dovecot == nil && self.tls == .off && self.offersSignIn
     }
 }
 

@@ -2,15 +2,19 @@
 
 package import Primitives
 
-package struct KeptQuery: Document {
+/// The conditions that listing and deleting share.
+package struct KeptFilter: Document {
     package var to: String?
     package var from: String?
     package var subject: String?
+    package var text: String?
     package var account: String?
-    package var limit: Int?
-    package var after: String?
 
     package init() {}
+
+    package var values: [String] {
+        [self.to, self.from, self.subject, self.text, self.account].compactMap { $0 }
+    }
 
     package mutating func visitMembers(_ visitor: inout MemberVisitor) {
         visitor.visitIfPresent("to", &self.to, "A recipient's address, in any case.")
@@ -19,9 +23,40 @@ package struct KeptQuery: Document {
             "The sender of the envelope or of the header; `@example.com` for a domain.")
         visitor.visitIfPresent(
             "subject", &self.subject, "Words that the recorded subject has, in any case.")
+        visitor.visitIfPresent(
+            "text", &self.text,
+            "Only in `posthouse dev`: words in the subject, the text or the HTML, in any case.")
         visitor.visitIfPresent("account", &self.account, "Only this account's mail.")
+    }
+}
+
+package struct KeptQuery: Document {
+    package var filter = KeptFilter()
+    package var wait: String?
+    package var limit: Int?
+    package var after: String?
+
+    package init() {}
+
+    package mutating func visitMembers(_ visitor: inout MemberVisitor) {
+        self.filter.visitMembers(&visitor)
+        visitor.visitIfPresent(
+            "wait", &self.wait,
+            "Only in `posthouse dev`: how long to wait for a matching message, at most `60s`.")
         visitor.visitIfPresent("limit", &self.limit, in: 1...1000, "Default: 50.")
         visitor.visitIfPresent("after", &self.after, "The `next` of the page before.")
+    }
+}
+
+package struct ClearQuery: Document {
+    package var ids: [String]?
+    package var filter = KeptFilter()
+
+    package init() {}
+
+    package mutating func visitMembers(_ visitor: inout MemberVisitor) {
+        visitor.visitIfPresent("id", &self.ids, "Queue ids, repeated or separated by commas.")
+        self.filter.visitMembers(&visitor)
     }
 }
 

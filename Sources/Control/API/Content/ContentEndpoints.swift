@@ -20,9 +20,13 @@ extension API {
 
     package static let clearKept = HTTPEndpoint(
         .delete, "/v1/messages", name: "clearKeptMessages", topic: "Content",
-        permission: .administer, summary: "Deletes all kept content.",
-        answer: ClearedDocument.self, errors: .ofChanging,
-        details: "Queued mail and the history stay.")
+        permission: .administer, summary: "Deletes the kept content of all or some messages.",
+        query: ClearQuery.self, answer: ClearedDocument.self, errors: .ofChanging,
+        details: """
+            The request deletes the messages that match all its parameters. An empty parameter is \
+            an error. Queued mail and the history are not changed, but \
+            [`posthouse dev`](Applications.md#posthouse-dev) also deletes queued mail.
+            """)
 
     package static let showContent = HTTPEndpoint(
         .get, "/v1/messages/{id}/content", name: "showContent", topic: "Content",

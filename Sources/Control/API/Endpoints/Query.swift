@@ -98,7 +98,7 @@ package func escapingSpaces(inQuery query: String) -> String {
         // A form escapes `@`, `=` and `:` too.
         let text: Substring =
             switch name {
-            case "subject", "action": value
+            case "subject", "text", "action": value
             case "q": value[(value.lastIndex(of: "@") ?? value.startIndex)...]
             case "tag", "meta": escapes.contains("%3D") ? value : value.prefix(0)
             case "since", "until", "send_at":

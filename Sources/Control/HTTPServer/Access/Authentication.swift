@@ -45,6 +45,8 @@ struct Authentication {
     let isForPlatforms: Bool
     let node: any AdminNode  // `any`: tests have their own
     let port: PortState
+    /// The path of the endpoint as it is declared, or empty if the request matches no endpoint.
+    var path = ""
 
     var singleSignOn: SingleSignOn { self.port.rules.withLock { $0.singleSignOn } }
 
@@ -57,8 +59,8 @@ struct Authentication {
         }
         let id = try dialect.keyID(call.request)
         if call.rules.isDev, self.node.key(id) == nil {
-            try self.admitDeveloper(call.request)
-            call.context.caller.accept(.developer(account: Settings.devAccount))
+            let developer = try self.developer(call.request, call.caller, of: Settings.devAccount)
+            call.context.caller.accept(developer)
             let body = try await call.body(limit: 2 * call.rules.messageBytes, as: .signed)
             call.signedBody = body
             call.signedBodyHash = "\(Array(body.readableBytesView).hashValue)"
@@ -103,8 +105,7 @@ struct Authentication {
         let (field, bearer) = (request.headers[.authorization], request.bearer)
         let (token, isDev) = self.port.rules.withLock { ($0.token, $0.isDev) }
         if isDev, request.keyID.flatMap(self.node.key) == nil {
-            try self.admitDeveloper(request)
-            return .developer(account: nil)
+            return try self.developer(request, caller, of: nil)
         }
         if self.port.kind == .admin, let token, let bearer,
             Self.isEqualInConstantTime(Array(bearer.utf8), token)
@@ -141,15 +142,6 @@ struct Authentication {
         try Self.refuseBrowser(request)
         try self.refuseForeignHost(request)
         return .localUser
-    }
-
-    /// `posthouse dev` asks for no key, so nothing else keeps foreign web pages out.
-    private func admitDeveloper(_ request: Request) throws(APIError) {
-        try self.refuseForeignHost(request)
-        try Self.refuseBrowser(request, except: "http://\(request.head.authority ?? "")")
-        guard self.node.keeps(account: Settings.devAccount) else {
-            throw APIError(.busy, "the node is starting; try again")
-        }
     }
 
     /// - Parameter speakingForAnother: the request brings a token, or has come through a proxy.
@@ -206,6 +198,8 @@ struct Authentication {
     }
 
     private func authorize(_ caller: Caller) async throws(APIError) {
+        // `developer` has checked this caller's rights.
+        if case .developer = caller.credential { return }
         if caller.credential == .localUser, self.permission.audience == .localUsers { return }
         if self.port.kind == .api, caller.account == nil {
             throw APIError(
@@ -257,12 +251,8 @@ struct Authentication {
     /// Without a token, the account of the operator's browser is the only credential, and every
     /// web page can use it. So browsers may only read, and only from our own page. They send Origin
     /// with each POST and with each request whose answer a foreign script could read.
-    private static func refuseBrowser(
-        _ request: Request, except ownOrigin: String? = nil
-    ) throws(APIError) {
-        let origin = request.headers[.origin]
-        let site = request.headers[named: "Sec-Fetch-Site"] ?? "none"
-        guard origin == nil || origin == ownOrigin, site == "none" || site == "same-origin" else {
+    private static func refuseBrowser(_ request: Request) throws(APIError) {
+        guard request.headers[.origin] == nil, !request.isFromOtherSite else {
             throw APIError(
                 .forbidden, "without a key or admin.token_file, only our own page may read")
         }
@@ -270,13 +260,18 @@ struct Authentication {
 
     /// Prevents DNS rebinding: a remote web page can reach loopback through a local browser, but
     /// sends its own name in Host.
-    private func refuseForeignHost(_ request: Request) throws(APIError) {
+    func refuseForeignHost(_ request: Request) throws(APIError) {
         var host = (request.head.authority ?? "")[...]
         if let colon = host.lastIndex(of: ":"), !host[colon...].contains("]") {
             host = host[..<colon]
         }
         if host.hasPrefix("[") && host.hasSuffix("]") { host = host.dropFirst().dropLast() }
+        let (isDev, others) = self.port.rules.withLock { ($0.isDev, $0.devHosts) }
+        if others.contains((host.last == "." ? host.dropLast() : host).lowercased()) { return }
         guard host == "localhost" || host == self.port.hostname || IPAddress(host) != nil else {
+            if isDev {
+                throw .invalid("to use this host name, start posthouse dev with --host NAME")
+            }
             throw .invalid("Host is neither an address, localhost nor the node's host name")
         }
     }
@@ -299,6 +294,11 @@ extension Request {
 
     /// The key id that the bearer token claims. The id is not verified.
     var keyID: String? { self.bearer.flatMap { KeyToken($0) }?.id }
+
+    var isFromOtherSite: Bool {
+        let site = self.headers[named: "Sec-Fetch-Site"] ?? "none"
+        return site != "none" && site != "same-origin"
+    }
 
     var isForwarded: Bool {
         ["Forwarded", "X-Forwarded-For", "X-Real-IP", "Via"].contains {

@@ -20,7 +20,8 @@ package struct Caller: Sendable {
         /// A reverse proxy has signed the person in; see `SingleSignOn`.
         case person(SignedInPerson)
         /// Any client of `posthouse dev` without one of its keys. SES's clients have an account.
-        case developer(account: String?)
+        /// A remote client is not on loopback; see DevAccess.swift.
+        case developer(account: String?, isRemote: Bool)
     }
 
     var client: SocketAddress?
@@ -68,7 +69,7 @@ package struct Caller: Sendable {
     /// Nil for an operator.
     package var account: String? {
         if let platformAccess { return platformAccess.account }
-        if case .developer(let account) = self.credential { return account }
+        if case .developer(let account, _) = self.credential { return account }
         return self.key.flatMap { $0.account.isEmpty ? nil : $0.account }
     }
 
@@ -96,6 +97,11 @@ package struct Caller: Sendable {
     /// A person has the permissions of all of the person's roles.
     package func has(_ permission: Permission) async -> Bool {
         if let person { return person.roles.contains { $0.has(permission) } }
+        if case .developer = self.credential,
+            [.readContent, .readKept, .resend].contains(permission)
+        {
+            return true
+        }
         return await self.role?.has(permission) == true
     }
 
@@ -104,7 +110,8 @@ package struct Caller: Sendable {
         get async {
             switch self.credential {
             case .none, .claimed: return nil
-            case .token, .developer: return .admin
+            case .token: return .admin
+            case .developer(_, let isRemote): return isRemote ? .send : .admin
             case .key(let key): return Role(rawValue: key.role)
             case .person(let person): return person.roles.first
             case .localUser:

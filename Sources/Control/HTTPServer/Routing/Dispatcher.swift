@@ -117,7 +117,8 @@ struct Dispatcher: RouterMiddleware {
             pendingAudit: declaration.isAudited ? PendingAudit() : nil)
         let authentication = Authentication(
             permission: declaration.permission, isForAccounts: declaration.isForAccounts,
-            isForPlatforms: declaration.isForPlatforms, node: self.node, port: self.port)
+            isForPlatforms: declaration.isForPlatforms, node: self.node, port: self.port,
+            path: declaration.path)
         do {
             try await authentication.admit(&call, in: route.dialect)
         } catch {

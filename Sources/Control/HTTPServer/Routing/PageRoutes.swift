@@ -15,7 +15,8 @@ extension RouteList<Void> {
     package static var page: Self {
         var routes = Self()
         for file in PageFile.all {
-            routes.add(API.pageFile(at: file.path), responding: { _, _, _ in file.response })
+            routes.add(
+                API.pageFile(at: file.path), responding: { _, call, _ in file.response(to: call) })
         }
         return routes
     }
@@ -38,7 +39,7 @@ extension RouteList<Void> {
                         let error = APIError(.noSuchPath, "this port serves no console")
                         return Response(error, leader: nil)
                     }
-                    return file.response
+                    return file.response(to: call)
                 })
         }
         return routes
@@ -54,14 +55,16 @@ extension PageFile {
     /// The empty page into which the console puts a message's HTML.
     private static let sandboxPath = "/messages/sandbox.html"
     private static let sandboxPolicy =
-        "default-src 'none'; style-src 'unsafe-inline'; img-src data:; base-uri 'none'; "
-        + "form-action 'none'; frame-ancestors 'self'; sandbox allow-same-origin"
+        "default-src 'none'; style-src 'unsafe-inline'; base-uri 'none'; form-action 'none'; "
+        + "frame-ancestors 'self'; sandbox allow-same-origin; img-src data:"
 
-    fileprivate var response: Response {
+    fileprivate func response(to call: Call) -> Response {
+        // A real relay shows strangers' mail, which must not send requests from a staff browser.
+        let remote = call.rules.isDev && call.request.uri.query == "pictures" ? " http: https:" : ""
         let body = ResponseBody(byteBuffer: ByteBuffer(bytes: self.bytes))
         var response = Response(.ok, type: self.type, body)
         response.headers[.contentSecurityPolicy] =
-            self.path == Self.sandboxPath ? Self.sandboxPolicy : Self.contentPolicy
+            self.path == Self.sandboxPath ? Self.sandboxPolicy + remote : Self.contentPolicy
         response.headers[.xContentTypeOptions] = "nosniff"
         response.headers[named: "Referrer-Policy"] = "no-referrer"
         return response

@@ -44,7 +44,7 @@ package actor CertificateService {
     package init(_ node: NodeAccess, _ settings: Settings) {
         self.node = node
         self.settings = settings.acme
-        let file = SelfSignedFile(settings.node, logger: node.logger)
+        let file = SelfSignedFile(settings.node, otherHosts: settings.devHosts, logger: node.logger)
         self.shared = SharedCertificates { () throws(OpenSSLError) in try file.load() }
     }
 

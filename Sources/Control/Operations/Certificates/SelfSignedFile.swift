@@ -14,9 +14,11 @@ struct SelfSignedFile: Sendable {
     private static let bytesMax = 64 << 10
 
     private let node: Settings.Node
+    private let hosts: [String]
     private let logger: Logger
 
-    init(_ node: Settings.Node, logger: Logger) {
+    init(_ node: Settings.Node, otherHosts: [String] = [], logger: Logger) {
+        self.hosts = [node.hostname] + otherHosts
         self.node = node
         self.logger = logger
     }
@@ -32,7 +34,7 @@ struct SelfSignedFile: Sendable {
             if let bytes = try files.contents(path, limit: Self.bytesMax) {
                 let pem = String(decoding: bytes, as: UTF8.self)
                 let held = try HeldCertificate(pem: pem)
-                if held.info.isFor(self.node.hostname) { return held }
+                if self.hosts.allSatisfy(held.info.isFor) { return held }
                 earlier = pem
             }
         } catch {
@@ -41,7 +43,7 @@ struct SelfSignedFile: Sendable {
                 metadata: ["file": "\(path)"])
         }
         let made = try CertificateAuthority.selfSigned(
-            hosts: [self.node.hostname, "localhost", "127.0.0.1", "::1"],
+            hosts: self.hosts + ["localhost", "127.0.0.1", "::1"],
             validity: .years(CertificateAuthority.authorityYears, from: SystemClock.wallTime()),
             earlier: earlier)
         let pem = made.certificate + made.key

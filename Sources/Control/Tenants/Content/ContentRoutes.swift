@@ -14,22 +14,22 @@ extension RouteList<ContentService> {
     package static var content: Self {
         var routes = Self()
         routes.add(API.listKept) { service, call, input in
-            if call.rules.isDev { try await service.awaitDueMail() }
+            if call.rules.isDev { return try await service.listCaught(input.query, for: call) }
             return try await service.inTurn(of: call) {
                 try await service.list(input.query, for: call)
             }
         }
-        routes.add(API.clearKept) { service, call, _ in
-            if call.rules.isDev { try await service.dropWaitingMail(for: call) }
+        routes.add(API.clearKept) { service, call, input in
             var answer = ClearedDocument()
-            answer.messages = try await service.clear()
+            answer.messages = try await service.clear(input.query, for: call)
             await call.audit("kept content deleted", ["messages": "\(answer.messages)"])
             return answer
         }
         routes.add(API.showContent) { service, call, input in
-            try await service.inTurn(of: call) {
+            let document = try await service.inTurn(of: call) {
                 try await service.document(of: input.parameters.id, for: call)
             }
+            return call.rules.isDev ? document.withLinks(for: call) : document
         }
         routes.add(
             API.rawMessage,

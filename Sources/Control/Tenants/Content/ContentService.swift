@@ -13,6 +13,7 @@ import NIOCore
 import NodeAPI
 import Primitives
 import SMTP
+import Synchronization
 import Tables
 
 /// A message whose content a caller may read.
@@ -74,6 +75,8 @@ struct ReadableMessage: Sendable {
 struct BodyPieces: Sendable {
     private let node: NodeAccess
     private let source: BodySource
+    /// These header fields are put in front of the message.
+    var addedFields = ""
     private var hasBegun = false
     private(set) var isAtEnd = false
 
@@ -82,11 +85,15 @@ struct BodyPieces: Sendable {
         self.node = node
     }
 
-    var byteCount: Int { self.source.byteCount }
+    var byteCount: Int { self.addedFields.utf8.count + self.source.byteCount }
 
     mutating func next() async throws(NodeError) -> ByteBuffer? {
         defer { self.hasBegun = true }
-        guard self.hasBegun else { return self.source.head }
+        guard self.hasBegun else {
+            var head = ByteBuffer(string: self.addedFields)
+            head.writeImmutableBuffer(self.source.head)
+            return head
+        }
         guard !self.isAtEnd else { return nil }
         do {
             let piece = try await self.node.nextPiece(of: self.source)
@@ -103,8 +110,12 @@ package final class ContentService: Sendable {
     let messages: MessageService
     /// By account. Reading a large message keeps a core busy.
     let turns = KeyedLock()
+    let tokens: ReportTokens
+    /// This waits until the mail that `sendmail` has accepted is in the queue.
+    let pickup = Mutex<Pickup>(Pickup {})
 
-    package init(_ node: NodeAccess, messages: MessageService) {
+    package init(_ node: NodeAccess, messages: MessageService, tokens: ReportTokens) {
+        self.tokens = tokens
         self.node = node
         self.messages = messages
     }
@@ -140,7 +151,7 @@ package final class ContentService: Sendable {
         return found
     }
 
-    private func keptRow(_ id: QueueID) async throws -> KeptMessage? {
+    func keptRow(_ id: QueueID) async throws -> KeptMessage? {
         try await self.node.tables.row(KeptMessage.self, KeptMessage.key(id))?.row
     }
 
@@ -173,7 +184,10 @@ package final class ContentService: Sendable {
         _ id: QueueID, for call: Call, part: Int? = nil
     ) async throws -> (message: ReadableMessage, pieces: BodyPieces) {
         let message = try await self.find(id, for: call)
-        let pieces = try await self.open(message)
+        var pieces = try await self.open(message)
+        if call.rules.isDev, part == nil {
+            pieces.addedFields = try await self.unsubscribeFields(of: message, for: call)
+        }
         var facts: Logger.Metadata = ["id": "\(id.text)"]
         facts["account"] = message.envelope.facts[text: .account].map { .string($0) }
         facts["part"] = part.map { .string("\($0)") }

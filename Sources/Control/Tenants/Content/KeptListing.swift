@@ -1,4 +1,4 @@
-// KeptListing.swift - lists the kept messages, the newest first, and deletes them all.
+// KeptListing.swift - lists the kept messages, the newest first.
 //
 // Order     the table has each node session's messages in that order, so a listing merges sessions.
 // Format    a cursor has the last id that was looked at in each session, with dots between them.
@@ -8,7 +8,6 @@ import Cluster
 import HTTPServer
 import History
 import MailQueue
-import Networking
 import Primitives
 import SMTP
 import Tables
@@ -30,24 +29,6 @@ extension ContentService {
         var examined: QueueID?
     }
 
-    /// A message is kept a moment after its `250`. A test that lists or clears the mail of
-    /// `posthouse dev` at once must not miss it.
-    func awaitDueMail() async throws(NodeError) {
-        let end = SystemClock.bootTime() + .seconds(5)
-        while try await self.node.read({ $0.counts(at: $1).due }) > 0, SystemClock.bootTime() < end
-        {
-            try await self.node.pause()
-        }
-    }
-
-    /// Scheduled and deferred mail would turn up in the next test.
-    func dropWaitingMail(for call: Call) async throws(NodeError) {
-        try await self.awaitDueMail()
-        let name = await call.caller.name
-        try await self.messages.history.queue.drop(QueueFilter(), reason: "cleared", by: name)
-        try await self.awaitDueMail()
-    }
-
     private func queuedMail() async throws(NodeError) -> [KeptMessage] {
         let all = try await self.node.read { queue, _ in
             queue.list(QueueFilter(), limit: Self.examinedMax).messages.compactMap {
@@ -57,10 +38,16 @@ extension ContentService {
         return all.filter { $0.envelope.facts.has(.keepsContent) }.sorted { $0.id < $1.id }
     }
 
-    func list(_ query: KeptQuery, for call: Call) async throws -> KeptListDocument {
-        let account = try call.account(named: query.account)?.lowercased()
+    /// - Parameter search: remembers what earlier calls with the same query have read.
+    func list(
+        _ query: KeptQuery, for call: Call, search: TextSearch = TextSearch()
+    ) async throws -> KeptListDocument {
+        guard call.rules.isDev || (query.filter.text == nil && query.wait == nil) else {
+            throw APIError.invalid("text and wait are available only in posthouse dev")
+        }
+        let account = try call.account(named: query.filter.account)?.lowercased()
         let hasSubjects = await call.subjectAccess != .noMail
-        if query.subject != nil, !hasSubjects {
+        if query.filter.subject != nil, !hasSubjects {
             throw APIError.needsReadKept("a search by subject")
         }
         let cursor = try (query.after ?? "").split(separator: ".").map { text in
@@ -75,9 +62,9 @@ extension ContentService {
         let queued = call.rules.isDev ? try await self.queuedMail() : []
         var runs = try await self.runs(after: cursor, with: queued)
         let local = self.messages.history.local
-        let to = query.to.map { WantedAddress($0, local) }
-        let from = query.from.map { WantedAddress($0, local) }
-        let words = SubjectWords(query.subject ?? "")
+        let to = query.filter.to.map { WantedAddress($0, local) }
+        let from = query.filter.from.map { WantedAddress($0, local) }
+        let words = SubjectWords(query.filter.subject ?? "")
         var list = KeptListDocument()
         for _ in 0..<Self.examinedMax where list.messages.count < query.limit ?? 50 {
             let heads = runs.enumerated().compactMap { index, run in run.first.map { (index, $0) } }
@@ -91,7 +78,8 @@ extension ContentService {
                 now < self.end(of: message), case var mail = message.document,
                 words.occur(in: mail.subject ?? ""),
                 to?.isAmong(mail.to) != false,
-                from?.isAmong([mail.from, mail.headerFrom ?? mail.from]) != false
+                from?.isAmong([mail.from, mail.headerFrom ?? mail.from]) != false,
+                try await search.finds(query.filter.text, in: message, of: self)
             else { continue }
             mail.to = Array(mail.to.prefix(Self.listedRecipientsMax))
             if !hasSubjects {
@@ -102,7 +90,8 @@ extension ContentService {
         }
         try call.checkKey()
         await call.auditSubjects(
-            if: query.subject != nil || list.messages.contains { $0.subject ?? $0.fromName != nil })
+            if: query.filter.subject != nil
+                || list.messages.contains { $0.subject ?? $0.fromName != nil })
         if runs.contains(where: { $0.first != nil }) {
             list.next = runs.compactMap { $0.examined?.text }.joined(separator: ".")
         }
@@ -146,22 +135,6 @@ extension ContentService {
         run.first = (queued > kept ? run.queued.popLast() : run.rows.popFirst()).map {
             ReadableMessage($0)
         }
-    }
-
-    /// Returns how many messages it has deleted.
-    func clear() async throws -> Int {
-        try await self.node.awaitQuorum()
-        try await self.node.readBarrier()
-        var count = 0
-        var after: RowKey?
-        repeat {
-            let page = try await self.node.tables.page(KeptMessage.self, after: after, limit: 1000)
-            var batch = TableBatch()
-            for kept in page.rows { batch.delete(KeptMessage.self, kept.row.key) }
-            if !batch.isEmpty { count += try await self.node.tables.commit(batch) }
-            after = page.next
-        } while after != nil
-        return count
     }
 }
 

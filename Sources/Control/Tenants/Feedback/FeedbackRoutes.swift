@@ -66,6 +66,6 @@ extension FeedbackService {
         guard call.endpoint.method == .post else { return .question(reader) }
         // The link is the proof. A form that a provider has encoded oddly must not lose the wish.
         _ = try await call.body(limit: Self.formBytesMax)
-        return try await self.unsubscribe(reader) ? .done(reader) : .gone
+        return try await self.unsubscribe(reader, isDev: call.rules.isDev) ? .done(reader) : .gone
     }
 }

@@ -36,7 +36,7 @@ package final class FeedbackService: Sendable {
     }
 
     /// - Returns: false if the account is gone. Its name may be another's by now.
-    package func unsubscribe(_ reader: Addressee) async throws -> Bool {
+    package func unsubscribe(_ reader: Addressee, isDev: Bool = false) async throws -> Bool {
         let copy = SentCopy(reader, reference: 0)
         let standing: @Sendable (borrowing MailQueue, QueueTime) -> (Bool, Bool) = { queue, _ in
             (queue.isOwn(copy), queue.hasOptedOut(copy))
@@ -49,7 +49,10 @@ package final class FeedbackService: Sendable {
         }
         guard isOwn, !hasOptedOut else { return isOwn }
         try await self.node.awaitQuorum()
-        try await self.commit(LateEvent(.unsubscribed, of: await self.complete(copy)))
+        var known = await self.complete(copy)
+        // Test mail never changes a suppression list, but `posthouse dev` has no other mail.
+        if isDev { known.message.simulation = nil }
+        try await self.commit(LateEvent(.unsubscribed, of: known))
         return true
     }
 

@@ -82,7 +82,7 @@ extension HistoryService {
     }
 
     fileprivate func events(_ call: Call, _ query: EventsQuery) async throws -> EventsDocument {
-        let (start, wait) = (try query.start(), try query.waitTime())
+        let (start, wait) = (try query.start(), try EventsQuery.waitTime(query.wait))
         var filter = try await self.filter(query.filter, for: call)
         try query.narrow(&filter)
         if filter.kinds.isEmpty { filter.kinds = EventKind.allCases.filter { !$0.isOptIn } }
@@ -184,8 +184,8 @@ extension EventsQuery {
         } ?? .oldest
     }
 
-    fileprivate func waitTime() throws(APIError) -> Duration {
-        try parseParameter("wait", self.wait, as: "a duration of at most 60s") { text in
+    static func waitTime(_ given: String?) throws(APIError) -> Duration {
+        try parseParameter("wait", given, as: "a duration of at most 60s") { text in
             (Quantity.duration(text) ?? Quantity.duration(text + "s"))
                 .flatMap { $0 <= Self.waitMax ? $0 : nil }
         } ?? .zero

@@ -39,10 +39,10 @@ struct MessageList: APICommand {
 
     func perform(_ api: APISession) throws(CommandFailure) {
         var query = KeptQuery()
-        query.to = self.to
-        query.from = self.from
-        query.subject = self.subject
-        query.account = self.account
+        query.filter.to = self.to
+        query.filter.from = self.from
+        query.filter.subject = self.subject
+        query.filter.account = self.account
         var all = KeptListDocument()
         repeat {
             query.limit = min(self.limit - all.messages.count, 1000)

@@ -10,7 +10,7 @@ import Storage
 
 struct DevPort {
     private let option: String
-    private let address: IPAddress
+    let address: IPAddress
     private let port: Int
 
     var endpoint: Endpoint { Endpoint(host: "\(self.address)", port: self.port) }
@@ -20,12 +20,11 @@ struct DevPort {
         let parts = given.split(separator: ":", omittingEmptySubsequences: false)
         var host = parts.dropLast().joined(separator: ":").filter { $0 != "[" && $0 != "]" }
         if host.isEmpty || host == "localhost" { host = "127.0.0.1" }
-        guard let port = UInt16(parts.last ?? ""), let address = IPAddress(host), address.isLoopback
-        else {
+        guard let port = UInt16(parts.last ?? ""), let address = IPAddress(host) else {
             throw CommandFailure(
                 .usage,
-                "\(option) takes a loopback address with a port, since posthouse dev asks for no "
-                    + "key; in a container, share the network with your application")
+                "\(option) takes a port, or an IP address with a port, such as 0.0.0.0:1025; "
+                    + "give host names to --host")
         }
         self.option = option
         self.address = address

@@ -68,6 +68,9 @@ export function may(permission) {
     && (Boolean(session.token || session.caller.dev) || isSignedInByProxy() || !CHANGING.includes(permission));
 }
 
+/** From beyond loopback and without an API key, `posthouse dev` serves only the caught mail. */
+export const hasOnlyInbox = () => Boolean(session.caller.dev) && may("read_kept") && !may("read_account");
+
 /**
  * `?a=1&b=2` without the empty members, or nothing. The node reads "+" as itself, as in addresses,
  * so URLSearchParams would not do.
@@ -121,6 +124,8 @@ export async function request(method, target, options = {}) {
   const token = session.token;
   /** @type {Record<string, string>} */
   const headers = body === undefined ? {} : { "Content-Type": "application/json" };
+  // A foreign page cannot add this field, so it proves that the request is from the console.
+  if (session.caller.dev) headers["Posthouse-Client"] = "console";
   if (options.accept) headers.Accept = options.accept;
   if (method !== "GET") headers["Posthouse-Progress"] = "true";
   // A header carries bytes, and the token may be any UTF-8.

@@ -1,6 +1,6 @@
 // Sign-in, and the frame around the views. See Docs/Internals/Access.md#console.
 
-import { Refusal, isSignedInByProxy, may, request, session } from "./api.js";
+import { Refusal, hasOnlyInbox, isSignedInByProxy, may, request, session } from "./api.js";
 import { fill, h } from "./dom.js";
 import { sentence } from "./format.js";
 import { button, card, empty, field, form, heading, icon, link, notice, toast, toasts } from "./parts.js";
@@ -11,7 +11,7 @@ import { View, go, url } from "./view.js";
 const main = h("main", { tabindex: -1 });
 const menu = h("nav", { id: "menu", "aria-label": "Sections" });
 const brand = () => [h("img", { src: "icon.svg", alt: "", width: 26, height: 26 }), "Posthouse"];
-const allowed = () => SECTIONS.filter(section => may(section.permission));
+const allowed = () => SECTIONS.filter(section => hasOnlyInbox() ? section.name === "messages" : may(section.permission));
 
 /** @type {View | undefined} */
 let current;
@@ -60,7 +60,7 @@ async function route() {
 /** @param {View} view */
 async function show(view) {
   const section = SECTIONS.find(({ name }) => name === view.section);
-  if (!section || !may(section.permission)) {
+  if (!section || !allowed().includes(section)) {
     return fill(view.root, heading(section?.title ?? "No such page"), card("", empty(
       section ? `Your ${session.caller.sso ? "role" : "API key"} may not see this. ` : "", link(url([]), "Go to the first page"))));
   }
@@ -111,7 +111,8 @@ function showFrame() {
     : isSignedInByProxy() ? [h("span", h("b", name), h("small", role), account && h("small", account)),
       button("Sign out", () => toast(`A proxy has signed you in as ${name}, so you must sign out there. `
         + "If your browser asked for a password, close the browser.", "info"), "small")]
-    : session.caller.dev ? h("span", h("b", "Development"), h("small", "No mail is delivered."))
+    : session.caller.dev ? [h("span", h("b", "Development"), h("small", "No mail is delivered.")),
+      hasOnlyInbox() && button("Sign in", () => showDoor(""), "small")]
     : [h("span", h("b", "Not signed in"), h("small", "read-only")),
       button("Sign in", () => showDoor(""), "small")];
   fill(document.body, h("button.skip", { onclick: () => main.focus() }, "Skip to the content"),
@@ -180,7 +181,7 @@ async function enter() {
     if (status === 404 && session.caller.role === "platform") return showAccountChoice(message);
     if (status === 401 || status === 403) return showDoor(hasToken || message.startsWith("single sign-on") ? message : "");
     // Behind a proxy, a loopback port refuses the host's name unless a key comes with it.
-    if (status === 400 && !hasToken) return showDoor("");
+    if (status === 400 && !hasToken && !message.includes("--host")) return showDoor("");
     // Neither yes nor no, so the token is kept.
     return fill(document.body, h("main", { id: "door" }, h("h1.brand", brand()),
       card("", notice("bad", sentence(message)), h("div.row",

@@ -1,6 +1,6 @@
 // The content of a queued or kept message, its downloads, and Resend.
 
-import { may, path, post, request, session } from "../core/api.js";
+import { hasOnlyInbox, may, path, post, request, session } from "../core/api.js";
 import { dialog } from "../core/dialog.js";
 import { fill, h, lines } from "../core/dom.js";
 import { bytes, count, counted, sentence, shellWord, time } from "../core/format.js";
@@ -12,6 +12,7 @@ const DOWNLOAD_MS = 600000;
 const LINKS_MAX = 200;
 const VALUE_MAX = 300;
 const NAMED_MAX = 5;
+const RAW_BYTES_MAX = 500000;
 
 /** @param {string} target @param {string} name */
 async function download(target, name) {
@@ -55,20 +56,45 @@ const linked = text => text.split(/(https?:\/\/[!#-;=?-~]*[\w/=-])/)
 const cutNotice = (content, name) => content.cut.includes(name)
   && notice("warn", "This is only the beginning. The .eml file has all of it.");
 
+/** @param {string} id */
+function raw(id) {
+  const place = h("div.stack");
+  request("GET", path`/v1/messages/${id}/raw`, { patience: DOWNLOAD_MS, read: response => response.blob() })
+    .then(async whole => fill(place, cutNotice({ cut: whole.size > RAW_BYTES_MAX ? ["raw"] : [] }, "raw"),
+      h("pre", { tabindex: 0 }, lines((await whole.slice(0, RAW_BYTES_MAX).text()).replace(/\r\n/g, "\n")))))
+    .catch(error => fill(place, notice("bad", sentence(error.message))));
+  return place;
+}
+
+/** @param {string} id */
+async function remove(id) {
+  await request("DELETE", "/v1/messages", { query: { id } });
+  location.assign(url(["messages", "inbox"]));
+}
+
 /** @param {any} content */
 function forms(content) {
   /** @type {[string, string][]} */
-  const titles = [["html", "HTML"], ["text", "Text"], ["header", "Header"]];
-  const offered = titles.filter(([name]) => content[name] !== null);
+  const titles = [["html", "HTML"], ["phone", "Phone"], ["text", "Text"], ["header", "Header"], ["raw", "Raw"]];
+  const source = (/** @type {string} */ form) => form === "phone" ? "html" : form;
+  const offered = titles.filter(([name]) => content[source(name)] !== null);
+  let loadsPictures = false;
   const place = h("div.stack");
   /** @param {string} form */
-  const shown = form => form === "html" ? sandbox(content.html, content.attachments)
+  const redraw = form => /** @type {HTMLElement} */ (draw(form).querySelector("[aria-pressed=true]")).focus();
+  /** @param {string} form */
+  const preview = form => sandbox(content.html, content.attachments, { isPhone: form === "phone", loadsPictures,
+    offer: session.caller.dev && button("Load remote pictures", () => {
+      loadsPictures = true;
+      redraw(form);
+    }, "small") });
+  /** @param {string} form */
+  const shown = form => form === "raw" ? raw(content.id) : source(form) === "html" ? preview(form)
     : form === "text" ? content.text.trim() ? h("pre", { tabindex: 0 }, linked(content.text)) : empty("The text is empty.")
       : h("pre", { tabindex: 0 }, content.header.map((/** @type {any} */ one) => h("div", h("b", `${one.name}: `), one.value)));
   /** @param {string} form @returns {HTMLElement} */
-  const draw = form => fill(place, h("div", choice("Form", offered, form, next =>
-    /** @type {HTMLElement} */ (draw(next).querySelector("[aria-pressed=true]")).focus())),
-  cutNotice(content, form), shown(form));
+  const draw = form => fill(place, h("div", choice("Form", offered, form, redraw)),
+    cutNotice(content, source(form)), shown(form));
   return draw(offered[0][0]);
 }
 
@@ -87,12 +113,17 @@ function loaded(content, about, waits) {
     const value = content.header.find((/** @type {any} */ one) => one.name.toLowerCase() === name.toLowerCase())?.value;
     return [name, value && h("bdi", value.length > VALUE_MAX ? `${value.slice(0, VALUE_MAX)}…` : value)];
   }
+  // On a real relay, a click by the staff would unsubscribe the recipient.
+  const unsubscribe = session.caller.dev && content.header.find((/** @type {any} */ one) => /^list-unsubscribe$/i.test(one.name))
+    ?.value.replace(/\s/g, "").match(/<(https?:[^>]+)>/)?.[1];
   const pictures = embedded(content.html ?? "", content.attachments);
   const attached = content.attachments.filter((/** @type {any} */ one) => !pictures.includes(one));
   return card({ id: "content", title: "Content", hint: content.kept_until && ["Kept until ", time(content.kept_until), "."],
     actions: [button("Download .eml", () => download(path`/v1/messages/${content.id}/raw`, `${content.id}.eml`)),
+      session.caller.dev && (may("administer") || hasOnlyInbox()) && button("Delete", () => remove(content.id), "danger"),
       may("resend") && !waits && all.length > 0 && button("Resend…", () => resend(content, to, news), "main")] },
   news, facts([...["Subject", "From", "Reply-To", "To", "Cc"].map(pair),
+    ["Unsubscribe", unsubscribe && outsideLink(unsubscribe, "Open the link")],
     ["Attached", attached.length > 0 && files(content.id, attached, "Attachments")]]),
   cutNotice(content, "attachments"), forms(content),
   pictures.length > 0 && h("details", h("summary", counted(pictures.length, "embedded picture")),

@@ -1,14 +1,17 @@
 // The kept messages, the newest first, as they come.
 
-import { may, request, session } from "../core/api.js";
+import { hasOnlyInbox, may, request, session } from "../core/api.js";
 import { dialog } from "../core/dialog.js";
 import { fill, h, update } from "../core/dom.js";
 import { bytes, count, counted, time } from "../core/format.js";
-import { button, card, field, form, link, table, toast } from "../core/parts.js";
+import { button, card, empty, field, form, heading, link, table, toast } from "../core/parts.js";
 import { url } from "../core/view.js";
+import { contentAlone } from "./content.js";
 import { author, pick, top } from "./shared.js";
 
 const POLL_MS = 1000;
+/** A text search reads every message. */
+const SEARCH_POLL_MS = 5000;
 
 /** @type {Parameters<typeof table<any>>[0]} */
 const COLUMNS = [
@@ -22,7 +25,8 @@ const COLUMNS = [
 async function clear(view) {
   const answer = await dialog({ title: "Delete all kept content?", verb: "Delete all", danger: true,
     body: h("p", "That of all accounts goes, whatever this list shows. ",
-      session.caller.dev ? "Queued mail goes too. The history stays." : "Queued mail and the history stay."),
+      session.caller.dev ? "Queued mail, idempotency keys and suppression lists are also deleted."
+        : "Queued mail and the history stay."),
     command: "posthouse message clear", act: () => request("DELETE", "/v1/messages") });
   if (!answer) return;
   toast(`Deleted ${counted(answer.messages, "message")}`);
@@ -31,17 +35,27 @@ async function clear(view) {
 
 /** @param {import("../core/view.js").View} view */
 export async function showInbox(view) {
-  const filter = pick(view.query, ["to", "from", "subject"]);
+  const filter = pick({ ...view.query, text: view.query.text ?? view.query.q }, ["to", "from", "subject", "text"]);
   const list = h("div.stack", { id: "inbox" });
-  fill(view.root, top("Inbox", {}), card("", form(given => location.assign(url(["messages", "inbox"], given)),
+  fill(view.root, hasOnlyInbox() ? heading("Inbox") : top("Inbox", {}), card("", form(given => location.assign(url(["messages", "inbox"], given)),
     field("To", "to", { value: filter.to, placeholder: "dana@example.org" }),
     field("From", "from", { value: filter.from }),
-    field("Subject", "subject", { value: filter.subject }), h("button.main", "Filter"),
-    may("administer") && button("Delete all…", () => clear(view), "danger")), list));
-  await view.every(POLL_MS, async () => {
+    field("Subject", "subject", { value: filter.subject }),
+    session.caller.dev && field("Text", "text", { value: filter.text }), h("button.main", "Filter"),
+    (may("administer") || hasOnlyInbox()) && button("Delete all…", () => clear(view), "danger")), list));
+  await view.every(filter.text ? SEARCH_POLL_MS : POLL_MS, async () => {
     const { messages, next } = await view.get("/v1/messages", { ...filter, after: view.query.after });
     update(list, table(COLUMNS, messages, { href: mail => url(["messages", mail.id]),
       empty: Object.keys(filter).length > 0 ? "No mail matches." : "No mail yet. It appears here as it comes." }),
     next && h("p", link(url(["messages", "inbox"], { ...filter, after: next }), "Older mail")));
   });
+}
+
+/**
+ * Shows a message to a caller who may not read its events.
+ * @param {import("../core/view.js").View} view @param {string} id
+ */
+export async function showCaught(view, id) {
+  fill(view.root, heading(`Message ${id}`, { above: [["Inbox", url(["messages", "inbox"])]] }),
+    await contentAlone(view, id) ?? card("", empty("This message does not exist, or has been deleted.")));
 }

@@ -1,6 +1,7 @@
 // The section Messages: #/messages, #/messages/queue, #/messages/inbox and #/messages/ID.
 
-import { showInbox } from "./inbox.js";
+import { hasOnlyInbox } from "../core/api.js";
+import { showCaught, showInbox } from "./inbox.js";
 import { showMessage } from "./message.js";
 import { showQueue } from "./queue.js";
 import { showSearch } from "./search.js";
@@ -11,5 +12,6 @@ export const style = "messages/messages.css";
 export function show(view) {
   const [page] = view.path;
   if (page === "inbox") return showInbox(view);
+  if (hasOnlyInbox()) return page ? showCaught(view, page) : showInbox(view);
   return !page ? showSearch(view) : page === "queue" ? showQueue(view) : showMessage(view, page);
 }

@@ -20,6 +20,7 @@ package struct AccountIdempotencyRow: TableRow {
     /// The indexes of the request's suppressed recipients, for the repeated answer.
     package var skipped: [Int]
 
+    package var queueID: QueueID { self.row.queueID }
     package var key: RowKey { self.row.key }
     package var expiry: QueueTime? { self.row.end }
     package var summary: [UInt64] { self.row.summary + [UInt64(self.skipped.count)] }
