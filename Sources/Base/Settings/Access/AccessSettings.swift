@@ -40,9 +40,9 @@ extension Settings {
 extension Catalogue {
     static let access = Section<Settings.Access>(
         name: "access", isArray: true,
-        text: "Accepts, refuses or holds mail, by whichever way it comes in; see "
-            + "Docs/Guides/Rules.md#access-rules. For each recipient, the first rule wins whose "
-            + "stated conditions all hold. No rule permits relaying.",
+        text: "Accepts, rejects or holds mail, regardless of the submission method; see "
+            + "Docs/Guides/Rules.md#access-rules. For each recipient, the first rule whose "
+            + "conditions all match applies. An access rule never permits relaying.",
         keys: accessLists(Settings.Access()) + accessKeys(Settings.Access()),
         synonyms: [
             "action": "do", "networks": "clients", "senders": "from", "recipients": "to",
@@ -52,28 +52,29 @@ extension Catalogue {
     private static func accessLists(_ initial: Settings.Access) -> [Key<Settings.Access>] {
         let clients = Key.patterns(
             "clients", \Settings.Access.clients, of: initial, example: "\"192.0.2.0/24\"",
-            "The client's address; sendmail has 127.0.0.1. \"!\" before an entry makes it an "
-                + "exception, in all four lists. Empty: any.")
+            "Matches the client's IP address, which is 127.0.0.1 for sendmail. In all four "
+                + "lists, an entry that begins with \"!\" is an exception, and an empty list "
+                + "matches all mail.")
         let users = Key.patterns(
             "users", \Settings.Access.users, of: initial, example: "\"jo\"",
-            "The signed-in user, the local user, or the name or id of the API key; \"*\": any of "
-                + "them.")
+            "Matches the authenticated user, the local user, or the name or id of the API key. "
+                + "\"*\" matches any user or key.")
         let from = Key.patterns(
             "from", \Settings.Access.from, of: initial, example: "\"*@spam.example\"",
-            "The envelope sender, before it is rewritten; see Docs/Reference/SMTPIn.md#patterns.")
+            "Matches the envelope sender before rewriting; see Docs/Reference/SMTPIn.md#patterns.")
         let to = Key.patterns(
             "to", \Settings.Access.to, of: initial, example: "\"*@example.org\"",
-            "The recipient, before aliases.")
+            "Matches the recipient before aliases are expanded.")
         let tables: [Key<Settings.Access>] = [
             .table(
                 "clients_table", \Settings.Access.clientsTable, of: initial,
-                "A lookup table that has a row for the client's address or network."),
+                "Matches if this lookup table contains the client's address or network."),
             .table(
                 "from_table", \Settings.Access.fromTable, of: initial,
-                "A lookup table that has a row for the sender or its domain."),
+                "Matches if this lookup table contains the sender or the sender's domain."),
             .table(
                 "to_table", \Settings.Access.toTable, of: initial,
-                "A lookup table that has a row for the recipient or its domain."),
+                "Matches if this lookup table contains the recipient or the recipient's domain."),
         ]
         return Array([clients, users, from, to, tables].joined())
     }
@@ -82,28 +83,33 @@ extension Catalogue {
         [
             Key(
                 "ways_in", .waysIn, \.waysIn, of: initial, effect: .reload,
-                "The ways in by which the mail comes; empty: all."),
+                "Matches mail from these submission methods. An empty list matches all methods."),
             Key(
                 "listeners", .list(of: .listen, limit: listLimit, name: "list of listeners"),
                 \.listeners, of: initial, effect: .reload,
-                "The addresses of the listeners at which it arrives; empty: any way in."),
+                "Matches mail that arrives at the listeners with these addresses. An empty list "
+                    + "matches all mail, including mail from HTTP and sendmail."),
             Key(
                 "may_relay", .flagOrAuto, \.mayRelay, of: initial, effect: .reload,
-                "true: only clients that may relay; false: only others; \"auto\": both."),
+                "true matches only clients that may relay, false matches only other clients, and "
+                    + "\"auto\" matches both."),
             Key(
                 "do", .choice, \.action, of: initial, required: true, example: "\"accept\"",
                 effect: .reload,
-                "accept: skip the rest of the list; refuse: refuse the recipient; hold: queue the "
-                    + "whole message on hold; table: do what the row of the rule's table says."),
+                "The action. \"accept\" skips the remaining rules of the list. \"refuse\" "
+                    + "rejects the recipient. \"hold\" queues the whole message on hold. "
+                    + "\"table\" takes the action from the matching row of the rule's lookup "
+                    + "table."),
             Key(
                 "reply", .optional(.reply), \.reply, of: initial,
                 example: "\"450 4.7.1 Try again tomorrow\"", effect: .reload,
-                "The words of the refusal, after 550 5.7.1 unless they begin with other codes. "
-                    + "For hold: the reason that the queue shows."),
+                "The text of the rejection, which follows 550 5.7.1 unless it begins with its "
+                    + "own codes. With \"hold\", the queue shows this text as the reason."),
             Key(
                 "list", .optional(.paceName()), \.namedList, of: initial, example: "\"senders\"",
                 effect: .reload,
-                "Rules with one name form a list of their own. Mail must pass every list."),
+                "Rules with the same list name are evaluated as a separate list. Mail must pass "
+                    + "every list."),
         ]
     }
 }

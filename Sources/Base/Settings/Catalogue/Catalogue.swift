@@ -40,56 +40,61 @@ enum Catalogue {
     }
 
     static let node = Section<Settings.Node>(
-        name: "node", isArray: false, text: "Who this node is and where it keeps its data.",
+        name: "node", isArray: false,
+        text: "The identity, data directory and resources of this node.",
         keys: nodeKeys(Settings.Node()))
 
     private static func nodeKeys(_ initial: Settings.Node) -> [Key<Settings.Node>] {
         [
             Key(
                 "name", .nodeName, \.name, of: initial, required: true, example: "\"a\"",
-                "The node's name, unique in its cluster. The data directory remembers it."
+                "The node's name, which must be unique in its cluster. The name is recorded in "
+                    + "the data directory."
             ).ofMachine,
             Key(
                 "hostname", .host, \.hostname, of: initial, required: true,
                 example: "\"relay.example.com\"",
-                "Host name used in the banner, EHLO and Received. All nodes may use the same one."
+                "The host name in the SMTP banner, in EHLO and in Received fields. All nodes may "
+                    + "use the same host name."
             ).ofMachine,
             Key(
                 "zone", .zone, \.zone, of: initial, example: "\"eu-1a\"",
-                "The zone, rack or room that this node may fail with. Copies and voters are "
-                    + "spread over the zones. Without it and `zone_file`: the environment variable "
-                    + "POSTHOUSE_ZONE."
+                "The node's availability zone, rack or room. Message copies and voters are "
+                    + "spread across zones. If neither this key nor `zone_file` is set, the "
+                    + "environment variable POSTHOUSE_ZONE is used."
             ).ofMachine,
             Key(
                 "zone_file", .path, \.zoneFile, of: initial,
                 "A file whose first line is the zone. An empty file means no zone."),
             Key(
                 "data", .path, \.data, of: initial,
-                "The data directory; created with mode 0700 if it does not exist."),
+                "The data directory. If it does not exist, it is created with mode 0700."),
             Key(
                 "seal_key", .path, \.sealKey, of: initial,
-                "The file with the keys that seal the cluster's secrets; empty: seal.key in the "
-                    + "data directory. It may be read-only if it holds a key already."),
+                "The file with the keys that encrypt the cluster's secrets. If empty, seal.key "
+                    + "in the data directory is used. The file may be read-only if it already "
+                    + "contains a key."),
             Key(
                 "log", .choice, \.log, of: initial,
                 "Minimum log level."),
             Key(
                 "memory", .size(0...(1 << 46)), \.memoryBytes, of: initial, example: "\"2GiB\"",
-                "The memory that this node may use; 0B: its cgroup's limit, else the machine's "
-                    + "memory. New mail gets 452 before the queue outgrows the smallest node."
+                "The memory that this node may use. 0B means the cgroup's limit, or else the "
+                    + "machine's memory. New mail is rejected with 452 before the queue "
+                    + "outgrows the memory of the smallest node."
             ).ofMachine,
             Key(
                 "loops", .integer(0...Settings.Node.loopsMax), \.loops, of: initial,
-                "Event loops for SMTP sessions; 0: the number of CPU cores that the process may "
-                    + "use minus 1, at least 1 and at most 64. With 3 or more, the queue gets "
-                    + "one more loop for itself."
+                "The number of event loops for SMTP sessions. 0 means one less than the number "
+                    + "of available CPU cores, but at least 1 and at most 64. With 3 or more "
+                    + "loops, the queue runs on an additional loop."
             ).ofMachine,
         ]
     }
 
     static let cluster = Section<Settings.Cluster>(
         name: "cluster", isArray: false,
-        text: "The cluster that this node belongs to. Without the table the node runs alone.",
+        text: "The cluster that this node belongs to. Without this table, the node runs alone.",
         keys: clusterKeys(Settings.Cluster()) + clusterJoin(Settings.Cluster())
             + clusterLimits(Settings.Cluster()))
 
@@ -97,42 +102,44 @@ enum Catalogue {
         [
             Key(
                 "name", .nodeName, \.name, of: initial, required: true, example: "\"mail-prod\"",
-                "The cluster's name, the same on all nodes."
+                "The cluster's name, which must be the same on all nodes."
             ).ofMachine,
             Key(
                 "listen", .listen, \.listen, of: initial, required: true,
-                example: "\"10.0.0.1:7650\"", "Where this node listens for its peers."
+                example: "\"10.0.0.1:7650\"",
+                "The address and port on which this node listens for other nodes."
             ).ofMachine,
             Key(
                 "seeds", .list(of: .seed, limit: 64, name: "list of nodes"), \.seeds, of: initial,
                 required: true,
                 example: "[\"a@10.0.0.1:7650\", \"b@10.0.0.2:7650\", \"c@10.0.0.3:7650\"]",
-                "The cluster's initial nodes. The list must be identical on every node. The first "
-                    + "start waits for all of them."
+                "The cluster's initial nodes. The list must be identical on every node. A new "
+                    + "cluster starts only when all of these nodes are running."
             ).ofMachine,
             Key(
                 "ca", .path, \.ca, of: initial, required: true,
                 example: "\"/etc/posthouse/ca.pem\"",
-                "The cluster's own certificate authority (posthouse ca init)."),
+                "The certificate of the cluster's CA, as created by posthouse ca init."),
             Key(
                 "ca_key", .path, \.caKey, of: initial,
-                "The CA's key. With it, this node issues certificates to machines that "
-                    + "bring a token (posthouse join); empty: it issues none."),
+                "The CA's private key, with which this node issues certificates to machines that "
+                    + "run posthouse join. If empty, the node issues no certificates."),
             Key(
                 "share_ca_key", .flag, \.sharesCAKey, of: initial,
-                "Store the key of `ca_key` in the cluster, sealed, so that every node can admit "
-                    + "machines. `posthouse init` sets this."
+                "Stores `ca_key` in the cluster in encrypted form, so that new machines can join "
+                    + "through any node. `posthouse init` enables this setting."
             ).ofMachine,
             Key(
                 "certificate", .path, \.certificate, of: initial, required: true,
                 example: "\"/etc/posthouse/node.pem\"",
-                "This node's certificate (posthouse ca issue)."),
+                "This node's certificate, as created by posthouse ca issue."),
             Key(
                 "key", .path, \.key, of: initial, required: true,
                 example: "\"/etc/posthouse/node.key\"", "The certificate's private key."),
             Key(
                 "advertise", .optional(.remote), \.advertise, of: initial,
-                "Where peers reach this node, if not at `listen` (NAT, 0.0.0.0)."
+                "The address at which other nodes reach this node. Set it behind NAT, or if "
+                    + "`listen` is 0.0.0.0."
             ).ofMachine,
         ]
     }
@@ -142,21 +149,23 @@ enum Catalogue {
             Key(
                 "join", .list(of: .remote, limit: 64, name: "list of hosts and ports"), \.join,
                 of: initial,
-                "Peer ports at which a node with an empty data directory joins the cluster by "
-                    + "itself. A name stands for all its addresses. If they lead to three or more "
-                    + "empty nodes and to nothing else, those found the cluster. Takes the place "
-                    + "of `seeds`, `ca`, `certificate` and `key`."
+                "The peer addresses through which a node with an empty data directory joins the "
+                    + "cluster automatically. A host name stands for all its IP addresses. If "
+                    + "the addresses belong to three or more nodes that are all empty, those "
+                    + "nodes create a new cluster. This key replaces `seeds`, `ca`, "
+                    + "`certificate` and `key`."
             ).ofMachine,
             Key(
                 "join_secret_file", .path, \.joinSecretFile, of: initial,
-                "A file with a secret of 24 characters or more, the same on all nodes. This node "
-                    + "admits every machine that knows it."),
+                "A file with a secret of at least 24 characters, which must be the same on all "
+                    + "nodes. Any machine that knows the secret can join."),
             Key(
                 "forget_after", .optional(.duration(.zero...(.seconds(365 * 86_400)))),
                 \.forgetAfter, of: initial, effect: .reload,
-                "Remove a worker that has been away for this long, once no message depends on "
-                    + "it. 0s: never; empty: 1h with `join_secret_file`, else never. The leader's "
-                    + "value applies."
+                "Removes a worker that has been unreachable for this long, once no message "
+                    + "depends on it. 0s means never. If empty, the time is 1h when "
+                    + "`join_secret_file` is set, and otherwise never. The leader's value "
+                    + "applies."
             ).ofLeader,
         ]
     }
@@ -166,13 +175,13 @@ enum Catalogue {
             Key(
                 "copies", .optional(.integer(1...9)), \.copies, of: initial, example: "2",
                 effect: .reload,
-                "Number of nodes that must store a message before it is accepted; empty: a "
-                    + "majority of the voters. The leader's value applies."
+                "The number of nodes that must store a message before it is accepted. If empty, "
+                    + "the number is a majority of the voters. The leader's value applies."
             ).ofLeader,
             Key(
                 "commit_timeout", .duration(.seconds(1)...(.seconds(540))), \.commitTimeout,
                 of: initial,
-                "Maximum wait for the cluster to commit a message. Then the client gets 451."),
+                "How long to wait for the cluster to commit a message before replying with 451."),
             Key(
                 "session_time", .duration(.seconds(2)...(.seconds(60))), \.sessionTime,
                 of: initial, effect: .reload,
@@ -206,7 +215,8 @@ enum Catalogue {
     }
 
     static let listener = Section<Settings.Listener>(
-        name: "listener", isArray: true, text: "One address on which mail is received.",
+        name: "listener", isArray: true,
+        text: "An address on which the relay accepts mail over SMTP.",
         keys: listenerKeys(Settings.Listener()) + listenerRules(Settings.Listener()))
 
     private static func listenerKeys(_ initial: Settings.Listener) -> [Key<Settings.Listener>] {
@@ -214,24 +224,26 @@ enum Catalogue {
             Key(
                 "address", .listen, \.address, of: initial, required: true,
                 example: "\"0.0.0.0:25\"", effect: .reload,
-                "Address and port; port 0: any free one."),
+                "The IP address and port. Port 0 selects any free port."),
             Key(
                 "mode", .choice, \.mode, of: initial, effect: .reload,
-                "relay: mail from other servers; submission: mail from users, who must "
-                    + "authenticate unless their IP address is in `allow`."),
+                "\"relay\" is for mail from other servers. \"submission\" is for mail from "
+                    + "users, who must authenticate unless their IP address is in `allow`."),
             Key(
                 "tls", .choice, \.tls, of: initial, effect: .reload,
-                "off: no TLS; starttls: offer STARTTLS; implicit: TLS from the first byte."),
+                "\"off\" disables TLS, \"starttls\" offers STARTTLS, and \"implicit\" uses TLS "
+                    + "from the start of the connection."),
             Key(
                 "certificate", .file, \.certificate, of: initial, effect: .reload,
-                "PEM file with the certificate and its chain; read again when it changes. Empty: "
-                    + "the certificate of [acme] or of another port, or else a self-signed one."),
+                "A PEM file with the certificate and its chain, which is reloaded when it "
+                    + "changes. If empty, the certificate of [acme] or of another port is used, "
+                    + "or else a self-signed certificate."),
             Key(
                 "key", .file, \.key, of: initial, effect: .reload,
                 "PEM file with the certificate's private key."),
             Key(
                 "proxy_protocol", .flag, \.proxyProtocol, of: initial, effect: .reload,
-                "true: each connection must come from proxy_trusted and begin with a PROXY "
+                "If true, each connection must come from proxy_trusted and begin with a PROXY "
                     + "header."),
             Key(
                 "proxy_trusted", .list(of: .range, limit: 1000, name: "list of address ranges"),
@@ -240,29 +252,31 @@ enum Catalogue {
             Key(
                 "xclient_trusted", .list(of: .range, limit: 1000, name: "list of address ranges"),
                 \.xclientTrusted, of: initial, effect: .reload,
-                "Fronts that may name their client and its user with XCLIENT, and so may relay."),
+                "Proxies that may pass on a client's address and user with XCLIENT. Such a proxy "
+                    + "can therefore relay."),
         ]
     }
 
     static let dns = Section<Settings.DNS>(
-        name: "dns", isArray: false, text: "How names are resolved.", keys: dnsKeys(Settings.DNS()))
+        name: "dns", isArray: false, text: "The DNS resolver.", keys: dnsKeys(Settings.DNS()))
 
     private static func dnsKeys(_ initial: Settings.DNS) -> [Key<Settings.DNS>] {
         [
             Key(
                 "servers", .list(of: .dnsServer, limit: 16, name: "list of addresses"), \.servers,
                 of: initial, effect: .reload,
-                "DNS servers; write a port as \"127.0.0.1@5353\". The first server that answers "
-                    + "is used. Empty: use /etc/resolv.conf and follow its changes."),
+                "The DNS servers. Write a port as in \"127.0.0.1@5353\". The first server that "
+                    + "answers is used. If empty, the servers come from /etc/resolv.conf, which "
+                    + "is reloaded when it changes."),
             Key(
                 "dnssec", .flagOrAuto, \.dnssec, of: initial, effect: .reload,
-                "DNSSEC validation, which DANE needs. \"auto\": validate lookups for MX delivery "
-                    + "if the servers pass signatures on. true: other lookups too. Without "
-                    + "signatures, DANE is off and mail flows in both cases."),
+                "DNSSEC validation, which DANE requires. \"auto\" validates the lookups for MX "
+                    + "delivery, and true validates other lookups too. In both cases, if the "
+                    + "DNS servers do not return signatures, mail is delivered without DANE."),
             Key(
                 "trust_anchor", .file, \.trustAnchor, of: initial, effect: .reload,
-                "File with the DNS root zone's keys, as written by unbound-anchor. Empty: the "
-                    + "built-in keys and those of the package dns-root-data."),
+                "A file with the DNS root zone's keys, as written by unbound-anchor. If empty, "
+                    + "the built-in keys and the keys of the package dns-root-data are used."),
             Key(
                 "unsigned_zones",
                 .list(
@@ -276,32 +290,37 @@ enum Catalogue {
     }
 
     static let admin = Section<Settings.Admin>(
-        name: "admin", isArray: false, text: "The HTTP interface for commands, health and metrics.",
+        name: "admin", isArray: false,
+        text: "The admin port, which serves commands, health checks and metrics over HTTP.",
         keys: adminKeys(Settings.Admin()))
 
     private static func adminKeys(_ initial: Settings.Admin) -> [Key<Settings.Admin>] {
         [
             Key(
                 "listen", .listen, \.listen, of: initial,
-                "Address and port. The cluster keeps it only if the address is 0.0.0.0 or [::]."),
+                "The IP address and port. The cluster stores this setting only if the address is "
+                    + "0.0.0.0 or [::]."),
             Key(
                 "token_file", .path, \.tokenFile, of: initial, effect: .reload,
-                "File whose first line is the bearer token that every client must send. Without "
-                    + "it, root and the relay's own account have full access; other accounts may "
-                    + "only send mail and read metrics, and other machines need a key."),
+                "A file whose first line is the bearer token that every client must send. "
+                    + "Without this file, root and the relay's system user have full access, "
+                    + "other local users may only send mail and read metrics, and remote "
+                    + "clients need an API key."),
             Key(
                 "certificate", .path, \.certificate, of: initial, effect: .reload,
-                "PEM file with the certificate for HTTPS. Empty: no TLS on loopback; on other "
-                    + "addresses, the certificate of [acme] or of another port for its names, and "
-                    + "otherwise the node's own."),
+                "A PEM file with the certificate for HTTPS. If empty, a loopback address does "
+                    + "not use TLS. Other addresses then use the certificate of [acme] or of "
+                    + "another port if it matches the requested name, and otherwise the node's "
+                    + "own certificate."),
             Key(
                 "key", .path, \.key, of: initial, effect: .reload,
                 "PEM file with the certificate's private key."),
             Key(
                 "max_idempotency_keys", .integer(1...50_000_000), \.maxIdempotencyKeys, of: initial,
-                "How many Idempotency-Keys of the last day the cluster may hold; see "
+                "The maximum number of idempotency keys from the last 24 hours, for the "
+                    + "operators and for each account; see "
                     + "Docs/Guides/Sending.md#send-over-http. Use the same value on all nodes. "
-                    + "Below feature level 4, a value above 1,000,000 counts as 250,000."),
+                    + "Below feature level 4, a value above 1,000,000 is treated as 250,000."),
         ]
     }
 }

@@ -23,8 +23,9 @@ extension Settings {
 extension Catalogue {
     static let brake = Section<Settings.Brake>(
         name: "brake", isArray: false,
-        text: "When an account is reported or paused for its results; see "
-            + "Docs/Guides/Accounts.md#automatic-pause. The leader's values count.",
+        text: "The thresholds at which Posthouse warns about an account or pauses it; see "
+            + "Docs/Guides/Accounts.md#automatic-pause. An empty string disables a threshold. "
+            + "The leader's values apply.",
         keys: (brakeKeys(Settings.Brake()) + abuseKeys(Settings.Brake())).map(\.ofLeader))
 
     private static func brakeKeys(_ initial: Settings.Brake) -> [Key<Settings.Brake>] {
@@ -32,31 +33,34 @@ extension Catalogue {
             Key(
                 "report_bad_mailboxes", .optional(.share), \.reportBadMailboxes, of: initial,
                 effect: .reload,
-                "Report an account if this share of its recipients does not exist. \"\": never."),
+                "Warns about an account if this percentage of its recipients do not exist."),
             Key(
                 "report_complaints", .optional(.share), \.reportComplaints, of: initial,
                 effect: .reload,
-                "Report an account if this share of its readers complains. \"\": never."),
+                "Warns about an account at this complaint rate."),
             Key(
                 "pause_bad_mailboxes", .optional(.share), \.pauseBadMailboxes, of: initial,
                 example: "\"10%\"", effect: .reload,
-                "Pause an account at this share of bad mailboxes. \"\": never."),
+                "Pauses an account if this percentage of its recipients do not exist."),
             Key(
                 "pause_complaints", .optional(.share), \.pauseComplaints, of: initial,
                 example: "\"0.5%\"", effect: .reload,
-                "Pause an account at this share of complaints. \"\": never."),
+                "Pauses an account at this complaint rate."),
             Key(
                 "min_recipients", .integer(1...100_000_000), \.minRecipients, of: initial,
                 effect: .reload,
-                "A share of bad mailboxes or spam refusals counts from this many recipients on."),
+                "The minimum number of recipients before the thresholds for unknown mailboxes "
+                    + "and spam rejections apply."),
             Key(
                 "min_reportable", .integer(1...100_000_000), \.minReportable, of: initial,
                 effect: .reload,
-                "A share of complaints counts from this many deliveries to `reporting_sites` on."),
+                "The minimum number of deliveries to `reporting_providers` before the thresholds "
+                    + "for complaints apply."),
             Key(
                 "reporting_providers", .list(of: .siteName, limit: 100, name: "list of providers"),
                 \.reportingSites, of: initial, example: "[\"yahoo\", \"outlook\"]", effect: .reload,
-                "The providers that send you complaints. Complaint rates count only mail to them."),
+                "The providers that send you complaints. Complaint rates include only mail to "
+                    + "these providers."),
         ]
     }
 
@@ -65,22 +69,26 @@ extension Catalogue {
             Key(
                 "report_spam_refusals", .optional(.share), \.reportSpamRefusals, of: initial,
                 effect: .reload,
-                "Report an account if this share of its mail is refused as spam. \"\": never."),
+                "Warns about an account if this percentage of its mail is rejected as spam."),
             Key(
                 "pause_spam_refusals", .optional(.share), \.pauseSpamRefusals, of: initial,
                 example: "\"10%\"", effect: .reload,
-                "Pause an account at this share, if other mail passes there. \"\": never."),
+                "Pauses an account if this percentage of its mail is rejected as spam by "
+                    + "providers that accept other mail."),
             Key(
                 "report_key_volume", .optional(.multiple), \.reportKeyVolume, of: initial,
                 effect: .reload,
-                "Report an API key at this multiple of its busiest earlier day. \"\": never."),
+                "Warns if an API key sends this many times as much as on its busiest earlier day."),
             Key(
                 "pause_key_volume", .optional(.multiple), \.pauseKeyVolume, of: initial,
                 example: "\"10x\"", effect: .reload,
-                "Pause the account of an API key at this multiple. \"\": never."),
+                "Pauses the account of an API key that sends this many times as much as on its "
+                    + "busiest earlier day."),
             Key(
                 "min_key_recipients", .integer(1...100_000_000), \.minKeyRecipients, of: initial,
-                effect: .reload, "An API key's volume counts from this many recipients a day on."),
+                effect: .reload,
+                "The minimum number of recipients per day before the volume thresholds apply to "
+                    + "an API key."),
         ]
     }
 }

@@ -3,8 +3,8 @@
 extension Catalogue {
     static let dkim = Section<Settings.DKIM>(
         name: "dkim", isArray: false,
-        text: "Signatures on outgoing mail; see Docs/Guides/DKIM.md. Use the "
-            + "same values on all nodes.",
+        text: "DKIM signing of outgoing mail; see Docs/Guides/DKIM.md. Use the same values on "
+            + "all nodes.",
         keys: dkimKeys(Settings.DKIM()))
 
     private static var keyPattern: Kind<KeyPattern> {
@@ -17,27 +17,30 @@ extension Catalogue {
         [
             Key(
                 "keys", Self.keyPattern, \.keys, of: initial, effect: .reload,
-                "Where the private keys are. New and changed files are found within 5 s."
+                "The location of the private key files. New and changed files are detected "
+                    + "within 5 seconds."
             ).ofMachine,
             Key(
                 "own", .host, \.own, of: initial, effect: .reload,
-                "A domain whose key also signs, whatever the domain in From is. Mail with "
+                "A domain whose key adds a signature regardless of the domain in From. Mail with "
                     + "several authors is never signed."),
             Key(
                 "check_dns", .flag, \.checksDNS, of: initial, effect: .reload,
-                "Sign with a key only once its DNS record fits. Turn this off if the relay's "
-                    + "DNS servers do not show the public records."),
+                "Signs with a key only after a matching DNS record has been found. Disable this "
+                    + "check if the relay's DNS servers do not return the public records."),
             Key(
                 "canonicalization", .choice, \.canonicalization, of: initial, effect: .reload,
-                "For header and body. Relaxed signatures survive changes of whitespace."),
+                "The canonicalization of the header and the body. Relaxed signatures remain "
+                    + "valid if whitespace changes."),
             Key(
                 "oversign", .flag, \.oversign, of: initial, effect: .reload,
-                "Also sign the absence of a further From, Subject and similar fields."),
+                "Makes the signature invalid if somebody adds another From, Subject or similar "
+                    + "field."),
             Key(
                 "expires", .duration(.zero ... .seconds(365 * 86400)), \.expires, of: initial,
                 effect: .reload,
-                "How long after acceptance a signature is valid; \"0s\": forever. Must be longer "
-                    + "than delivery.expire."),
+                "How long a signature remains valid after the message was accepted. \"0s\" means "
+                    + "forever. The time must be longer than delivery.expire."),
         ]
     }
 }

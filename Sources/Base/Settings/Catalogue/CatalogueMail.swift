@@ -4,7 +4,8 @@ import Primitives
 
 extension Catalogue {
     static let relay = Section<Settings.Relay>(
-        name: "relay", isArray: false, text: "Who may send what through this relay.",
+        name: "relay", isArray: false,
+        text: "Which clients may send mail through this relay, and the limits that apply to them.",
         keys: relayRules(Settings.Relay()) + signIn(Settings.Relay())
             + relayLimits(Settings.Relay()))
 
@@ -12,8 +13,9 @@ extension Catalogue {
         [
             Key(
                 "allow", .allowedNetworks, \.allowed, of: initial, effect: .reload,
-                "Clients that may relay to anywhere without AUTH, on submission listeners too. "
-                    + "The entry \"host\" means this machine, or the host of this container."
+                "Clients that may send to any recipient without authenticating, even on "
+                    + "submission listeners. The entry \"host\" means this machine, or the host "
+                    + "of this container."
             ).adding(to: \.allowed),
             Key(
                 "domains",
@@ -33,25 +35,28 @@ extension Catalogue {
             ).adding(to: \.remove),
             Key(
                 "hide_client", .flag, \.hidesClient, of: initial, effect: .reload,
-                "true: the Received field that is added names neither the address nor the EHLO "
-                    + "name of a client that may relay. The log still does."),
+                "If true, the added Received field omits the IP address and EHLO name of a "
+                    + "client that may relay. The log still records both."),
             Key(
                 "default_domain", .host, \.defaultDomain, of: initial, example: "\"example.com\"",
                 effect: .reload,
-                "Domain added to unqualified addresses (root, cron@localhost) from clients that "
-                    + "may relay; empty: node.hostname. If this domain is node.hostname and no "
-                    + "route matches it, mail to such addresses goes to delivery.postmaster."),
+                "The domain that is added to unqualified addresses, such as root or "
+                    + "cron@localhost, from clients that may relay. If empty, node.hostname is "
+                    + "used. If the domain is node.hostname and no route matches it, mail to "
+                    + "such addresses goes to delivery.postmaster."),
             Key(
                 "recipient_delimiter",
                 .text(
                     "characters", like: "\"+\"", rule: "made of + - = _ . ~",
                     { $0.utf8.allSatisfy("+-=_.~".utf8.contains) ? $0 : nil }, print: { $0 }),
                 \.recipientDelimiter, of: initial, effect: .reload,
-                "Each of these characters begins a tag: mail for ann+news finds the alias and the "
-                    + "Maildir of ann. Empty: addresses have no tags."),
+                "The characters that separate a user name from an address extension. With \"+\", "
+                    + "mail for ann+news uses the alias and the Maildir of ann. If empty, "
+                    + "addresses have no extensions."),
             Key(
                 "drop_folder", .path, \.dropFolder, of: initial, effect: .reload,
-                "Folder from which this node takes the mail that sendmail leaves; empty: none."),
+                "The directory from which this node picks up mail submitted with sendmail. An "
+                    + "empty value disables the pickup."),
         ]
     }
 
@@ -59,31 +64,35 @@ extension Catalogue {
         [
             Key(
                 "users", .file, \.users, of: initial, effect: .reload,
-                "File of users for AUTH (posthouse user add); see "
+                "The file of SMTP AUTH users that posthouse user add maintains; see "
                     + "Docs/Guides/Listeners.md#smtp-auth."),
             Key(
                 "auth", .optional(.dovecot), \.dovecot, of: initial,
                 example: "\"dovecot:/run/dovecot/auth-client\"", effect: .reload,
-                "Dovecot checks AUTH, instead of a file of users. With neither: no AUTH."),
+                "A Dovecot server that verifies SMTP AUTH, instead of a users file. Without "
+                    + "Dovecot or any users, AUTH is not offered."),
             Key(
                 "auth_proxy_checks_passwords", .flag, \.authProxyChecksPasswords, of: initial,
                 effect: .reload,
-                "Admits the users whom Dovecot marks with "
-                    + "`proxy`. Set it only if no passdb of "
-                    + "that Dovecot has `nopassword`; otherwise any password would do."),
+                "Accepts users that Dovecot marks with `proxy`. Enable this only if none of "
+                    + "Dovecot's passdbs uses `nopassword`, because any password would "
+                    + "otherwise be accepted."),
             Key(
                 "auth_accept_any", .flag, \.authAcceptsAny, of: initial, effect: .reload,
-                "For applications that insist on a login. true: listeners without TLS offer AUTH "
-                    + "to the clients that may relay anyway. An unknown name passes with any "
-                    + "password, and is ignored. It has no effect with Dovecot."),
+                "Supports applications that insist on authenticating. If true, listeners without "
+                    + "TLS offer AUTH to clients that may already relay. An unknown user name "
+                    + "is accepted with any password, and is then ignored. This setting has no "
+                    + "effect with Dovecot."),
             Key(
                 "client_ca", .file, \.clientCA, of: initial, effect: .reload,
-                "PEM file with the CA whose client certificates may relay."),
+                "A PEM file with a CA certificate. Clients with a certificate from this CA may "
+                    + "relay."),
             Key(
                 "client_names",
                 .list(of: .domainPattern(allowAll: false), limit: listLimit, name: "list of names"),
                 \.clientNames, of: initial, effect: .reload,
-                "Only certificates for these names may relay; empty: all of that CA."
+                "Restricts relaying to client certificates with these names. If empty, all "
+                    + "certificates from client_ca are accepted."
             ).adding(to: \.clientNames),
         ]
     }
@@ -100,8 +109,9 @@ extension Catalogue {
             Key(
                 "max_messages_per_user_per_hour", .optional(.integer(1...10_000_000)),
                 \.maxMessagesPerUserPerHour, of: initial, example: "1000", effect: .reload,
-                "Maximum messages per authenticated user per hour, over all nodes; more are "
-                    + "refused with 450. Empty: 1000, but none if the user's account has a rate."),
+                "The maximum number of messages per authenticated user per hour, across all "
+                    + "nodes. Further messages are rejected with 450. If empty, the limit is "
+                    + "1000, unless the user's account has its own rate limit."),
             Key(
                 "max_sessions", .integer(1...1_000_000), \.maxSessions, of: initial,
                 effect: .reload,
@@ -121,9 +131,9 @@ extension Catalogue {
             Key(
                 "session_timeout", .duration(.seconds(1)...(.seconds(7 * 86_400))),
                 \.sessionTimeout, of: initial, effect: .reload,
-                "Maximum duration of an SMTP session. A transaction in progress may finish. It "
-                    + "has its own limit of one hour, extended while its content arrives at an "
-                    + "average of at least 1 kB/s."),
+                "The maximum duration of an SMTP session. A transaction in progress may finish. "
+                    + "A transaction has its own limit of one hour, which is extended while "
+                    + "content arrives at an average of at least 1 kB/s."),
             Key(
                 "max_errors", .integer(1...10_000), \.maxErrors, of: initial, effect: .reload,
                 "Number of refused commands after which the relay closes the session with 421."),
@@ -138,13 +148,14 @@ extension Catalogue {
             Key(
                 "max_queued_messages", .optional(.integer(1...100_000_000)), \.maxQueuedMessages,
                 of: initial, example: "1000000", effect: .reload,
-                "Maximum messages in the queue. From 91 % of the limit, the largest senders are "
-                    + "refused with 452. Empty: as many as fit into the smallest node's memory."),
+                "The maximum number of queued messages. From 91 % of the limit, mail from the "
+                    + "largest senders is rejected with 452. If empty, the limit is derived "
+                    + "from the memory of the smallest node."),
             Key(
                 "max_queued_bytes", .size(1_000_000...1_000_000_000_000_000), \.maxQueuedBytes,
                 of: initial, effect: .reload,
-                "Maximum size of the queue, counting one compressed copy of each message. "
-                    + "Enforced like max_queued_messages."),
+                "The maximum size of the queue, counting one compressed copy of each message. "
+                    + "This limit is enforced like max_queued_messages."),
         ]
     }
 
@@ -156,42 +167,46 @@ extension Catalogue {
         [
             Key(
                 "enabled", .flag, \.enabled, of: initial,
-                "false: this node accepts and stores mail but does not deliver it."
+                "If false, this node accepts and stores mail, but does not deliver any."
             ).ofMachine,
             Key(
                 "needs_pool", .flag, \.needsPool, of: initial, effect: .reload,
-                "true: mail without a route waits until there is a [[pool]]. For machines whose "
-                    + "own addresses change, and so have no reverse name and no SPF."),
+                "If true, mail without a route waits until a [[pool]] is configured. Use this on "
+                    + "machines whose IP addresses change, and therefore have no reverse DNS "
+                    + "name or SPF record."),
             Key(
                 "chunking", .flag, \.chunking, of: initial, effect: .reload,
-                "true: send a small message together with its envelope (BDAT) where a host offers "
-                    + "that. false: always use DATA, which more hosts get right."),
+                "If true, a small message is sent together with its envelope to hosts that "
+                    + "support BDAT. If false, Posthouse always uses DATA, which more hosts "
+                    + "implement correctly."),
             Key(
                 "tls",
                 .choice.advising("choose \"policy\" or \"may\"; [[tls_override]] can demand more"),
                 \.tls, of: initial, effect: .reload,
-                "TLS for mail without a route. \"policy\": as the recipient's domain asks by DANE "
-                    + "or MTA-STS, else like \"may\": TLS if it works, with any certificate."),
+                "The TLS mode for mail without a route. \"may\" uses TLS if possible, and "
+                    + "accepts any certificate. \"policy\" follows the DANE or MTA-STS policy "
+                    + "of the recipient's domain, and acts like \"may\" if there is none."),
             Key(
                 "helo", .host, \.helo, of: initial, effect: .reload,
-                "Host name sent in EHLO; empty: node.hostname. It should match the reverse DNS "
-                    + "name of the source address."
+                "The host name to send in EHLO, which should match the reverse DNS name of the "
+                    + "source address. If empty, node.hostname is used."
             ).ofMachine,
             Key(
                 "source", .list(of: .address, limit: 64, name: "list of addresses"), \.source,
                 of: initial, effect: .reload,
-                "Local addresses to send from; empty: the system chooses."
+                "The local IP addresses to send from. If empty, the operating system chooses the "
+                    + "address."
             ).ofMachine,
             Key(
                 "public_address", .list(of: .address, limit: 64, name: "list of addresses"),
                 \.publicAddresses, of: initial, example: "[\"203.0.113.25\"]", effect: .reload,
-                "Behind NAT: the addresses that receivers see this node's mail come from. The "
-                    + "DNS plan uses them. Empty: the node's own public addresses."
+                "The public IP addresses of a node behind NAT, for use in the DNS plan. If "
+                    + "empty, the node's own public addresses are used."
             ).ofMachine,
             Key(
                 "source_pool", .optional(.paceName()), \.sourcePool, of: initial, effect: .reload,
-                "The [[pool]] to which this node adds the addresses of `source`. The other nodes "
-                    + "need not list them."
+                "The [[pool]] to which this node adds the addresses in `source`. Other nodes do "
+                    + "not need to list these addresses."
             ).ofMachine,
             Key(
                 "ipv6", .flag, \.ipv6, of: initial, effect: .reload,
@@ -199,12 +214,13 @@ extension Catalogue {
             Key(
                 "postmaster", .mailbox, \.postmaster, of: initial,
                 example: "\"postmaster@example.com\"", effect: .reload,
-                "Address that receives mail for the relay's postmaster, and bounces that cannot "
-                    + "be returned. Somebody should read it. Empty: postmaster at node.hostname. "
-                    + "Mail that cannot be routed to it stays in the queue."),
+                "The address that receives mail for the relay's postmaster, and bounces that "
+                    + "cannot be delivered to the sender. Somebody should read this mail. If "
+                    + "empty, the address is postmaster at node.hostname. Mail that cannot be "
+                    + "routed to this address stays in the queue."),
             Key(
                 "port", .integer(1...65_535), \.port, of: initial, effect: .reload,
-                "The port of MX hosts; anything but 25 is for tests."),
+                "The port on which MX hosts are contacted. Change it only for tests."),
         ]
     }
 
@@ -217,8 +233,8 @@ extension Catalogue {
                     of: .duration(.milliseconds(100)...days(7)), limit: 100,
                     name: "list of durations, 100ms … 7d"),
                 \.retry, of: initial, effect: .reload,
-                "Intervals between delivery attempts. The last one repeats. Each varies by ± 10 "
-                    + "%."
+                "The intervals between delivery attempts. The last interval repeats, and each "
+                    + "interval varies by up to 10 %."
             ).ofLeader,
             Key(
                 "expire", .duration(.seconds(1)...days(60)), \.expire, of: initial, effect: .reload,
@@ -227,19 +243,20 @@ extension Catalogue {
             Key(
                 "delay_notice", .duration(.zero...days(60)), \.delayNotice, of: initial,
                 effect: .reload,
-                "After this time the sender is told of the delay, once; 0s: never."
+                "The sender receives one delay notification after this time. 0s disables the "
+                    + "notification."
             ).ofLeader,
             Key(
                 "connections_per_destination", .integerOrAuto(1...10_000),
                 \.statedConnections, of: initial, effect: .reload,
-                "Maximum concurrent connections to one provider, across "
-                    + "all nodes, unless its [[site]] "
-                    + "says otherwise. \"auto\": 20; large providers start lower and may reach 100."
+                "The maximum number of concurrent connections to one provider, across all nodes, "
+                    + "unless a [[provider]] table overrides it. \"auto\" means 20, but large "
+                    + "providers start lower and may reach 100."
             ).ofLeader,
             Key(
                 "cells", .integer(1...100), \.cells, of: initial, effect: .reload,
-                "Number of clusters that send from the same addresses. This one keeps an equal "
-                    + "part of each provider's connections and rate."
+                "The number of clusters that send from the same IP addresses. Each cluster uses "
+                    + "an equal share of each provider's connection and rate limits."
             ).ofLeader,
             Key(
                 "connections", .integer(1...100_000), \.connections, of: initial, effect: .reload,
@@ -257,8 +274,8 @@ extension Catalogue {
             Key(
                 "report_from", .mailbox, \.reportFrom, of: initial,
                 example: "\"MAILER-DAEMON@example.com\"", effect: .reload,
-                "The address in the From field of delivery reports. Empty: MAILER-DAEMON at "
-                    + "node.hostname, or at relay.default_domain if that name is localhost."),
+                "The From address of delivery reports. If empty, the address is MAILER-DAEMON at "
+                    + "node.hostname, or at relay.default_domain if the host name is localhost."),
             Key(
                 "report_message", .size(0...4_000_000), \.reportMessageBytes, of: initial,
                 effect: .reload,

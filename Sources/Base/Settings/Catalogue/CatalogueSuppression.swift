@@ -14,8 +14,8 @@ extension Settings {
 extension Catalogue {
     static let suppression = Section<Settings.Suppression>(
         name: "suppression", isArray: false,
-        text: "Addresses that get no mail; see Docs/Guides/Suppression.md. The "
-            + "leader's values count.",
+        text: "The list of addresses to which no mail is sent; see Docs/Guides/Suppression.md. "
+            + "The leader's values apply.",
         keys: suppressionKeys(Settings.Suppression()).map(\.ofLeader))
 
     private static func suppressionKeys(
@@ -24,18 +24,20 @@ extension Catalogue {
         [
             Key(
                 "enabled", .flag, \.enabled, of: initial, effect: .reload,
-                "Refuse recipients that are on the suppression list."),
+                "Rejects recipients that are on the suppression list."),
             Key(
                 "automatic", .flag, \.automatic, of: initial, effect: .reload,
-                "Add an address when it has been refused twice as unknown or closed."),
+                "Adds an address to the list after it has been rejected twice as unknown or "
+                    + "closed."),
             Key(
                 "interval", .duration(.seconds(1) ... .seconds(30 * 86_400)), \.interval,
-                of: initial, effect: .reload, "The least time between those two refusals."),
+                of: initial, effect: .reload,
+                "The minimum time between the two rejections that add an address."),
             Key(
                 "expire_after", .duration(.zero ... .seconds(3650 * 86_400)), \.expireAfter,
                 of: initial, effect: .reload,
-                "Entries that refusals add from now on end after this time. 0s: only those for "
-                    + "closed mailboxes and domains without mail end."),
+                "How long new automatic entries stay on the list. With 0s, entries expire only "
+                    + "for closed mailboxes and for domains that do not accept mail."),
         ]
     }
 }

@@ -60,33 +60,35 @@ extension Catalogue {
     static let domainTablesKey = Key<Settings.Relay>(
         "domain_tables", .tableNames, \.domainTables, of: Settings.Relay(),
         example: "[\"domains\"]", effect: .reload,
-        "Lookup tables whose keys are further domains; see Docs/Guides/Rules.md#lookup-tables."
+        "Lookup tables whose keys are added to `domains`; see Docs/Guides/Rules.md#lookup-tables."
     ).adding(to: \.domainTables)
 
     static let recipientTablesKey = Key<Settings.Relay>(
         "recipient_tables", .tableNames, \.recipientTables, of: Settings.Relay(),
         example: "[\"users\"]", effect: .reload,
-        "Lookup tables of the addresses in all these domains. Incoming mail for any other address "
-            + "is refused, unless it has an alias or its route has verify = \"rcpt\"."
+        "Lookup tables that list the valid addresses in all relay domains. Incoming mail for any "
+            + "other address is rejected, unless the address has an alias or its route has "
+            + "verify = \"rcpt\"."
     ).adding(to: \.recipientTables)
 
     /// The cluster does not store this section, or a request could read any file of a node.
     static let watchedTable = Section<Settings.WatchedTable>(
         name: "table", isArray: true,
         text: "Loads a lookup table from a file whenever the file changes; see "
-            + "Docs/Guides/Rules.md#lookup-tables. A table that posthouse table load fills needs "
-            + "no such entry.",
+            + "Docs/Guides/Rules.md#lookup-tables. A table that you load with posthouse table "
+            + "load does not need this entry.",
         keys: [
             Key(
                 "name", Kind<String>.paceName(), \Settings.WatchedTable.name,
                 of: Settings.WatchedTable(), required: true, example: "\"lists\"",
-                effect: .reload, "The name by which other settings use the table."
+                effect: .reload, "The name by which other settings refer to the table."
             ).ofMachine,
             Key(
                 "file", Kind<String>.watchedFile, \Settings.WatchedTable.file,
                 of: Settings.WatchedTable(), required: true,
                 example: "\"/var/lib/mailman3/data/postfix_lmtp\"", effect: .reload,
-                "A text file in Postfix's form. A node that has the file loads it for all nodes."
+                "A text file in Postfix's table format. A node that has the file loads it for "
+                    + "all nodes."
             ).ofMachine,
         ], synonyms: ["path": "file"], owner: .machine)
 }

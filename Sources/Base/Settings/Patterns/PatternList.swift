@@ -171,7 +171,7 @@ extension Key {
         let kind = Kind<String>.file
         (file.name, file.kind, file.content) = ("\(name)_file", kind.name, kind.content)
         (file.preset, file.example) = ("\"\"", nil)
-        file.text = "File with more entries for `\(name)`, one on each line."
+        file.text = "A file with additional entries for `\(name)`, one per line."
         file.print = { kind.print($0[keyPath: path].file) }
         file.read = { node, table throws(ValueFault) in
             table[keyPath: path].file = try kind.parse(node)

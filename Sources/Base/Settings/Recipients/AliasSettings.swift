@@ -36,9 +36,10 @@ extension Settings {
 extension Catalogue {
     static let alias = Section<Settings.Alias>(
         name: "alias", isArray: true,
-        text: "Sends a recipient's mail to other addresses, by whichever way it comes; see "
-            + "Docs/Guides/Rules.md#aliases-and-forwarding. It changes only the envelope, and "
-            + "never permits relaying. The first match wins, and its targets are looked up again.",
+        text: "Redirects a recipient's mail to other addresses, regardless of the submission "
+            + "method; see Docs/Guides/Rules.md#aliases-and-forwarding. An alias changes only "
+            + "the envelope, and never permits relaying. The first matching alias applies, and "
+            + "its targets are expanded recursively.",
         keys: aliasKeys(Settings.Alias()),
         synonyms: ["from": "match", "recipient": "match", "target": "to", "drop": "discard"])
 
@@ -51,39 +52,43 @@ extension Catalogue {
                     of: .pattern(like: example), limit: listLimit,
                     name: "address pattern, or a list of them"),
                 \.match, of: initial, example: example, effect: .reload,
-                "The recipients; see Docs/Reference/SMTPIn.md#patterns. \"*@*\" catches all mail."
+                "The recipients to redirect; see Docs/Reference/SMTPIn.md#patterns. \"*@*\" "
+                    + "matches all recipients."
             ).shown(as: example),
             Key(
                 "to", .targets(limit: PatternLimit.entries), \.to, of: initial,
                 example: "[\"ann@example.com\"]", effect: .reload,
-                "Who gets the mail instead. \"*\" keeps that half of the address, and $1 is the "
-                    + "first group of a regular expression."
+                "The target addresses. \"*\" stands for the original local part or domain, and "
+                    + "$1 for the first group of a regular expression."
             ).shown(as: "[\"ann@example.com\"]"),
             Key(
                 "discard", .flag, \.discards, of: initial, effect: .reload,
-                "Instead of `to`: the mail is accepted, and nobody gets it."),
+                "Accepts the mail and discards it. Use this key instead of `to`."),
             Key(
                 "file", .file, \.file, of: initial, example: "\"/etc/aliases\"", effect: .reload,
-                "Instead of `match` and `to`: a file in the form of /etc/aliases."),
+                "A file in the format of /etc/aliases, instead of `match` and `to`."),
             Key<Settings.Alias>.table(
                 "table", \Settings.Alias.table, of: initial,
-                "Instead of `match` and `to`: a lookup table in the form of Postfix's virtual."),
+                "A lookup table in the format of Postfix's virtual table, instead of `match` and "
+                    + "`to`."),
             Key(
                 "domains", .list(of: .host, limit: 100, name: "list of domains"), \.domains,
                 of: initial, effect: .reload,
-                "Where the file's names without a domain apply; empty: at node.hostname and "
-                    + "relay.default_domain."),
+                "The domains in which the file's unqualified names apply. If empty, they apply "
+                    + "in node.hostname and relay.default_domain."),
             Key(
                 "keep_tag", .flag, \.keepsTag, of: initial, effect: .reload,
-                "Mail for info+news goes to ann+news, if the alias leads from info to ann."),
+                "Preserves the address extension. If info is an alias for ann, mail for "
+                    + "info+news goes to ann+news."),
             Key(
                 "allow_outside", .flag, \.allowsOutside, of: initial, effect: .reload,
-                "Forwards mail of clients that may not relay to domains that neither "
-                    + "relay.domains nor a route names. Otherwise such mail is refused."),
+                "Allows incoming mail to be forwarded to domains that are listed neither in "
+                    + "relay.domains nor in a route. Otherwise, such mail is rejected unless "
+                    + "the client may relay."),
             Key(
                 "rewrite_from", .flag, \.rewritesFrom, of: initial, effect: .reload,
-                "Replaces the From field for outside targets, if a filter reports that the "
-                    + "message has passed DMARC, and forwarding would make it fail."),
+                "Replaces the From field for external targets if a filter reports that the "
+                    + "message has passed DMARC, and forwarding would make DMARC fail."),
         ]
     }
 
@@ -98,13 +103,15 @@ extension Catalogue {
         let bcc = Key(
             "bcc", .targets(limit: Settings.Copy.addressesMax), \.bcc, of: initial, required: true,
             example: "[\"archive@example.com\"]", effect: .reload,
-            "Who gets the copy, once for each message. If that fails, the sender is not told.")
+            "The address that receives one copy of each message. The sender is not notified if "
+                + "the copy cannot be delivered.")
         let example = "\"*@example.com\""
         let from = Key.patterns(
             "from", \Settings.Copy.from, of: initial, example: example,
-            "Senders, after [[rewrite]].")
+            "Matches the sender after [[rewrite]] has been applied.")
         let to = Key.patterns(
-            "to", \Settings.Copy.to, of: initial, example: example, "Recipients, before [[alias]].")
+            "to", \Settings.Copy.to, of: initial, example: example,
+            "Matches the recipient before [[alias]] is applied.")
         return [bcc] + from + to
     }
 }

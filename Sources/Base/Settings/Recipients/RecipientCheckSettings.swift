@@ -21,12 +21,12 @@ extension Catalogue {
         Key(
             "verify_via", .optional(.via), \.verifyVia, of: Settings.Route(),
             example: "\"smtp://10.1.1.1:2525\"", effect: .reload,
-            "The host that is asked whether a recipient exists; empty: the host in via. The "
-                + "route's keys for TLS and AUTH apply to this host too."),
+            "The host that verifies whether a recipient exists. If empty, the host in `via` is "
+                + "used. The route's TLS and AUTH settings apply to this host too."),
         Key(
             "unverified", .choice, \.unverified, of: Settings.Route(), effect: .reload,
-            "What happens to a recipient that the cluster does not know, while the next host is "
-                + "slow or down. defer: the client gets 450; accept: the mail is queued, and may "
+            "How to handle a recipient that has not been verified while the next hop is slow or "
+                + "down. \"defer\" replies with 450. \"accept\" queues the mail, which may "
                 + "bounce later."),
     ]
 }

@@ -43,10 +43,10 @@ extension Settings {
 extension Catalogue {
     static let rewrite = Section<Settings.Rewrite>(
         name: "rewrite", isArray: true,
-        text: "Rewrites internal addresses to public ones that can receive replies, or gives all "
-            + "mail one sender. Applies only to mail from clients that may relay. It changes the "
-            + "envelope sender and addresses in the header, but not the envelope recipients. The "
-            + "first match wins.",
+        text: "Rewrites internal addresses to public addresses that can receive replies, or "
+            + "gives all mail the same sender. Rewriting applies only to mail from clients that "
+            + "may relay. It changes the envelope sender and the addresses in the header, but "
+            + "not the envelope recipients. The first matching rule applies.",
         keys: rewriteKeys(Settings.Rewrite()), synonyms: ["match": "from"])
 
     private static func rewriteKeys(_ initial: Settings.Rewrite) -> [Key<Settings.Rewrite>] {
@@ -54,29 +54,31 @@ extension Catalogue {
             Key(
                 "from", .rewritten, \.from, of: initial, required: true,
                 example: "\"*@*.corp.internal\"", effect: .reload,
-                "The addresses to rewrite; see Docs/Reference/SMTPIn.md#patterns. \"*@*\" is every "
-                    + "sender but the null sender."),
+                "The addresses to rewrite; see Docs/Reference/SMTPIn.md#patterns. \"*@*\" "
+                    + "matches every sender except the null sender."),
             Key(
                 "to", .replacement, \.to, of: initial, required: true,
                 example: "\"*@example.com\"", effect: .reload,
-                "The new address; \"*\" keeps the local part. Bounces also go to this address, so "
-                    + "somebody must read its mail."),
+                "The new address, in which \"*\" stands for the original local part. Bounces "
+                    + "also go to this address, so somebody must read its mail."),
             Key(
                 "parts",
                 .list(
                     of: .choice, limit: Settings.Rewrite.Part.allCases.count,
                     name: "list of \"envelope\", \"from\", \"replies\", \"recipients\""),
                 \.statedParts, of: initial, effect: .reload,
-                "What it changes: the envelope sender; From and Sender; Reply-To and the like; To "
-                    + "and Cc. Empty: all, but for \"*@*\" the first two."),
+                "The parts to rewrite: the envelope sender; From and Sender; Reply-To and "
+                    + "similar fields; To and Cc. If empty, all parts are rewritten, except "
+                    + "that \"*@*\" rewrites only the first two."),
             Key(
                 "clients", .list(of: .range, limit: listLimit, name: "list of address ranges"),
                 \.clients, of: initial, effect: .reload,
-                "Only for mail of these clients; sendmail has 127.0.0.1. Empty: all."),
+                "Restricts the rule to these clients. The address of sendmail is 127.0.0.1. An "
+                    + "empty list matches all clients."),
             Key(
                 "reply_to", .flagOrAuto, \.statedReplyTo, of: initial, effect: .reload,
-                "Puts the old From into Reply-To, unless the message has one. \"auto\": only for "
-                    + "\"*@*\"."),
+                "Copies the original From address to Reply-To, unless the message already has "
+                    + "that field. \"auto\" does so only for \"*@*\"."),
         ]
     }
 }

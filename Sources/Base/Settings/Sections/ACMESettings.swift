@@ -63,8 +63,8 @@ extension Settings {
 extension Catalogue {
     static let acme = Section<Settings.ACME>(
         name: "acme", isArray: false,
-        text: "A certificate that the cluster obtains and renews by itself, for all ports and "
-            + "nodes; see Docs/Guides/Listeners.md#certificates.",
+        text: "A certificate for all ports and nodes, which the cluster obtains and renews "
+            + "automatically; see Docs/Guides/Listeners.md#certificates.",
         keys: acmeKeys(Settings.ACME()),
         synonyms: ["domains": "names", "server": "directory", "agree_tos": "agree"])
 
@@ -81,31 +81,33 @@ extension Catalogue {
             Key(
                 "names", .list(of: name, limit: Settings.ACME.namesMax, name: "list of host names"),
                 \.names, of: initial, example: "[\"mail.example.com\"]", effect: .reload,
-                "The names in the certificate. Port 80 of each name must lead to `listen` on any "
-                    + "node. Empty: off."
+                "The host names in the certificate. Connections to port 80 of each name must "
+                    + "reach `listen` on one of the nodes. An empty list disables ACME."
             ).ofLeader,
             Key(
                 "agree", .flag, \.agree, of: initial, effect: .reload,
-                "true: you agree to the CA's terms of service. No CA is contacted before that."
+                "Set this to true to agree to the CA's terms of service. Until then, the CA is "
+                    + "not contacted."
             ).ofLeader,
             Key(
                 "admin", .flag, \.admin, of: initial, effect: .reload,
-                "true: the admin port presents this certificate also for a name that the node's "
-                    + "own certificate has, such as `node.hostname`. Clients that use such a name "
-                    + "and trust only the cluster's CA then fail."),
+                "If true, the admin port presents the ACME certificate even for names that are "
+                    + "in the node's own certificate, such as `node.hostname`. Clients that use "
+                    + "such a name and trust only the cluster's CA can then no longer connect."),
             Key(
                 "directory", Self.directoryURL, \.directory, of: initial, effect: .reload,
                 "The CA's ACME directory. The default is Let's Encrypt."
             ).ofLeader,
             Key(
                 "ca", .file, \.ca, of: initial, effect: .reload,
-                "PEM file with the authority of the directory's HTTPS certificate, for a private "
-                    + "CA. Empty: the system's authorities."
+                "For a private CA, a PEM file with the CA certificate that verifies the "
+                    + "directory's HTTPS server. If empty, the system's CAs are used."
             ).ofLeader,
             Key(
                 "listen", .listen, \.listen, of: initial, effect: .reload,
-                "Where the node answers the CA's HTTP-01 requests. 0.0.0.0 includes IPv6. The "
-                    + "cluster keeps it only if the address is 0.0.0.0, [::] or 127.0.0.1."),
+                "The address on which the node answers HTTP-01 challenges. 0.0.0.0 includes "
+                    + "IPv6. The cluster stores this setting only if the address is 0.0.0.0, "
+                    + "[::] or 127.0.0.1."),
         ]
     }
 }

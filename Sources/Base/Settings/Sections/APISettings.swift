@@ -35,7 +35,7 @@ extension Settings {
 extension Catalogue {
     static let api = Section<Settings.API>(
         name: "api", isArray: false,
-        text: "The port for applications, which may face the Internet; see "
+        text: "The API port for applications, which may be exposed to the Internet; see "
             + "Docs/Guides/Accounts.md#open-the-api-port.",
         keys: apiKeys(Settings.API()))
 
@@ -53,46 +53,51 @@ extension Catalogue {
         [
             Key(
                 "listen", .optional(.listen), \.listen, of: initial, effect: .reload,
-                "Address and port. Empty: closed. The cluster keeps it only if the address is "
-                    + "0.0.0.0 or [::]."),
+                "The IP address and port. If empty, the port is closed. The cluster stores this "
+                    + "setting only if the address is 0.0.0.0 or [::]."),
             Key(
                 "url", .optional(Self.baseURL), \.url, of: initial, effect: .reload,
-                "The port as applications reach it."),
+                "The URL at which applications reach this port."),
             Key(
                 "console", .flag, \.console, of: initial, effect: .reload,
-                "false: this port does not serve the browser console. Its API stays the same."),
+                "If false, this port serves the API but not the web console."),
             Key(
                 "tls", .flagOrAuto, \.tls, of: initial, effect: .reload,
-                "\"auto\": HTTPS if `certificate` is set, or if `listen` is not on loopback and "
-                    + "proxy_trusted is empty. Set it to true behind a load balancer that passes "
-                    + "TLS through."),
+                "Whether the port uses HTTPS. \"auto\" uses HTTPS if `certificate` is set, or if "
+                    + "`listen` is not a loopback address and proxy_trusted is empty. Use true "
+                    + "behind a load balancer that passes TLS through."),
             Key(
                 "certificate", .file, \.certificate, of: initial, effect: .reload,
-                "PEM file with the certificate and its chain; read again when it changes. Empty: "
-                    + "the certificate of [acme] or of another port, or else a self-signed one."),
+                "A PEM file with the certificate and its chain, which is reloaded when it "
+                    + "changes. If empty, the certificate of [acme] or of another port is used, "
+                    + "or else a self-signed certificate."),
             Key(
                 "key", .file, \.key, of: initial, effect: .reload,
                 "PEM file with the certificate's private key."),
             Key(
                 "proxy_protocol", .flag, \.proxyProtocol, of: initial, effect: .reload,
-                "true: each connection must come from proxy_trusted and begin with a PROXY "
+                "If true, each connection must come from proxy_trusted and begin with a PROXY "
                     + "header."),
             Key(
                 "proxy_trusted", .list(of: .range, limit: 1000, name: "list of address ranges"),
                 \.proxyTrusted, of: initial, effect: .reload,
-                "Load balancers that may name the client: by the PROXY protocol, or else in "
-                    + "X-Forwarded-For. Without TLS, no other machine may connect."),
+                "Load balancers that may pass on the client's address, with the PROXY protocol "
+                    + "or else in X-Forwarded-For. Without TLS, no other machine may connect."),
             Key(
                 "max_connections", .integer(8...100_000), \.maxConnections, of: initial,
-                effect: .reload, "Connections at once. A further one replaces an idle one."),
+                effect: .reload,
+                "The maximum number of concurrent connections. At the limit, a new connection "
+                    + "replaces an idle connection."),
             Key(
                 "max_connections_per_client", .integer(1...100_000), \.maxConnectionsPerClient,
-                of: initial, effect: .reload, "The same for one IPv4 address or one IPv6 /64."),
+                of: initial, effect: .reload,
+                "The maximum number of concurrent connections from one IPv4 address or one IPv6 "
+                    + "/64 network."),
             Key(
                 "client_timeout", .duration(.seconds(1) ... .seconds(120)), \.clientTimeout,
                 of: initial, effect: .reload,
-                "Time for a new connection's first request header, and how far a body may fall "
-                    + "behind 1 KiB a second."),
+                "How long a new connection may take to send its first request header. A request "
+                    + "body may also fall this far behind a rate of 1 KiB per second."),
         ]
     }
 }

@@ -52,8 +52,9 @@ extension Settings {
 extension Catalogue {
     static let account = Section<Settings.Account>(
         name: "account", isArray: true,
-        text: "Clients that send as one customer or application. The first match wins. An account "
-            + "does not permit relaying: that takes relay.allow or a sign-in.",
+        text: "A static account groups the clients that send as one customer or application. The "
+            + "first matching account applies. An account does not permit relaying, so its "
+            + "clients must also be in relay.allow or authenticate.",
         keys: accountKeys(Settings.Account()) + keepingKeys(Settings.Account()),
         synonyms: ["domains": "from", "senders": "from", "allow": "networks"])
 
@@ -61,58 +62,71 @@ extension Catalogue {
         [
             Key(
                 "name", .paceName(), \.name, of: initial, required: true, example: "\"shop-a\"",
-                effect: .reload, "Its name in commands and logs."),
+                effect: .reload, "The account's name in commands and logs."),
             Key(
                 "users",
                 .list(of: .plain("user", like: "\"jo\""), limit: listLimit, name: "list of users"),
-                \.users, of: initial, effect: .reload, "Clients that sign in as one of these."),
+                \.users, of: initial, effect: .reload,
+                "Matches clients that authenticate as one of these users."),
             Key(
                 "networks", .list(of: .range, limit: listLimit, name: "list of address ranges"),
-                \.networks, of: initial, effect: .reload, "Clients with one of these addresses."),
+                \.networks, of: initial, effect: .reload,
+                "Matches clients in one of these networks."),
             Key(
                 "local_users",
                 .list(
                     of: .plain("user", like: "\"www-data\""), limit: listLimit,
                     name: "list of users"),
                 \.localUsers, of: initial, effect: .reload,
-                "Users of this machine, when they run sendmail or use HTTP without a token."),
+                "Matches these local users when they run sendmail or use HTTP without a token."),
             Key(
                 "ways_in", .waysIn, \.waysIn, of: initial, effect: .reload,
-                "The ways in by which its clients send; sendmail has the address 127.0.0.1. "
-                    + "Empty: smtp for users and networks, the other two for local_users."),
+                "The submission methods that the account's clients use. The address of sendmail "
+                    + "is 127.0.0.1. If empty, users and networks match smtp, and local_users "
+                    + "matches http and sendmail."),
             Key(
                 "from",
                 .list(
                     of: .domainPattern(allowAll: false), limit: listLimit, name: "list of domains"),
                 \.from, of: initial, effect: .reload,
-                "The only domains that it may send from; others get 550 5.7.1. Empty: any."),
+                "The domains that the account may send from. Other senders are rejected with 550 "
+                    + "5.7.1. An empty list allows all domains."),
             Key(
                 "rate", .optional(.rate), \.rate, of: initial, effect: .reload,
-                "Its limit over all nodes, as \"50000/h\" (s, m, h, d); \"\": none."),
+                "The account's rate limit across all nodes, such as \"50000/h\". The units are "
+                    + "s, m, h and d. If empty, there is no limit."),
             Key(
                 "pool", .optional(.paceName()), \.namedPool, of: initial, effect: .reload,
-                "The [[pool]] that its mail is sent from; \"\": the default pool."),
+                "The [[pool]] from which the account's mail is sent. If empty, the default pool "
+                    + "is used."),
             Key(
                 "priority", .choice, \.priority, of: initial, effect: .reload,
-                "Its rank when the mail of several accounts waits for one site."),
+                "The account's priority when mail from several accounts is waiting for the same "
+                    + "provider."),
             Key(
                 "stream", .optional(.choice), \.stream, of: initial, effect: .reload,
-                "The stream of its messages that state none; \"\": each message's header decides."),
+                "The stream for messages that do not specify one. If empty, the stream is "
+                    + "derived from each message's header."),
             Key(
                 "replace_sender", .flag, \.replacesSender, of: initial, effect: .reload,
-                "false: with [feedback], its mail keeps the envelope's sender all the same."),
+                "If false, the account's mail keeps its envelope sender even if [feedback] is "
+                    + "configured."),
             Key(
                 "forward_bounces", .flag, \.forwardsBounces, of: initial, effect: .reload,
-                "false: bounces that come to [feedback] become events only."),
+                "If false, bounces that arrive at the [feedback] domain are recorded as events, "
+                    + "but are not forwarded to the sender."),
             Key(
                 "reports", .choice, \.reports, of: initial, effect: .reload,
-                "\"events\": no bounce or delay notice is mailed to its senders."),
+                "With \"events\", no bounces or delay notifications are mailed to the account's "
+                    + "senders."),
             Key(
                 "suppressed", .choice, \.suppressed, of: initial, effect: .reload,
-                "\"skip\": SMTP accepts a suppressed recipient and leaves it out."),
+                "With \"skip\", SMTP accepts a suppressed recipient, but no mail is sent to that "
+                    + "recipient."),
             Key(
                 "complaints", .choice, \.complaints, of: initial, effect: .reload,
-                "\"all\": a complaint about mail that is not bulk also stops its unmarked mail."),
+                "With \"all\", a complaint about non-bulk mail also stops mail to that recipient "
+                    + "that is not marked as transactional."),
         ]
     }
 
@@ -120,15 +134,18 @@ extension Catalogue {
         [
             Key(
                 "subjects", .optional(.flag), \.subjects, of: initial, effect: .reload,
-                "Whether its subjects are recorded; \"\": as history.subjects."),
+                "Whether the subjects of the account's mail are recorded. If empty, "
+                    + "history.subjects applies."),
             Key(
                 "keep_content", .optional(.duration(.zero ... .seconds(3650 * 86_400))),
                 \.keepContent, of: initial, effect: .reload,
-                "How long its content is kept; 0s: never; \"\": as history.keep_content."),
+                "How long the account's message content is retained. 0s disables retention. If "
+                    + "empty, history.keep_content applies."),
             Key(
                 "content_size", .optional(.size(10_000...100_000_000_000_000)), \.contentBytes,
                 of: initial, effect: .reload,
-                "The size of its kept content; \"\": only history.content_size limits it."),
+                "The maximum size of the account's retained content. If empty, only "
+                    + "history.content_size applies."),
         ]
     }
 }

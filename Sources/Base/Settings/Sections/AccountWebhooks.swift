@@ -15,8 +15,8 @@ extension Settings {
 extension Catalogue {
     static let accountWebhooks = Section<Settings.AccountWebhooks>(
         name: "account_webhooks", isArray: false,
-        text: "What the webhooks of accounts may reach; see Docs/Guides/Webhooks.md. Use the same "
-            + "values on all nodes.",
+        text: "Restricts the addresses to which accounts' webhooks may connect; see "
+            + "Docs/Guides/Webhooks.md. Use the same values on all nodes.",
         keys: accountWebhookKeys(Settings.AccountWebhooks()))
 
     private static func accountWebhookKeys(
@@ -27,19 +27,20 @@ extension Catalogue {
             Key(
                 "allow", ranges, \.allow, of: initial, example: "[\"10.0.5.0/24\"]",
                 effect: .reload,
-                "Addresses that every account may reach although they are not public, also by "
-                    + "plain http."),
+                "Non-public addresses to which any account's webhooks may connect, even over "
+                    + "plain HTTP."),
             Key(
                 "deny", ranges, \.deny, of: initial, example: "[\"203.0.113.0/24\"]",
                 effect: .reload,
-                "Addresses that no account may reach, such as your own public ones. It wins over "
-                    + "`allow`."),
+                "Addresses to which no account's webhooks may connect, such as your own public "
+                    + "addresses. This list takes precedence over `allow`."),
             Key(
                 "plain_http", .flag, \.allowsPlainHTTP, of: initial, effect: .reload,
-                "Allow http to public addresses too."),
+                "Allows plain HTTP to public addresses too."),
             Key(
                 "timeout", .duration(.milliseconds(100) ... .seconds(60)), \.timeout, of: initial,
-                effect: .reload, "Time from connecting to the end of the answer's header."),
+                effect: .reload,
+                "The maximum time from connecting until the response header is complete."),
         ]
     }
 }

@@ -39,8 +39,8 @@ extension Settings {
 extension Catalogue {
     static let feedback = Section<Settings.Feedback>(
         name: "feedback", isArray: false,
-        text: "Bounces and complaints that come by mail; see Docs/Guides/Bounces.md. Use the same "
-            + "values on all nodes.",
+        text: "The processing of bounces and complaints that arrive by mail; see "
+            + "Docs/Guides/Bounces.md. Use the same values on all nodes.",
         keys: feedbackKeys(Settings.Feedback()))
 
     private static func feedbackKeys(_ initial: Settings.Feedback) -> [Key<Settings.Feedback>] {
@@ -48,24 +48,27 @@ extension Catalogue {
             Key(
                 "domain", .host, \.domain, of: initial, example: "\"bounces.example.com\"",
                 effect: .reload,
-                "The domain of the return addresses. Its MX must be this cluster, and its SPF "
-                    + "record must name the addresses that mail is sent from. Empty: off."),
+                "The domain of the return addresses. Its MX record must point to this cluster, "
+                    + "and its SPF record must list your source addresses. An empty value "
+                    + "disables return addresses."),
             Key(
                 "forwarding_domain", .host, \.forwardingDomain, of: initial,
                 example: "\"forwarded.example.net\"", effect: .reload,
-                "The return domain of incoming mail that aliases forward to outside addresses. "
-                    + "It needs the same DNS records as `domain`, which is its default."),
+                "The return domain for incoming mail that aliases forward to external addresses. "
+                    + "It defaults to `domain`, and needs the same DNS records."),
             Key(
                 "complaints", Self.word("local part", like: "complaints", lengths: 1...32),
                 \.complaints, of: initial, effect: .reload,
                 "The mailbox in `domain` to which providers send complaints."),
             Key(
                 "token_lifetime", .duration(.seconds(1) ... .seconds(100 * 86_400)), \.lifetime,
-                of: initial, effect: .reload, "For how long reports about a message are taken."),
+                of: initial, effect: .reload,
+                "How long bounces and complaints about a message are accepted."),
             Key(
                 "sender_id", Self.word("name", like: "example", lengths: 5...15), \.senderID,
                 of: initial, effect: .reload,
-                "The last part of the header field Feedback-ID, by which Gmail knows the cluster."),
+                "The last part of the Feedback-ID header field, by which Gmail identifies the "
+                    + "cluster."),
         ]
     }
 

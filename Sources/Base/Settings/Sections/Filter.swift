@@ -123,9 +123,9 @@ extension Kind where Value == [SubmissionMethod] {
 extension Catalogue {
     static let filter = Section<Settings.Filter>(
         name: "filter", isArray: true,
-        text: "A milter or policy service that is asked about each message before it is accepted; "
-            + "see Docs/Guides/Rules.md#milters. Filters run in this order, those of the main "
-            + "file first.",
+        text: "A milter or policy service that checks each message before it is accepted; see "
+            + "Docs/Guides/Rules.md#milters. Filters run in the order in which they are listed, "
+            + "starting with the main file.",
         keys: filterKeys(Settings.Filter()) + policyKeys(Settings.Filter()))
 
     private static func policyKeys(_ initial: Settings.Filter) -> [Key<Settings.Filter>] {
@@ -135,18 +135,19 @@ extension Catalogue {
         return [
             Key(
                 "protocol", .choice, \.wireProtocol, of: initial, effect: .reload,
-                "The protocol that the filter speaks. policy is Postfix's policy delegation."),
+                "The filter's protocol. \"policy\" is Postfix's policy delegation protocol."),
             Key(
                 "stages", stages, \.stages, of: initial, effect: .reload,
-                "When a policy service is asked: at each RCPT, at DATA, or after the content."),
+                "When a policy service is queried: at each RCPT, at DATA, or after the content."),
             Key(
                 "recipients", .choice, \.recipients, of: initial, effect: .reload,
-                "The recipients that a policy service is asked about. A quota service needs "
-                    + "mailboxes, which are the addresses in relay.domains after aliases."),
+                "Which recipients a policy service is queried about. A quota service needs "
+                    + "\"mailboxes\", which are the addresses in relay.domains after alias "
+                    + "expansion."),
             Key(
                 "only_incoming", .flagOrAuto, \.onlyIncoming, of: initial, effect: .reload,
-                "Ask a policy service only about clients that may not relay. \"auto\" means true, "
-                    + "unless ways_in has http or sendmail."),
+                "Queries a policy service only for clients that may not relay. \"auto\" means "
+                    + "true, unless ways_in contains http or sendmail."),
         ]
     }
 
@@ -154,29 +155,33 @@ extension Catalogue {
         [
             Key(
                 "name", .nodeName, \.name, of: initial, required: true, example: "\"rspamd\"",
-                effect: .reload, "Its name in logs, metrics and the status."),
+                effect: .reload, "The filter's name in logs, metrics and the status."),
             Key(
                 "address", .filter, \.address, of: initial, required: true,
                 example: "\"inet:127.0.0.1:11332\"", effect: .reload,
-                "Where it listens: inet:HOST:PORT or unix:PATH."),
+                "The filter's socket, as inet:HOST:PORT or unix:PATH."),
             Key(
                 "ways_in", .waysIn, \.waysIn, of: initial, effect: .reload,
-                "The ways in whose mail it gets. `posthouse send` uses http."),
+                "The submission methods whose mail is filtered. `posthouse send` uses http."),
             Key(
                 "listeners", .list(of: .listen, limit: listLimit, name: "list of listeners"),
                 \.listeners, of: initial, effect: .reload,
-                "The addresses of the listeners whose SMTP mail it gets; empty: all."),
+                "The addresses of the listeners whose SMTP mail is filtered. An empty list means "
+                    + "all listeners."),
             Key(
                 "timeout", .duration(.milliseconds(100) ... .seconds(300)), \.timeout, of: initial,
                 effect: .reload,
-                "Time for its answer to a command. For content it has ten times as long."),
+                "How long to wait for the filter's reply to a command. The timeout for message "
+                    + "content is ten times as long."),
             Key(
                 "on_failure", .choice, \.onFailure, of: initial, effect: .reload,
-                "What happens to mail if the filter fails. accept: it passes unfiltered."),
+                "How to handle mail if the filter fails. With \"accept\", the mail is accepted "
+                    + "without filtering."),
             Key(
                 "keep_connections", .flagOrAuto, \.keepsConnections, of: initial, effect: .reload,
-                "Use a connection for further SMTP sessions where the protocol allows it. "
-                    + "\"auto\": not with filters that may forget what was negotiated."),
+                "Reuses a connection for later SMTP sessions if the protocol allows it. \"auto\" "
+                    + "does not reuse connections to filters that may forget the negotiated "
+                    + "options."),
         ]
     }
 }

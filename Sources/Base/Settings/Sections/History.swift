@@ -73,50 +73,53 @@ package struct WebURL: Hashable, Sendable, CustomStringConvertible {
 extension Catalogue {
     static let history = Section<Settings.History>(
         name: "history", isArray: false,
-        text: "What became of each recipient; see "
+        text: "The history records what happened to each recipient; see "
             + "Docs/Guides/Troubleshooting.md#did-my-message-arrive. Use the same values on all "
             + "nodes.",
         keys: historyKeys(Settings.History()))
 
     private static func historyKeys(_ initial: Settings.History) -> [Key<Settings.History>] {
         [
-            Key("enabled", .flag, \.enabled, of: initial, "Whether this node keeps events."),
+            Key("enabled", .flag, \.enabled, of: initial, "Whether this node stores events."),
             Key(
                 "keep", .duration(.seconds(1) ... .seconds(3650 * 86_400)), \.keep, of: initial,
-                effect: .reload, "How long events are kept."),
+                effect: .reload, "How long events are retained."),
             Key(
                 "scrub_within", .duration(.seconds(2) ... .seconds(86_400)), \.scrubWithin,
                 of: initial, effect: .reload,
-                "Delivered and erased text leaves the data directory within this time. Files "
-                    + "with such text are rewritten twice in it; see Docs/Guides/PersonalData.md."),
+                "Delivered and erased content is removed from the data directory within this "
+                    + "time. Files with such content are rewritten twice per period; see "
+                    + "Docs/Guides/PersonalData.md."),
             Key(
                 "size", .size(100_000...1_000_000_000_000), \.bytes, of: initial, effect: .reload,
-                "Disk space for events. Beyond it, the oldest are deleted early."),
+                "The maximum disk space for events. At the limit, the oldest events are deleted "
+                    + "early."),
             Key(
                 "subjects", .flag, \.subjects, of: initial, effect: .reload,
-                "Whether the subjects of new messages are recorded. Only those who may read "
-                    + "content see them and search by them."),
+                "Whether the subjects of new messages are recorded. Viewing and searching "
+                    + "subjects requires the permission to read content."),
             Key(
                 "keep_content", .duration(.zero ... .seconds(3650 * 86_400)), \.keepContent,
                 of: initial, effect: .reload,
-                "How long content is kept after its message has left the queue; 0s: never. Unless "
-                    + "the cluster's settings state it, the longest time of any node applies."
+                "How long a message's content is retained after the message has left the queue. "
+                    + "0s disables retention. Unless the cluster's settings specify a value, "
+                    + "the longest time on any node applies."
             ).ofLeader,
             Key(
                 "content_size", .size(10_000...100_000_000_000_000), \.contentBytes, of: initial,
                 effect: .reload,
-                "The size of all kept content, compressed and counted once. Beyond it, the "
-                    + "accounts that keep most lose their oldest. Unless the cluster's settings "
-                    + "state it, the largest size of any node applies."
+                "The maximum size of all retained content, counting one compressed copy. At the "
+                    + "limit, the oldest content of the accounts that use the most space is "
+                    + "deleted. Unless the cluster's settings specify a value, the largest size "
+                    + "on any node applies."
             ).ofLeader,
         ]
     }
 
     static let webhook = Section<Settings.Webhook>(
         name: "webhook", isArray: true,
-        text: "An HTTP endpoint that gets events; see Docs/Guides/Webhooks.md. "
-            + "The leader sends them, so "
-            + "give all voters the same tables.",
+        text: "An HTTP endpoint that receives events; see Docs/Guides/Webhooks.md. The leader "
+            + "sends the events, so configure the same webhooks on all voters.",
         keys: webhookKeys(Settings.Webhook()), synonyms: ["secret": "secret_file"], owner: .leader)
 
     private static func webhookKeys(_ initial: Settings.Webhook) -> [Key<Settings.Webhook>] {
@@ -143,36 +146,41 @@ extension Catalogue {
         return [
             Key(
                 "url", url, \.url, of: initial, required: true, example: example, effect: .reload,
-                "Where events are posted. USER:PASSWORD@ before the host is Basic authentication."
+                "The URL to which events are posted. For Basic authentication, write "
+                    + "USER:PASSWORD@ before the host."
             ).secret,
             Key(
                 "secret_file", .file, \.secretFile, of: initial, required: true,
                 example: "\"/etc/posthouse/webhook.secret\"", effect: .reload,
-                "The signing secret: whsec_ and 24 to 64 bytes in base64. With a second line, "
-                    + "requests have two signatures."),
+                "A file with the signing secret, which is whsec_ followed by 24 to 64 bytes in "
+                    + "base64. If a second line has another secret, requests carry two "
+                    + "signatures."),
             Key(
                 "events", .list(of: event, limit: 100, name: "list of events"), \.events,
                 of: initial, example: "[\"delivered\", \"returned\"]", effect: .reload,
-                "The events that it gets; empty: the usual ones of its format."),
+                "The event types to send. If empty, the format's default types are sent."),
             Key(
                 "format", format, \.format, of: initial, effect: .reload,
-                "Whose requests it sends: posthouse, ses or postmark."),
+                "The request format: posthouse, ses or postmark."),
             Key(
                 "skip", .list(of: eventID, limit: 100, name: "list of event ids"), \.skip,
-                of: initial, effect: .reload, "Events that are not sent, since it refuses them."),
+                of: initial, effect: .reload,
+                "Individual events to skip because the endpoint rejects them."),
             Key(
                 "name", name, \.name, of: initial, effect: .reload,
-                "Its name in logs and metrics. The cluster keeps its position under this name; "
-                    + "empty: one that is made from the URL."),
+                "The webhook's name in logs and metrics. The cluster stores the webhook's "
+                    + "progress under this name. If empty, the name is derived from the URL."),
             Key(
                 "batch", .integer(1...500), \.batch, of: initial, effect: .reload,
-                "The most events in one request."),
+                "The maximum number of events per request."),
             Key(
                 "timeout", .duration(.milliseconds(100) ... .seconds(300)), \.timeout, of: initial,
-                effect: .reload, "Time from connecting to the end of the answer's header."),
+                effect: .reload,
+                "The maximum time from connecting until the response header is complete."),
             Key(
                 "ca", .file, \.ca, of: initial, effect: .reload,
-                "The authority of the endpoint's certificate; empty: those of the system."),
+                "The CA that verifies the endpoint's certificate. If empty, the system's CAs are "
+                    + "used."),
         ]
     }
 }

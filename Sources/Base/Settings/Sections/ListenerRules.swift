@@ -39,29 +39,31 @@ extension Catalogue {
             Key(
                 "allow", .rangesOrAuto, \.allowed, of: initial, example: "[\"10.1.0.0/16\"]",
                 effect: .reload,
-                "Clients that may relay here without AUTH, instead of those of relay.allow; []: "
-                    + "none. \"auto\": those of relay.allow."),
+                "Clients that may relay through this listener without authenticating. The list "
+                    + "replaces relay.allow, so [] allows no clients. \"auto\" uses relay.allow."),
             Key(
                 "auth", .flag, \.offersSignIn, of: initial, effect: .reload,
-                "false: nobody can sign in here, by AUTH or by certificate."),
+                "If false, clients cannot authenticate on this listener, either with AUTH or "
+                    + "with a certificate."),
             Key(
                 "require_tls", .flag, \.requiresTLS, of: initial, effect: .reload,
-                "true: MAIL is refused with 530 before STARTTLS. Not for a public MX."),
+                "If true, MAIL is rejected with 530 until the client uses STARTTLS. Do not "
+                    + "enable this on a public MX host."),
             Key(
                 "min_tls",
                 .choice.advising(
                     "choose \"1.2\" or \"1.3\"; name devices that need less in old_tls_clients"),
-                \.minimumTLS, of: initial, effect: .reload, "The lowest version of TLS."),
+                \.minimumTLS, of: initial, effect: .reload, "The minimum TLS version."),
             Key(
                 "old_tls_clients", ranges, \.oldTLSClients, of: initial, effect: .reload,
-                "Old devices that may use TLS 1.0 and later, whatever min_tls says."),
+                "Legacy devices that may use TLS 1.0 or later, regardless of min_tls."),
             Key(
                 "plain_auth_clients", ranges, \.plainAuthClients, of: initial, effect: .reload,
-                "Old devices that may sign in and send without TLS, whatever require_tls says. "
-                    + "Their passwords can be read on the network."),
+                "Legacy devices that may authenticate and send without TLS, regardless of "
+                    + "require_tls. Their passwords can be read on the network."),
             Key(
                 "hide_client", .flagOrAuto, \.hidesClient, of: initial, effect: .reload,
-                "Like relay.hide_client, for this listener; \"auto\": as that says."),
+                "Overrides relay.hide_client for this listener, unless the value is \"auto\"."),
             Key(
                 "hide_extensions", .hiddenExtensions, \.hiddenExtensions, of: initial,
                 example: "[\"CHUNKING\", \"AUTH LOGIN\"]", effect: .reload,

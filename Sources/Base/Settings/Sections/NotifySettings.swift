@@ -22,7 +22,7 @@ extension Settings {
 extension Catalogue {
     static let notify = Section<Settings.Notify>(
         name: "notify", isArray: false,
-        text: "Who is told when a grave problem begins and ends; see "
+        text: "Where to send a notification when a serious problem begins or ends; see "
             + "Docs/Guides/Monitoring.md#notifications.",
         keys: notifyKeys(Settings.Notify()),
         synonyms: ["email": "mail", "to": "mail", "webhook": "url", "slack": "url"])
@@ -44,16 +44,17 @@ extension Catalogue {
             ).ofLeader,
             Key(
                 "ca", .file, \.ca, of: initial, effect: .reload,
-                "PEM file with the authority of the URL's certificate. Empty: the system's "
-                    + "authorities."
+                "A PEM file with the CA that verifies the server's certificate. If empty, the "
+                    + "system's CAs are used."
             ).ofLeader,
             Key(
                 "mail", addresses, \.mail, of: initial, example: "[\"ops@example.com\"]",
-                effect: .reload, "Notifications are mailed to these addresses, without the queue."
+                effect: .reload, "Notifications are mailed to these addresses, bypassing the queue."
             ).ofLeader,
             Key(
                 "from", .mailbox, \.from, of: initial, example: "\"relay@example.com\"",
-                effect: .reload, "The sender of that mail. Empty: delivery.postmaster."
+                effect: .reload,
+                "The sender of notification mail. If empty, delivery.postmaster is used."
             ).ofLeader,
         ]
     }

@@ -47,8 +47,8 @@ extension Catalogue {
         return [
             Key(
                 "oauth_token_url", .optional(url), \.oauth.tokenURL, of: initial, effect: .reload,
-                "The provider's token endpoint. If set, `user` signs in with OAuth 2 instead of a "
-                    + "password, and `tls` is \"verify\" by default; see "
+                "The provider's token endpoint. If this key is set, `user` authenticates with "
+                    + "OAuth 2 instead of a password, and `tls` defaults to \"verify\"; see "
                     + "Docs/Guides/SmartHosts.md#with-oauth-2."),
             Key(
                 "oauth_client_id", .plain("text", like: "\"…\""), \.oauth.clientID, of: initial,
@@ -59,12 +59,14 @@ extension Catalogue {
             Key(
                 "oauth_scope", .plain("text", like: "\"https://mail.google.com/\""), \.oauth.scope,
                 of: initial, effect: .reload,
-                "The scopes to ask for, separated by spaces; empty: the provider's default."),
+                "The scopes to request, separated by spaces. If empty, the provider's default "
+                    + "applies."),
             Key(
                 "oauth_refresh_token_file", .file, \.oauth.refreshTokenFile, of: initial,
                 effect: .reload,
-                "File whose first line is a refresh token. The cluster keeps the tokens that "
-                    + "replace it, and never changes the file. Empty: client credentials."),
+                "A file whose first line is a refresh token. The cluster stores any replacement "
+                    + "tokens, and never changes the file. If empty, the client credentials "
+                    + "grant is used."),
         ]
     }
 }

@@ -47,18 +47,22 @@ extension Catalogue {
                 "proxies",
                 .list(of: Self.proxy, limit: Settings.Pool.addressesMax, name: "list of URLs"),
                 \.proxies, of: initial, example: "[\"socks5://10.0.9.1:1080\"]", effect: .reload,
-                "SOCKS5 proxies through which all its mail leaves, so that any node can use any "
-                    + "address. `addresses` then has the public address of each, in this order."),
+                "SOCKS5 proxies through which all of the pool's mail is sent, so that any node "
+                    + "can use any address. `addresses` then lists each proxy's public address, "
+                    + "in the same order."),
             Key(
                 "proxy_user", .plain("name", like: "\"relay\""), \.proxyUser, of: initial,
-                effect: .reload, "User at the proxies; empty: they ask for no password."),
+                effect: .reload,
+                "The user name for the proxies. Leave it empty if they do not require "
+                    + "authentication."),
             Key(
                 "proxy_password", .plain("text", like: "\"…\""), \.proxyPassword, of: initial,
-                effect: .reload, "Password at the proxies. Prefer proxy_password_file."
+                effect: .reload, "The password for the proxies. Prefer proxy_password_file."
             ).secret,
             Key(
                 "proxy_password_file", .file, \.proxyPasswordFile, of: initial, effect: .reload,
-                "File whose first line is the password. Spaces around it are ignored."),
+                "A file whose first line is the password. Leading and trailing spaces are "
+                    + "ignored."),
         ]
     }
 

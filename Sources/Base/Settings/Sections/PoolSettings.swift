@@ -104,9 +104,10 @@ extension WallTime {
 extension Catalogue {
     static let pool = Section<Settings.Pool>(
         name: "pool", isArray: true,
-        text: "Addresses to send from; each node uses those that it has. Mail whose account names "
-            + "no pool uses the pool \"default\", else the first that no account names, else the "
-            + "first. Pools replace delivery.source.",
+        text: "A named set of source IP addresses. Each node uses the addresses that are "
+            + "assigned to its machine. Mail whose account has no pool uses the pool named "
+            + "\"default\", or else the first pool that no account uses, or else the first "
+            + "pool. Pools replace delivery.source.",
         keys: poolKeys(Settings.Pool()) + proxyKeys(Settings.Pool()),
         synonyms: [
             "ips": "addresses", "source": "addresses", "proxy": "proxies", "user": "proxy_user",
@@ -120,36 +121,39 @@ extension Catalogue {
         return [
             Key(
                 "name", .paceName(), \.name, of: initial, required: true, example: "\"main\"",
-                effect: .reload, "The name by which accounts choose it."),
+                effect: .reload, "The name by which accounts and routes refer to the pool."),
             Key(
                 "addresses",
                 .list(of: address, limit: Settings.Pool.addressesMax, name: "list of addresses"),
                 \.addresses, of: initial, example: "[\"198.51.100.10\"]", effect: .reload,
-                "The addresses of this node or of all, or the public address of each proxy. Only "
-                    + "proxies that send from the address in their URL need none."
+                "The IP addresses of this node or of all nodes, or the public address of each "
+                    + "proxy. The list may be omitted only for proxies that send from the "
+                    + "address in their URL."
             ).shown(as: "[\"198.51.100.10\"]"),
             Key(
                 "warm_up", .day, \.warmUpDay, of: initial, effect: .reload,
-                "For new addresses: their first day (UTC), as 2026-12-20. They begin with few "
-                    + "messages a day. \"\": no warm-up."),
+                "The first day (UTC) of the warm-up of new addresses, such as 2026-12-20. The "
+                    + "addresses start with a low daily limit. If empty, there is no warm-up."),
             Key(
                 "warm_up_addresses",
                 .list(of: address, limit: Settings.Pool.addressesMax, name: "list of addresses"),
                 \.warmUpAddresses, of: initial, effect: .reload,
-                "The addresses that warm up, if the pool's other addresses are already warm. "
-                    + "[]: all addresses."),
+                "The addresses to warm up, if the pool's other addresses are already "
+                    + "established. An empty list means all addresses."),
             Key(
                 "warm_up_daily",
                 .list(
                     of: Kind<Int>.integer(Settings.Pool.warmUpAllowances),
                     limit: Settings.Pool.warmUpDaysMax, name: "list of integers"),
                 \.warmUpDaily, of: initial, effect: .reload,
-                "The messages that an address may send to one provider on each day of its "
-                    + "warm-up, as [50, 100, 500]. []: 100, doubled 13 times."),
+                "How many messages an address may send to one provider on each day of its "
+                    + "warm-up, such as [50, 100, 500]. If empty, the limit starts at 100 and "
+                    + "doubles 13 times."),
             Key(
                 "overflow", .optional(.paceName()), \.overflow, of: initial, effect: .reload,
-                "The [[pool]] that sends what exceeds the warm-up's allowance, and transactional "
-                    + "mail while a provider pauses the new addresses; \"\": that mail waits."),
+                "The [[pool]] for mail that exceeds the warm-up limit, and for transactional "
+                    + "mail while a provider pauses the new addresses. If empty, such mail "
+                    + "waits."),
         ]
     }
 }

@@ -47,12 +47,13 @@ extension Catalogue {
     static let postingKeys: [Key<Settings.Route>] = [
         Key(
             "format", .choice, \.posting.format, of: Settings.Route(), effect: .reload,
-            "What a route to an http or https URL posts. raw: the message itself; ses: the "
-                + "notification that Amazon SES sends for received mail."),
+            "The request format for a route to an http or https URL. \"raw\" posts the message "
+                + "itself. \"ses\" posts the notification that Amazon SES sends for received "
+                + "mail."),
         Key(
             "secret_file", .file, \.posting.secretFile, of: Settings.Route(), effect: .reload,
-            "The secret with which a route to an http or https URL signs its requests. It has "
-                + "the same form as that of a [[webhook]]."),
+            "A file with the secret that signs the requests of a route to an http or https URL. "
+                + "The format is the same as for a [[webhook]]."),
     ]
 }
 

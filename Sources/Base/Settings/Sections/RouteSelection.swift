@@ -60,28 +60,32 @@ extension Catalogue {
         Key(
             "users", .values(of: .user, like: "shop"), \.selection.users, of: Settings.Route(),
             example: "[\"shop\"]", effect: .reload,
-            "SMTP users, and names or ids of API keys. The name of a managed account's key "
-                + "matches only if accounts names that account."),
+            "Matches SMTP users, and names or ids of API keys. The name of a managed account's "
+                + "key matches only if `accounts` lists that account."),
         Key(
             "clients", .values(of: .client, like: "10.2.0.0/16"), \.selection.clients,
             of: Settings.Route(), example: "[\"10.2.0.0/16\"]", effect: .reload,
-            "Addresses or networks of the client."),
+            "Matches clients with these IP addresses or in these networks."),
         Key(
             "providers", .values(of: .provider, like: "outlook"), \.selection.providers,
             of: Settings.Route(), example: "[\"outlook\"]", effect: .reload,
-            "Providers that host the recipient's domain. Mail waits while the DNS cannot tell."),
+            "Matches recipient domains that these providers host. Mail waits while the DNS "
+                + "lookup fails temporarily."),
         Key(
             "streams", .values(of: .stream, like: "bulk"), \.selection.streams,
             of: Settings.Route(), example: "[\"bulk\"]", effect: .reload,
-            "Streams. This key, lists and tags match a managed account's mail only if accounts "
-                + "names that account, or if the route refuses mail."),
+            "Matches mail in these streams. `streams`, `lists` and `tags` match a managed "
+                + "account's mail only if `accounts` lists that account, or if the route "
+                + "rejects mail."),
         Key(
             "lists", .values(of: .list, like: "news"), \.selection.lists, of: Settings.Route(),
-            example: "[\"news\"]", effect: .reload, "Names of lists."),
+            example: "[\"news\"]", effect: .reload,
+            "Matches mail that belongs to one of these mailing lists."),
         Key(
             "tags", .values(of: .tag, like: "campaign=spring"), \.selection.tags,
             of: Settings.Route(), example: "[\"campaign=spring\"]", effect: .reload,
-            "Tags as NAME=VALUE, or NAME for any value. One of them is enough."),
+            "Matches mail with at least one of these tags. Write NAME=VALUE, or NAME for any "
+                + "value."),
         Key(
             "larger", .optional(.size(1...10_000_000_000)), \.selection.larger,
             of: Settings.Route(), example: "\"10MB\"", effect: .reload,
@@ -89,8 +93,9 @@ extension Catalogue {
         Key(
             "incoming", .optional(.flag), \.selection.incoming, of: Settings.Route(),
             example: "true", effect: .reload,
-            "true: only mail of clients that may not relay; false: only mail of those that may. "
-                + "Empty: both, if the route has no conditions besides domains and to."),
+            "true matches only clients that may not relay, and false matches only clients that "
+                + "may. If empty, the route matches both kinds, provided that its only "
+                + "conditions are `domains` and `to`."),
     ]
 
     /// An empty list is a fault, so the example file shows a value instead.

@@ -225,8 +225,9 @@ extension Settings.Route {
 extension Catalogue {
     static let route = Section<Settings.Route>(
         name: "route", isArray: true,
-        text: "Says where some mail goes. The first route whose conditions all match wins. Mail "
-            + "that matches no route goes to the domain's MX hosts. See Docs/Guides/Routes.md.",
+        text: "Sends matching mail to a specific next hop. The first route whose conditions all "
+            + "match applies. Mail that matches no route goes to the MX hosts of the "
+            + "recipient's domain. See Docs/Guides/Routes.md.",
         keys: Array(
             [
                 [routeNameKey], conditionKeys, selectionKeys, nextHostKeys, routeOnlyKeys,
@@ -239,8 +240,9 @@ extension Catalogue {
 
     static let routeFallback = Section<Settings.Route>(
         name: "route.fallback", isArray: true,
-        text: "Another next host for the route above it. It gets the mail while the hosts before "
-            + "it cannot be reached, but never after a 5xx reply. It inherits no key.",
+        text: "An alternative next hop for the preceding route. A fallback is used while the "
+            + "hosts before it are unreachable, but never after a 5xx reply. It inherits no "
+            + "settings from the route.",
         keys: nextHostKeys.map { $0.name == "via" ? $0.shown(as: "\"smtp://10.1.1.2:25\"") : $0 }
             + [weightKey] + signingKeys)
 
@@ -250,19 +252,20 @@ extension Catalogue {
             "name", like: "\"ses\"", rule: "a name (1 … 63 of a-z, 0-9, \"-\", \"_\", \".\")",
             { $0.isEmpty || Syntax.isName($0) ? $0.lowercased() : nil }, print: { $0 }),
         \.name, of: Settings.Route(), example: "\"ses\"", effect: .reload,
-        "The route's name for posthouse queue move. A route with a name and no condition gets "
-            + "only the mail that is moved to it.")
+        "The route's name, for use with posthouse queue move. A named route without conditions "
+            + "is used only for mail that is moved to it.")
 
     private static let weightKey = Key<Settings.Route>(
         "weight", .optional(.integer(0...1000)), \.weight, of: Settings.Route(), example: "3",
         effect: .reload,
-        "If a route and its fallbacks have weights, they share the mail in that proportion, and "
-            + "each is a fallback for the others. A host with 0 is only a fallback.")
+        "If a route and its fallbacks have weights, mail is distributed among the hosts in that "
+            + "proportion, and each host is a fallback for the others. A host with the weight 0 "
+            + "is only a fallback.")
 
     private static let routeTableKey = Key<Settings.Route>.table(
         "to_table", \Settings.Route.toTable, of: Settings.Route(),
-        "A lookup table that has a row for the recipient or its domain. To let that row choose "
-            + "the next host, write via = \"table:NAME\" instead.")
+        "Matches if this lookup table contains the recipient or the recipient's domain. To take "
+            + "the next hop from the matching row, write via = \"table:NAME\" instead.")
 
     static let conditionKeys: [Key<Settings.Route>] =
         [
@@ -271,21 +274,22 @@ extension Catalogue {
                 .list(
                     of: .domainPattern(allowAll: true), limit: listLimit, name: "list of domains"),
                 \.domains, of: Settings.Route(), effect: .reload,
-                "Recipient domains. \"*.example.org\" matches all subdomains, \"*\" all domains. "
-                    + "A route needs at least one condition, or a name."
+                "Matches these recipient domains. \"*.example.org\" matches all subdomains, and "
+                    + "\"*\" matches all domains. A route needs a name or at least one "
+                    + "condition."
             ).shown(as: "[\"example.org\", \"*.example.org\"]")
         ]
         + Key.patterns(
             "to", \.to, of: Settings.Route(), example: "\"sales@example.org\"",
-            "Recipients, after aliases.")
+            "Matches the recipient after aliases are expanded.")
         + Key.patterns(
             "from", \.from, of: Settings.Route(), example: "\"*@shop.example\"",
-            "Envelope senders, after rewriting. Matches only mail of clients that may relay.")
+            "Matches the envelope sender after rewriting, but only for clients that may relay.")
         + [
             Key(
                 "accounts", .list(of: .paceName(), limit: listLimit, name: "list of names"),
                 \.accounts, of: Settings.Route(), example: "[\"shop\"]", effect: .reload,
-                "Matches only mail of these [[account]] tables."),
+                "Matches only mail from these accounts."),
             routeTableKey,
         ]
 
@@ -296,53 +300,59 @@ extension Catalogue {
             Key(
                 "via", .via, \.url, of: initial, required: true,
                 example: "\"smtp://10.1.1.1:25\"", effect: .reload,
-                "The next host: smtp://, smtps:// or lmtp://; ports 25, 465 and 24 if left out. "
-                    + "\"mx://example.net\": that domain's MX hosts; \"mx\": the recipient's. "
-                    + "\"lmtp:unix:/run/dovecot/lmtp\": a Unix socket. A route, but no fallback, "
-                    + "may also have \"refuse\", \"discard\", an http or https URL to which the "
-                    + "mail is posted, or local mailboxes: "
-                    + "\"maildir:/srv/mail/{domain}/{user}\" (Docs/Guides/Routes.md#maildir)."
+                "The next hop, as an smtp://, smtps:// or lmtp:// URL. The default ports are 25, "
+                    + "465 and 24. \"mx://example.net\" uses that domain's MX hosts, and \"mx\" "
+                    + "uses the recipient's. \"lmtp:unix:/run/dovecot/lmtp\" uses a Unix "
+                    + "socket. Except in a fallback, the value may also be \"refuse\", "
+                    + "\"discard\", an http or https URL to which the mail is posted, or "
+                    + "\"maildir:/srv/mail/{domain}/{user}\" for local mailboxes "
+                    + "(Docs/Guides/Routes.md#maildir)."
             ).secretIfURL,
             Key(
                 "user", .plain("name", like: "\"relay\""), \.user, of: initial, effect: .reload,
-                "User for AUTH at the next host, or for Basic authentication; empty: no login."),
+                "The user name for SMTP AUTH or Basic authentication at the next hop. If empty, "
+                    + "Posthouse does not authenticate."),
             Key(
                 "password", .plain("text", like: "\"…\""), \.password, of: initial,
                 effect: .reload, "Password for AUTH. Prefer password_file."
             ).secret,
             Key(
                 "password_file", .file, \.passwordFile, of: initial, effect: .reload,
-                "File whose first line is the password. Spaces around it are ignored."),
+                "A file whose first line is the password. Leading and trailing spaces are "
+                    + "ignored."),
             Key(
                 "tls", .choice, \.tls, of: initial, effect: .reload,
-                "none: no TLS; may: use TLS if offered; encrypt: require TLS; verify: require TLS "
-                    + "and a certificate that is valid for the host. If the key is left out, a "
-                    + "[[tls_override]] can require TLS for its domains."),
+                "\"none\" disables TLS. \"may\" uses TLS if it is offered. \"encrypt\" requires "
+                    + "TLS. \"verify\" requires TLS and a certificate that is valid for the "
+                    + "host. If this key is omitted, a [[tls_override]] can require TLS for its "
+                    + "domains."),
             Key(
                 "min_tls", .choice, \.minimumTLS, of: initial, effect: .reload,
-                "The lowest version of TLS. Below 1.2 only for an old host that has nothing else. "
-                    + "With \"1.3\", TLS is required even with tls = \"may\"."),
+                "The minimum TLS version. Go below 1.2 only for a legacy host that supports "
+                    + "nothing newer. With \"1.3\", TLS is required even with tls = \"may\"."),
             Key(
                 "hide_extensions", .hiddenExtensions, \.hiddenExtensions, of: initial,
                 example: "[\"PIPELINING\", \"AUTH PLAIN\"]", effect: .reload,
-                "EHLO keywords and AUTH mechanisms that are not used, although the next host "
+                "EHLO keywords and AUTH mechanisms that are not used, even if the next hop "
                     + "offers them."),
             Key(
                 "messages_per_connection", .optional(.integer(1...100_000)),
                 \.messagesPerConnection, of: initial, example: "1000", effect: .reload,
-                "Maximum messages per connection to the next host; empty: the value in "
-                    + "[delivery]. If you run the next host, a higher value speeds up delivery."),
+                "The maximum number of messages per connection to the next hop. If empty, the "
+                    + "value in [delivery] applies. If you operate the next hop, a higher value "
+                    + "speeds up delivery."),
             Key(
                 "certificate", .file, \.certificate, of: initial, effect: .reload,
-                "PEM file with a client certificate for the next host, and its chain; read again "
-                    + "when it changes. If set, TLS is required even with tls = \"may\"."),
+                "A PEM file with a client certificate and its chain, which is reloaded when it "
+                    + "changes. With a client certificate, TLS is required even with tls = "
+                    + "\"may\"."),
             Key(
                 "key", .file, \.key, of: initial, effect: .reload,
                 "PEM file with the certificate's private key."),
             Key(
                 "ca", .file, \.ca, of: initial, effect: .reload,
-                "PEM file with the authorities that are trusted for the next host, instead of "
-                    + "the system's. It implies tls = \"verify\"."),
+                "A PEM file with the CAs to trust for the next hop, instead of the system's CAs. "
+                    + "This key implies tls = \"verify\"."),
         ]
     }
 
@@ -350,31 +360,32 @@ extension Catalogue {
         Key(
             "pool", .optional(.paceName()), \.pool, of: Settings.Route(), example: "\"news\"",
             effect: .reload,
-            "The [[pool]] from which the mail leaves, also to a fallback; empty: that of the "
-                + "mail's account."),
+            "The [[pool]] from which mail is sent to the next hop and its fallbacks. If empty, "
+                + "the account's pool is used."),
         Key(
             "expire", .optional(.duration(Duration.seconds(1)...Duration.seconds(5_184_000))),
             \.expire,
             of: Settings.Route(), example: "\"30d\"", effect: .reload,
-            "Replaces delivery.expire for this route's mail."),
+            "Overrides delivery.expire for this route's mail."),
         Key(
             "moves_keep_tls", .flag, \.movesKeepTLS, of: Settings.Route(), effect: .reload,
-            "Whether mail that is moved to another route still requires this route's TLS. Set it "
-                + "to false if that TLS only protects the way to a smart host."),
+            "Whether this route's TLS requirement still applies to mail that is moved to another "
+                + "route. Use false if TLS only protects the connection to a smart host."),
         Key(
             "create", .flag, \.createsMailboxes, of: Settings.Route(), effect: .reload,
-            "With a Maildir: its first message creates a mailbox. Name the recipients in `to`, or "
-                + "any name gets one."),
+            "Creates a Maildir when its first message arrives. List the recipients in `to`, "
+                + "because otherwise a mailbox is created for any address."),
         Key(
             "verify", .optional(.choice), \.verify, of: Settings.Route(), effect: .reload,
-            "rcpt: ask the next host at RCPT whether the recipient exists; none: do not. "
-                + "Empty: ask only if the domain is in relay.domains and the client may not "
-                + "relay."),
+            "\"rcpt\" asks the next hop during RCPT whether the recipient exists, and \"none\" "
+                + "disables the check. If empty, a recipient is verified only if its domain is "
+                + "in relay.domains and the client may not relay."),
         Key(
             "reply", .optional(.reply), \.reply, of: Settings.Route(),
             example: "\"550 5.1.6 This domain has moved\"", effect: .reload,
-            "With via = \"refuse\": the answer to the client, by default with 550 5.7.1; a 4xx "
-                + "code makes mail wait. With via = \"discard\": the reason in the event."),
+            "With via = \"refuse\", this is the reply to the client. The default code is 550 "
+                + "5.7.1, and a 4xx code defers the mail. With via = \"discard\", this is the "
+                + "reason that the event records."),
     ]
 
     static let signingKeys: [Key<Settings.Route>] = [
@@ -385,16 +396,16 @@ extension Catalogue {
                 + "only once, such as Reply-To, is not added to a message that has it."),
         Key(
             "sign", .signingMode, \.signing.mode, of: Settings.Route(), effect: .reload,
-            "Whether mail gets DKIM signatures. \"once\": one at most, and none if it has one, "
-                + "for hosts that refuse a second."),
+            "Whether mail is signed with DKIM. \"once\" adds a single signature, and only to "
+                + "unsigned mail, for hosts that reject a second signature."),
         Key(
             "sign_fields", .signedFields, \.signing.fields, of: Settings.Route(),
             example: "[\"From\", \"To\", \"Subject\"]", effect: .reload,
-            "The header fields that signatures cover; empty: the usual ones."),
+            "The header fields to sign. If empty, the default fields are signed."),
         Key(
             "sign_except", .signedFields, \.signing.exceptions, of: Settings.Route(),
             example: "[\"Message-ID\", \"Date\"]", effect: .reload,
-            "Header fields that signatures leave out, because the next host replaces them."),
+            "Header fields that are not signed, because the next hop replaces them."),
     ]
 }
 

@@ -24,8 +24,8 @@ extension Settings {
 extension Catalogue {
     static let sso = Section<Settings.SSO>(
         name: "sso", isArray: false,
-        text: "Single sign-on: a reverse proxy tells the admin port who the user is; see "
-            + "Docs/Guides/Console.md#sign-in-through-a-proxy.",
+        text: "With single sign-on, a reverse proxy authenticates the users of the admin port; "
+            + "see Docs/Guides/Console.md#sign-in-through-a-proxy.",
         keys: ssoKeys(Settings.SSO()))
 
     private static func ssoKeys(_ initial: Settings.SSO) -> [Key<Settings.SSO>] {
@@ -33,17 +33,18 @@ extension Catalogue {
             Key(
                 "proxies", .list(of: .range, limit: 1000, name: "list of address ranges"),
                 \.proxies, of: initial, effect: .reload,
-                "The addresses from which the proxies connect. Empty: single sign-on is off."),
+                "The addresses from which the proxies connect. An empty list disables single "
+                    + "sign-on."),
             Key(
                 "secret_file", .file, \.secretFile, of: initial, effect: .reload,
                 "A file with a secret of 16 characters or more. The proxy must send the secret in "
                     + "the header field Posthouse-Proxy-Secret."),
             Key(
                 "user_header", Self.httpFieldName, \.userHeader, of: initial, effect: .reload,
-                "The header field that has the user's name."),
+                "The header field that contains the user's name."),
             Key(
                 "groups_header", Self.httpFieldName, \.groupsHeader, of: initial, effect: .reload,
-                "The header field that has the user's groups, separated by commas."),
+                "The header field that contains the user's groups, separated by commas."),
             Key(
                 "roles", Self.rolesOfGroups, \.roles, of: initial, effect: .reload,
                 "The role of each group, as in { mail-admins = \"admin\" }: admin, operate, "

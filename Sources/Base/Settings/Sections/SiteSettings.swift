@@ -95,10 +95,10 @@ extension Settings {
 extension Catalogue {
     static let site = Section<Settings.Site>(
         name: "provider", isArray: true,
-        text: "Recipient domains that share limits; see Docs/Guides/Throttling.md#throttling. "
-            + "With the name of a built-in "
-            + "site, each key replaces that one fact. Limits are for each source address, over "
-            + "all nodes.",
+        text: "A provider is a group of recipient domains that share limits; see "
+            + "Docs/Guides/Throttling.md#throttling. If the name is that of a built-in "
+            + "provider, the table changes only the values that it specifies. Limits apply to "
+            + "each source address, across all nodes.",
         keys: siteKeys(Settings.Site()),
         synonyms: [
             "hosts": "mx", "max_connections": "connections", "connection_limit": "connections",
@@ -107,9 +107,10 @@ extension Catalogue {
 
     static let siteRule = Section<Settings.ReplyRule>(
         name: "provider.on", isArray: true,
-        text: "What to do about a refusal by the [[site]] above. The first match wins; then come "
-            + "the rules of the site \"*\", then the built-in ones. Try a reply with posthouse "
-            + "site test.",
+        text: "A rule for handling a 4xx or 5xx reply from the preceding [[provider]]. The first "
+            + "matching rule applies. The provider's own rules are tried first, then the rules "
+            + "of the provider \"*\", and then the built-in rules. Test a reply with posthouse "
+            + "provider test.",
         keys: siteRuleKeys(Settings.ReplyRule()),
         synonyms: ["action": "do", "match": "reply", "pattern": "reply", "regex": "reply"])
 
@@ -120,30 +121,33 @@ extension Catalogue {
             Key(
                 "name", .paceName(allowAll: true), \.name, of: initial, required: true,
                 example: "\"yahoo\"", effect: .reload,
-                "Its name in commands, logs and metrics. \"*\" holds rules for all sites."),
+                "The provider's name in commands, logs and metrics. The name \"*\" defines rules "
+                    + "for all providers."),
             Key(
                 "mx", patterns, \.mx, of: initial, effect: .reload,
-                "Domains belong to it if their most preferred MX host is one of these, as "
-                    + "\"*.yahoodns.net\". Also matches the host of a route."),
+                "A domain belongs to the provider if its most preferred MX host matches one of "
+                    + "these patterns, such as \"*.yahoodns.net\". The patterns also match the "
+                    + "host of a route."),
             Key(
                 "domains", patterns, \.domains, of: initial, effect: .reload,
-                "Domains that belong to it whatever their MX hosts are."),
+                "Domains that belong to the provider regardless of their MX hosts."),
             Key(
                 "connections", .integerOrAuto(1...10_000), \.connections, of: initial,
                 effect: .reload, "Maximum concurrent connections."),
             Key(
                 "messages_per_connection", .integerOrAuto(1...100_000), \.messagesPerConnection,
-                of: initial, effect: .reload, "Maximum messages on one connection."),
+                of: initial, effect: .reload, "Maximum messages per connection."),
             Key(
                 "rate", .optional(.rate), \.rate, of: initial, effect: .reload,
-                "Maximum messages in a time, as \"600/m\" (s, m, h, d). In the site \"*\", it "
-                    + "applies to each site that has no rate of its own."),
+                "The maximum message rate, such as \"600/m\". The units are s, m, h and d. The "
+                    + "rate of the provider \"*\" applies to each provider that has no rate of "
+                    + "its own."),
             Key(
                 "hide_extensions", .hiddenExtensions, \.hiddenExtensions, of: initial,
                 example: "[\"PIPELINING\"]", effect: .reload,
-                "EHLO keywords and AUTH mechanisms that are not used, although its hosts offer "
-                    + "them; in the site \"*\": at all next hosts. STARTTLS is still used where "
-                    + "TLS is required."),
+                "EHLO keywords and AUTH mechanisms that are not used, even if the provider's "
+                    + "hosts offer them. The list of the provider \"*\" applies to all next "
+                    + "hops. STARTTLS is still used where TLS is required."),
         ]
     }
 
@@ -158,21 +162,25 @@ extension Catalogue {
             Key(
                 "reply", .replyPattern, \.reply, of: initial, required: true,
                 example: "\"[TSS04]\"", effect: .reload,
-                "A part of the reply, codes included. Capitals and line breaks do not matter."),
+                "The text to find in the reply, which may include the codes. Case and line "
+                    + "breaks are ignored."),
             Key(
                 "do", reaction, \.reaction, of: initial, required: true, example: "\"pause 2h\"",
                 effect: .reload,
-                "One of \(forms). \"alert\" adds an alert to the built-in reaction. With "
-                    + "\"nothing\" the first digit decides. The others also defer after a 5xx."),
+                "One of \(forms). \"alert\" raises an alert in addition to the built-in action. "
+                    + "With \"nothing\", a 4xx reply defers the mail and a 5xx reply bounces "
+                    + "it. The other actions defer the mail even after a 5xx reply."),
             Key(
                 "class", .optional(.label("class", Settings.ReplyRule.classes)), \.replyClass,
                 of: initial, effect: .reload,
-                "What the reply means, as \"rate_limited\"; \"\": what the built-in rules say."),
+                "The classification of the reply, such as \"rate_limited\". If empty, the "
+                    + "built-in rules classify the reply."),
             Key(
                 "scope", .optional(.label("scope", Settings.ReplyRule.scopes)), \.scope,
                 of: initial, effect: .reload,
-                "Whom it concerns: recipient, organisation, message, sender_domain, source or "
-                    + "site; \"\": what fits the reply and the reaction."),
+                "What the reply applies to: recipient, organisation, message, sender_domain, "
+                    + "source or provider. If empty, the scope is derived from the reply and "
+                    + "the action."),
         ]
     }
 }

@@ -38,9 +38,10 @@ extension Settings {
 extension Catalogue {
     static let tlsOverride = Section<Settings.TLSOverride>(
         name: "tls_override", isArray: true,
-        text: "Replaces DANE and MTA-STS for recipient domains; see "
-            + "Docs/Guides/Routes.md#dane-and-mta-sts. The first match wins. With \"encrypt\" or "
-            + "\"verify\", a route to another machine that states no tls requires encryption too.",
+        text: "Overrides DANE and MTA-STS for some recipient domains; see "
+            + "Docs/Guides/Routes.md#dane-and-mta-sts. The first matching table applies. "
+            + "\"encrypt\" and \"verify\" also require encryption on a route to another "
+            + "machine, unless that route sets `tls`.",
         keys: tlsOverrideKeys(Settings.TLSOverride()),
         synonyms: ["expire": "until", "expires": "until"])
 
@@ -53,7 +54,9 @@ extension Catalogue {
                 .list(
                     of: .domainPattern(allowAll: true), limit: listLimit, name: "list of domains"),
                 \.domains, of: initial, required: true, example: "[\"example.org\"]",
-                effect: .reload, "\"*.example.org\" matches all subdomains, \"*\" all domains."),
+                effect: .reload,
+                "The recipient domains. \"*.example.org\" matches all subdomains, and \"*\" "
+                    + "matches all domains."),
             Key(
                 "tls",
                 .choice.advising(
@@ -61,11 +64,12 @@ extension Catalogue {
                         + "without an override"), \.tls, of: initial, required: true,
                 example: "\"encrypt\"",
                 effect: .reload,
-                "As for a route. \"verify\" checks the certificate for the MX host's name."),
+                "The TLS mode, with the same values as in a route. \"verify\" checks the "
+                    + "certificate against the name of the MX host."),
             Key(
                 "until", .day, \.until, of: initial, effect: .reload,
-                "The last day (UTC) of the override, as 2027-01-31. Required with \"none\" and "
-                    + "\"may\", which allow plain text."),
+                "The last day (UTC) of the override, such as 2027-01-31. The day is required "
+                    + "with \"none\" and \"may\", which allow unencrypted delivery."),
         ]
     }
 }

@@ -38,9 +38,10 @@ extension Settings {
 extension Catalogue {
     static let tag = Section<Settings.Tag>(
         name: "tag", isArray: true,
-        text: "Turns a header field into a tag when a message is accepted, so that routes and "
-            + "commands can select by it; see Docs/Guides/Rules.md#tag-mail-by-a-header-field. "
-            + "For each name, the first match wins.",
+        text: "Creates a tag from a header field when a message is accepted, so that routes and "
+            + "commands can select mail by that tag; see "
+            + "Docs/Guides/Rules.md#tag-mail-by-a-header-field. For each tag name, the first "
+            + "matching table applies.",
         keys: tagKeys(Settings.Tag()), synonyms: ["field": "header", "match": "pattern"])
 
     private static func tagKeys(_ initial: Settings.Tag) -> [Key<Settings.Tag>] {
@@ -57,19 +58,22 @@ extension Catalogue {
         return [
             Key(
                 "header", field, \.header, of: initial, required: true, example: "\"X-Campaign\"",
-                effect: .reload, "The field's name, in any case."),
+                effect: .reload, "The name of the header field. Case is ignored."),
             Key(
                 "name", name, \.name, of: initial, required: true, example: "\"campaign\"",
-                effect: .reload, "The tag's name. It replaces a sender's own tag of that name."),
+                effect: .reload,
+                "The tag's name. The tag replaces any tag of the same name that the sender has "
+                    + "set."),
             Key(
                 "pattern", .optional(Kind<RegularExpression>.expression), \.pattern, of: initial,
                 example: "\"^([a-z]+)-\"", effect: .reload,
-                "Tags only mail whose decoded field matches this RE2 expression, in any case."),
+                "Tags a message only if the decoded field matches this RE2 expression. Case is "
+                    + "ignored."),
             Key(
                 "value", .optional(value), \.statedValue, of: initial, example: "\"invoice\"",
                 effect: .reload,
-                "The tag's value. If left out, it is the pattern's first group, the match, or the "
-                    + "whole field. For Subject, it is then empty."),
+                "The tag's value. The default is the pattern's first group, or else the matched "
+                    + "text, or else the whole field. For Subject, the default is empty."),
         ]
     }
 }
