@@ -9,22 +9,25 @@ import UnixSignals
 
 struct DemoCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "demo", abstract: "Run a whole cluster on this machine, under load.",
+        commandName: "demo", abstract: "Run a demo cluster with simulated traffic.",
         discussion: """
-            Starts real nodes in three zones on free ports of 127.0.0.1, and prints the address of \
-            their console. Around them are invented customers, and providers that slow, block, \
-            bounce and complain. No mail leaves this machine. On a terminal, the key l kills the \
-            leader, z kills a zone, r restarts the nodes, s makes a node sick or well again, and \
-            q ends the demo, as do Ctrl-C and --seconds. The last line says whether mail of the \
-            load was lost or sent twice. The exit code is 1 if some was lost.
+            Starts real nodes in three zones on free ports of 127.0.0.1, and prints the URL of \
+            their console. Simulated customers send mail to simulated providers, which throttle, \
+            block, bounce and complain. No mail leaves this machine.
+
+            On a terminal, press l to kill the leader, z to kill a zone, r to restart the nodes, \
+            and s to make a node faulty or healthy again. The demo ends with q, Ctrl-C or \
+            --seconds. The last line reports whether any test mail was lost or sent twice. The \
+            exit code is 1 if mail was lost.
             """)
 
-    @Option(help: "How many nodes, 1 to 9.") var nodes = 3
+    @Option(help: "The number of nodes, from 1 to 9.") var nodes = 3
     @Option(
-        help: "Keep settings, certificates and queues here; else in a temporary directory.")
+        help: "The directory for settings, certificates and queues. Defaults to a temporary one.")
     var dir: String?
-    @Option(help: "End after this many seconds of load.") var seconds: Int?
-    @Option(help: "Messages per second of the counted load; 0: no mail at all.") var load = 100
+    @Option(help: "Stop after this many seconds of traffic.") var seconds: Int?
+    @Option(help: "The number of test messages per second. With 0, no mail is sent at all.")
+    var load = 100
 
     func validate() throws {
         guard DemoOptions.nodesRange.contains(self.nodes) else {

@@ -13,10 +13,12 @@ import OpenSSL
 struct Posthouse: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "posthouse",
-        abstract: "A relay for outbound mail whose queue survives its machines.",
-        discussion: "On a node, commands find the relay through /etc/posthouse/posthouse.toml. "
-            + "Elsewhere, give them --server, --token-file and --ca. "
-            + "'posthouse status' is short for 'posthouse cluster status'.",
+        abstract: "A clustered SMTP relay whose queue survives the loss of a node.",
+        discussion: """
+            On a node, commands find the relay through /etc/posthouse/posthouse.toml. On another \
+            machine, run 'posthouse login' first, or use the options --server, --token-file and \
+            --ca.
+            """,
         version: VersionCommand.text,
         groupedSubcommands: CommandTree.groups(servers: [
             Serve.self, DevCommand.self, DemoCommand.self, DocsCommand.self,

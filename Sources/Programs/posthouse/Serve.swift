@@ -28,25 +28,31 @@ struct Serve: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         abstract: "Run a node in the foreground.",
         discussion: """
-            SIGTERM drains and ends it, SIGHUP reloads the settings. With --via, --listen, --allow \
-            or --data, or their variables, it needs no settings file. It then also reads \
-            POSTHOUSE_VIA_USER, POSTHOUSE_VIA_PASSWORD or POSTHOUSE_VIA_PASSWORD_FILE, \
-            POSTHOUSE_VIA_TLS, POSTHOUSE_HOSTNAME, and POSTHOUSE_SETTINGS with TOML for all else.
+            SIGTERM drains and stops the node. SIGHUP reloads the settings.
+
+            No settings file is needed if you use --via, --listen, --allow or --data, or their \
+            environment variables. The node then also reads POSTHOUSE_VIA_USER, \
+            POSTHOUSE_VIA_PASSWORD or POSTHOUSE_VIA_PASSWORD_FILE, POSTHOUSE_VIA_TLS and \
+            POSTHOUSE_HOSTNAME. POSTHOUSE_SETTINGS can contain any other settings as TOML.
             """)
 
-    @Option(help: "The settings file; else \(SetupFiles.systemSettings).")
+    @Option(help: "The settings file. Defaults to \(SetupFiles.systemSettings).")
     var config: String?
 
     @OptionGroup var relay: RelayOptions
 
     @Flag(
-        help: "End at once when standard input ends, so that the node cannot outlive its parent.")
+        help: """
+            Exit as soon as standard input is closed, so that the node cannot outlive its parent.
+            """)
     var untilInputEnds = false
 
     @Flag(
         help: ArgumentHelp(
-            "Use only this node's own files, to get in and mend the cluster's settings.",
-            discussion: "If the cluster keeps settings, the node then handles no mail."))
+            """
+            Start with only this node's own files, so that you can repair the cluster's settings.
+            """,
+            discussion: "If the cluster stores settings, the node handles no mail in this mode."))
     var withoutClusterSettings = false
 
     @Flag(
@@ -256,6 +262,7 @@ extension Serve: CommandWithExamples {
             "Relay a network's mail to a smart host, without a settings file.",
             "serve --via smtp://smtp.example.net:25 --allow 10.0.0.0/24"),
         CommandExample(
-            "Run a node with the settings in this folder.", "serve --config posthouse.toml"),
+            "Run a node with a settings file in the current directory.",
+            "serve --config posthouse.toml"),
     ]
 }

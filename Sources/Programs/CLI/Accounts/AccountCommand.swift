@@ -8,7 +8,7 @@ import Settings
 
 package struct AccountCommand: ParsableCommand {
     package static let configuration = CommandConfiguration(
-        commandName: "account", abstract: "Keep an account for each customer or application.",
+        commandName: "account", abstract: "Manage the accounts of customers and applications.",
         subcommands: [
             AccountCreate.self, AccountList.self, AccountShow.self, AccountUpdate.self,
             AccountPause.self, AccountResume.self, AccountDelete.self,
@@ -33,28 +33,42 @@ struct AccountArgument: ParsableArguments {
 }
 
 struct AccountLimitOptions: ParsableArguments {
-    @Option(help: "Recipients over all nodes, such as 50000/h; or none.") var rate: String?
-    @Option(help: "The [[pool]] that its mail is sent from; \"\": the default.") var pool: String?
-    @Option(help: "high, normal or low.") var priority: String?
-    @Option(help: "Its quota in the queue; by default a tenth of the queue's limit.")
+    @Option(help: "The recipient rate limit across all nodes, such as 50000/h, or none.") var rate:
+        String?
+    @Option(help: "The IP pool for the account's mail. Use '' for the default pool.") var pool:
+        String?
+    @Option(help: "The delivery priority: high, normal or low.") var priority: String?
+    @Option(
+        help: "The maximum number of queued messages. Defaults to a tenth of the queue's limit.")
     var maxQueuedMessages: Int?
-    @Option(help: "The same in bytes, such as 10GB.") var maxQueuedBytes: String?
-    @Flag(inversion: .prefixedNo, help: "Suppress addresses that do not exist; on by default.")
+    @Option(help: "The maximum size of the account's queued mail, such as 10GB.")
+    var maxQueuedBytes: String?
+    @Flag(inversion: .prefixedNo, help: "Suppress addresses that do not exist. Enabled by default.")
     var suppressBadMailboxes: Bool?
-    @Flag(inversion: .prefixedNo, help: "Use the return addresses of [feedback]; on by default.")
+    @Flag(
+        inversion: .prefixedNo, help: "Use the return addresses of [feedback]. Enabled by default.")
     var replaceSender: Bool?
-    @Flag(inversion: .prefixedNo, help: "Pass late bounces on to the sender; on by default.")
+    @Flag(inversion: .prefixedNo, help: "Forward late bounces to the sender. Enabled by default.")
     var forwardBounces: Bool?
-    @Option(help: "mail; or events, and no bounce or delay notice is mailed.") var reports: String?
-    @Option(help: "What SMTP does with a suppressed recipient: refuse or skip.")
+    @Option(help: "How bounces and delays are reported: mail, or events to send no mail.")
+    var reports: String?
+    @Option(help: "How SMTP handles a suppressed recipient: refuse or skip.")
     var suppressed: String?
-    @Option(help: "What complaints can stop: bulk, or all that is not marked transactional.")
+    @Option(
+        help: """
+            Which mail a complaint can stop: bulk, or all for all mail that is not marked as \
+            transactional.
+            """)
     var complaints: String?
-    @Flag(inversion: .prefixedNo, help: "Keep its subjects; by default as history.subjects.")
+    @Flag(
+        inversion: .prefixedNo,
+        help: "Record the subjects of the account's mail. Defaults to history.subjects.")
     var subjects: Bool?
-    @Option(help: "How long its content is kept, such as 7d; or none.") var keepContent: String?
-    @Option(help: "The most content that is kept, such as 1GB.") var keepContentBytes: String?
-    @Option(help: "The platform that it belongs to; '': none.") var platform: String?
+    @Option(help: "How long to retain message content, such as 7d, or none.") var keepContent:
+        String?
+    @Option(help: "The maximum size of retained content, such as 1GB.") var keepContentBytes:
+        String?
+    @Option(help: "The platform that owns the account. Use '' for none.") var platform: String?
 
     func validate() throws {
         if let text = self.maxQueuedBytes, Quantity.bytes(text) == nil, Int(text) == nil {
@@ -107,9 +121,10 @@ struct AccountList: APICommand {
     static let configuration = CommandConfiguration(
         commandName: "list", abstract: "List the managed accounts.")
     @OptionGroup var server: AdminOptions
-    @Option(help: "A part of the name, or of one of its domains.") var search: String?
-    @Option(help: "active, paused, or reported (near an automatic pause).") var state: String?
-    @Option(help: "name, worst or queued.") var sort: String?
+    @Option(help: "Search for this text in account names and domains.") var search: String?
+    @Option(help: "Filter by state: active, paused, or reported (close to an automatic pause).")
+    var state: String?
+    @Option(help: "The sort order: name, worst or queued.") var sort: String?
 
     func perform(_ api: APISession) throws(CommandFailure) {
         let client = try api.client
@@ -139,7 +154,7 @@ struct AccountList: APICommand {
 
 struct AccountShow: APICommand {
     static let configuration = CommandConfiguration(
-        commandName: "show", abstract: "Show an account's limits, its results and its pause.")
+        commandName: "show", abstract: "Show an account's limits, delivery results and state.")
     @OptionGroup var server: AdminOptions
     @OptionGroup var account: AccountArgument
 
@@ -150,12 +165,14 @@ struct AccountShow: APICommand {
 
 struct AccountUpdate: APICommand {
     static let configuration = CommandConfiguration(
-        commandName: "update", abstract: "Change an account's limits, also for its queued mail.")
+        commandName: "update",
+        abstract: "Change an account's limits. The change also applies to queued mail.")
     @OptionGroup var server: AdminOptions
     @OptionGroup var account: AccountArgument
     @OptionGroup var limits: AccountLimitOptions
-    @Flag(help: "Return its quota to the default.") var defaultQuota = false
-    @Flag(help: "Keep its subjects and content as the cluster does.") var defaultHistory = false
+    @Flag(help: "Reset the account's queue quota to the default.") var defaultQuota = false
+    @Flag(help: "Use the cluster's settings for retaining subjects and content.")
+    var defaultHistory = false
 
     func perform(_ api: APISession) throws(CommandFailure) {
         var request = self.limits.request
@@ -173,7 +190,7 @@ struct AccountPause: APICommand {
         commandName: "pause", abstract: "Hold an account's queued and new mail.")
     @OptionGroup var server: AdminOptions
     @OptionGroup var account: AccountArgument
-    @Option(help: "Why; the account can read it.") var reason: String?
+    @Option(help: "The reason for the pause, which is visible to the account.") var reason: String?
 
     func perform(_ api: APISession) throws(CommandFailure) {
         var request = PauseRequest()
@@ -184,7 +201,8 @@ struct AccountPause: APICommand {
 
 struct AccountResume: APICommand {
     static let configuration = CommandConfiguration(
-        commandName: "resume", abstract: "End an account's pause; other holds stay.")
+        commandName: "resume",
+        abstract: "Resume a paused account. Mail that is held for other reasons stays held.")
     @OptionGroup var server: AdminOptions
     @OptionGroup var account: AccountArgument
 
@@ -199,12 +217,16 @@ struct AccountDelete: APICommand {
         abstract: "Delete an account with its API keys, domains, webhooks and suppressions.")
     @OptionGroup var server: AdminOptions
     @OptionGroup var account: AccountArgument
-    @Flag(help: "Drop its queued mail, which otherwise prevents the deletion.") var dropMail = false
+    @Flag(help: "Also delete the account's queued mail, which otherwise prevents the deletion.")
+    var dropMail = false
     @Flag(
         inversion: .prefixedNo,
-        help: "Keep its suppressions and links: its sender moves to a static account, or to none.")
+        help: """
+            Keep the account's suppression list and unsubscribe links, for a sender that continues \
+            with a static account or without an account.
+            """)
     var keepSuppressions: Bool?
-    @Flag(help: "Do not ask.") var yes = false
+    @Flag(help: "Do not ask for confirmation.") var yes = false
 
     func perform(_ api: APISession) throws(CommandFailure) {
         let client = try api.client
@@ -299,12 +321,16 @@ extension AccountCommand: CommandWithExamples {
     package static let examples = [
         CommandExample("Add a customer.", "account create shop --rate 50000/h"),
         CommandExample("List the accounts.", "account list"),
-        CommandExample("Find the bad lists.", "account list --state reported --sort worst"),
-        CommandExample("See how much it has queued.", "account show shop"),
-        CommandExample("Raise its quota.", "account update shop --max-queued-messages 500000"),
-        CommandExample("Hold its mail.", "account pause shop --reason 'Too many complaints'"),
-        CommandExample("Let its mail go again.", "account resume shop"),
-        CommandExample("Delete it, with its queued mail.", "account delete shop --drop-mail"),
+        CommandExample(
+            "Find the accounts that are close to an automatic pause.",
+            "account list --state reported --sort worst"),
+        CommandExample("Show how much mail an account has queued.", "account show shop"),
+        CommandExample(
+            "Raise an account's quota.", "account update shop --max-queued-messages 500000"),
+        CommandExample(
+            "Hold an account's mail.", "account pause shop --reason 'Too many complaints'"),
+        CommandExample("Resume delivery for an account.", "account resume shop"),
+        CommandExample("Delete an account and its queued mail.", "account delete shop --drop-mail"),
     ]
 }
 

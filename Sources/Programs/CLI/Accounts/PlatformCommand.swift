@@ -8,15 +8,16 @@ import Settings
 
 package struct PlatformCommand: ParsableCommand {
     package static let configuration = CommandConfiguration(
-        commandName: "platform", abstract: "Limit the programs that make accounts for customers.",
-        discussion: "posthouse key create NAME --role platform makes the platform NAME.",
+        commandName: "platform",
+        abstract: "Manage platforms, which create accounts for their customers.",
+        discussion: "To create a platform, run 'posthouse key create NAME --role platform'.",
         subcommands: [PlatformList.self, PlatformUpdate.self])
     package init() {}
 }
 
 struct PlatformList: APICommand {
     static let configuration = CommandConfiguration(
-        commandName: "list", abstract: "List the platforms, with their limits.")
+        commandName: "list", abstract: "List the platforms and their limits.")
     @OptionGroup var server: AdminOptions
 
     func perform(_ api: APISession) throws(CommandFailure) {
@@ -26,16 +27,24 @@ struct PlatformList: APICommand {
 
 struct PlatformUpdate: APICommand {
     static let configuration = CommandConfiguration(
-        commandName: "update", abstract: "Change a platform's limits, also for its accounts.")
+        commandName: "update", abstract: "Change the limits of a platform and its accounts.")
     @OptionGroup var server: AdminOptions
-    @Argument(help: "The name of the platform's keys.") var name: String
-    @Option(help: "How many accounts it may have; at first 1000.") var maxAccounts: Int?
-    @Option(help: "A [[pool]] that it may use; '': the default. New accounts get the first.")
+    @Argument(help: "The platform's name, which is the name of its API keys.") var name: String
+    @Option(help: "The maximum number of accounts. A new platform may have 1000.") var maxAccounts:
+        Int?
+    @Option(
+        help: """
+            An IP pool that the platform may use, or '' for the default pool. New accounts use the \
+            first pool.
+            """)
     var pool: [String] = []
-    @Option(help: "The most for each account, such as 5000/h; or none.") var rate: String?
-    @Option(help: "The highest for an account: high, normal or low.") var priority: String?
-    @Option(help: "The largest quota for each account.") var maxQueuedMessages: Int?
-    @Option(help: "The same in bytes, such as 1GB.") var maxQueuedBytes: String?
+    @Option(help: "The maximum rate of each account, such as 5000/h, or none.") var rate: String?
+    @Option(help: "The highest priority that an account may have: high, normal or low.")
+    var priority: String?
+    @Option(help: "The maximum number of queued messages for each account.") var maxQueuedMessages:
+        Int?
+    @Option(help: "The maximum size of each account's queued mail, such as 1GB.")
+    var maxQueuedBytes: String?
 
     func perform(_ api: APISession) throws(CommandFailure) {
         var (path, request) = (AccountPath(), PlatformRequest())
@@ -75,6 +84,7 @@ private func table(of platforms: [PlatformDocument]) -> String {
 extension PlatformCommand: CommandWithExamples {
     package static let examples = [
         CommandExample("List the platforms.", "platform list"),
-        CommandExample("Limit one.", "platform update shops --max-accounts 200 --rate 5000/h"),
+        CommandExample(
+            "Set a platform's limits.", "platform update shops --max-accounts 200 --rate 5000/h"),
     ]
 }

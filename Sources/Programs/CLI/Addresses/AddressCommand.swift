@@ -7,12 +7,14 @@ import Primitives
 
 package struct AddressCommand: ParsableCommand, CommandWithExamples {
     package static let configuration = CommandConfiguration(
-        commandName: "address", abstract: "Show or erase what is kept about one person.",
+        commandName: "address", abstract: "Show or erase the stored data about a person.",
         subcommands: [AddressShow.self, AddressErase.self])
     package static let examples = [
-        CommandExample("Answer a request for access.", "address show dana@example.org -o json"),
-        CommandExample("Forget a reader.", "address erase dana@example.org --account shop"),
-        CommandExample("Forget many readers at once.", "address erase --file leavers.txt --yes"),
+        CommandExample("Answer a data access request.", "address show dana@example.org -o json"),
+        CommandExample(
+            "Erase a recipient from one account.", "address erase dana@example.org --account shop"),
+        CommandExample(
+            "Erase all addresses that a file lists.", "address erase --file leavers.txt --yes"),
     ]
 
     package init() {}
@@ -20,10 +22,10 @@ package struct AddressCommand: ParsableCommand, CommandWithExamples {
 
 struct AddressShow: APICommand {
     static let configuration = CommandConfiguration(
-        commandName: "show", abstract: "List all that is kept about an address.")
+        commandName: "show", abstract: "List all stored data about an address.")
     @OptionGroup var server: AdminOptions
     @Argument(help: "A mail address.") var address: String
-    @Option(help: "Only what belongs to this account.") var account: String?
+    @Option(help: "Include only this account's data.") var account: String?
 
     func perform(_ api: APISession) throws(CommandFailure) {
         var query = AddressRequest()

@@ -11,19 +11,23 @@ import Settings
 struct AddressErase: APICommand {
     static let configuration = CommandConfiguration(
         commandName: "erase", abstract: "Erase addresses on all nodes.",
-        discussion: "Their queued mail is dropped without a report. Their suppression entries stay "
-            + "as hashes, and still stop mail. See Docs/Guides/PersonalData.md.")
+        discussion: """
+            Queued mail for these addresses is deleted without a bounce. Suppression entries are \
+            retained as hashes, and continue to block mail. See Docs/Guides/PersonalData.md.
+            """)
     @OptionGroup var server: AdminOptions
-    @Argument(help: ArgumentHelp("Mail addresses.", valueName: "address"))
+    @Argument(help: ArgumentHelp("The mail addresses to erase.", valueName: "address"))
     var addresses: [String] = []
     @Option(help: "A file with one address on each line, or - for standard input.")
     var file: String?
-    @Option(help: "Only what belongs to this account.") var account: String?
-    @Flag(help: "Do not ask.") var yes = false
+    @Option(help: "Include only this account's data.") var account: String?
+    @Flag(help: "Do not ask for confirmation.") var yes = false
     @Flag(
         help: ArgumentHelp(
-            "Also erase the messages that have an address in Reply-To if there are more than "
-                + "\(ErasureDocument.unconfirmedMessagesMax). --yes does not imply this."))
+            """
+            Erase the messages that have one of the addresses in Reply-To, even if there are more \
+            than \(ErasureDocument.unconfirmedMessagesMax). --yes does not imply this option.
+            """))
     var confirmReplyTo = false
 
     func validate() throws {

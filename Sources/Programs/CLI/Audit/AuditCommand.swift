@@ -7,17 +7,24 @@ import Primitives
 
 package struct AuditCommand: APICommand {
     package static let configuration = CommandConfiguration(
-        commandName: "audit", abstract: "List who has changed what, the newest first.")
+        commandName: "audit", abstract: "Show the audit log, newest entries first.")
 
     @OptionGroup package var server: AdminOptions
-    @Argument(help: "Only entries that mention this, such as a domain, a user or a whole address.")
+    @Argument(
+        help: """
+            Show only entries that contain this text, such as a domain, a user or a complete \
+            address.
+            """)
     var text: String?
-    @Option(help: "Only by this API key (name or id), local user, or token.") var by: String?
-    @Option(help: "Only actions with this in their name, such as key or dropMail.")
+    @Option(help: "Show only actions by this API key (name or id), local user or token.") var by:
+        String?
+    @Option(help: "Show only actions whose name contains this text, such as key or dropMail.")
     var action: String?
-    @Option(help: "Only since then: 7d, or 2026-03-02T22:00:00Z.") var since: String?
-    @Option(help: "The most entries.") var limit = AuditQuery.usualLimit
-    @Option(help: "Only entries older than the one with this id.") var after: String?
+    @Option(help: "Show only entries since this time, such as 7d or 2026-03-02T22:00:00Z.")
+    var since: String?
+    @Option(help: "The maximum number of entries to show.") var limit = AuditQuery.usualLimit
+    @Option(help: "Show only entries that are older than the entry with this id.") var after:
+        String?
 
     package init() {}
 

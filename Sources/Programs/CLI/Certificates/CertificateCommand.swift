@@ -7,10 +7,10 @@ import Glibc
 
 package struct CertificateCommand: ParsableCommand, CommandWithExamples {
     package static let configuration = CommandConfiguration(
-        commandName: "certificate", abstract: "Show and renew the certificates of the ports.",
+        commandName: "certificate", abstract: "List and renew TLS certificates.",
         subcommands: [ListCertificatesCommand.self, RenewCertificateCommand.self])
     package static let examples = [
-        CommandExample("See what the ports serve, and when it is renewed.", "certificate list"),
+        CommandExample("Show each port's certificate and its renewal date.", "certificate list"),
         CommandExample("Try again after you have opened port 80.", "certificate renew"),
     ]
 
@@ -19,7 +19,7 @@ package struct CertificateCommand: ParsableCommand, CommandWithExamples {
 
 struct ListCertificatesCommand: APICommand {
     static let configuration = CommandConfiguration(
-        commandName: "list", abstract: "List the certificates, and the state of their renewal.")
+        commandName: "list", abstract: "List the certificates and their renewal status.")
 
     @OptionGroup var server: AdminOptions
 
@@ -33,14 +33,15 @@ struct RenewCertificateCommand: APICommand {
 
     static let configuration = CommandConfiguration(
         commandName: "renew",
-        abstract: "Obtain the certificate of [acme] now if it is missing or due, and wait for it.",
+        abstract: "Obtain the ACME certificate now if it is missing or due for renewal.",
         discussion: """
-            The cluster does this by itself. Use the command to see the result of the first order, \
-            or to end the wait after a failure whose cause you have removed.
+            The cluster renews the certificate automatically. This command waits for the result, \
+            so use it to check the first order, or to retry immediately after you have fixed the \
+            cause of a failure.
             """)
 
     @OptionGroup var server: AdminOptions
-    @Flag(help: "Also replace a certificate that is not due, such as after its key was stolen.")
+    @Flag(help: "Replace the certificate even if it is not due, for example if its key was stolen.")
     var force = false
 
     func perform(_ api: APISession) throws(CommandFailure) {

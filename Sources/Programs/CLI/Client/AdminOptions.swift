@@ -12,13 +12,16 @@ import Settings
 /// Which node is asked.
 package struct AdminAddress: ParsableArguments {
     @Option(
-        help: "The node's admin URL; else $POSTHOUSE_SERVER, your login, or this machine's node.")
+        help: """
+            The node's admin URL. Defaults to $POSTHOUSE_SERVER, then your saved login, then the \
+            local node.
+            """)
     package var server: String?
 
-    @Option(help: "File with an API key or the admin token; else $POSTHOUSE_TOKEN_FILE.")
+    @Option(help: "A file with an API key or the admin token. Defaults to $POSTHOUSE_TOKEN_FILE.")
     var tokenFile: String?
 
-    @Option(help: "PEM file of the CA to trust for https; else $POSTHOUSE_CA.")
+    @Option(help: "A PEM file with the CA to trust for HTTPS. Defaults to $POSTHOUSE_CA.")
     var ca: String?
 
     /// CommandAliases puts this for `--config`, where the command has no such option of its own.
@@ -93,7 +96,7 @@ package struct AdminAddress: ParsableArguments {
 package struct AdminOptions: ParsableArguments {
     @OptionGroup package var node: AdminAddress
 
-    @Option(name: [.short, .customLong("output")], help: "table or json.")
+    @Option(name: [.short, .customLong("output")], help: "The output format: table or json.")
     package var output = OutputFormat.table
 
     package init() {}

@@ -37,7 +37,10 @@ struct CellOptions: ParsableArguments {
     @Option(
         name: .customLong("cell"),
         help: ArgumentHelp(
-            "Ask several clusters: give this once for each, with some of its nodes.",
+            """
+            Query several clusters. Repeat this option for each cluster, with some of that \
+            cluster's nodes.
+            """,
             valueName: "name=url,url"))
     var cells: [String] = []
 

@@ -7,17 +7,18 @@ import Primitives
 
 package struct MessageCommand: ParsableCommand, CommandWithExamples {
     package static let configuration = CommandConfiguration(
-        commandName: "message", abstract: "Read a queued or kept message, or send it again.",
+        commandName: "message", abstract: "Read or resend queued and retained messages.",
         subcommands: [
             MessageList.self, MessageShow.self, MessageCat.self, MessageResend.self,
             MessageClear.self,
         ])
     package static let examples = [
-        CommandExample("List what is kept for a reader.", "message list --to dana@example.org"),
+        CommandExample(
+            "List the retained messages for a recipient.", "message list --to dana@example.org"),
         CommandExample("Read a message.", "message show 1D-4KZ"),
         CommandExample("Print an attachment.", "message cat 1D-4KZ --part 2"),
-        CommandExample("Send it again.", "message resend 1D-4KZ --to dana@example.org"),
-        CommandExample("Delete all kept content.", "message clear"),
+        CommandExample("Resend a message.", "message resend 1D-4KZ --to dana@example.org"),
+        CommandExample("Delete all retained content.", "message clear"),
     ]
 
     package init() {}
@@ -25,13 +26,14 @@ package struct MessageCommand: ParsableCommand, CommandWithExamples {
 
 struct MessageList: APICommand {
     static let configuration = CommandConfiguration(
-        commandName: "list", abstract: "List the kept messages, the newest first.")
+        commandName: "list", abstract: "List the retained messages, newest first.")
     @OptionGroup var server: AdminOptions
-    @Option(help: "Only those to this address.") var to: String?
-    @Option(help: "Only those from this address or @domain.") var from: String?
-    @Option(help: "Only those whose recorded subject has these words.") var subject: String?
-    @Option(help: "Only this account's.") var account: String?
-    @Option(help: "The most that are listed.") var limit = 50
+    @Option(help: "List only messages to this address.") var to: String?
+    @Option(help: "List only messages from this address or @domain.") var from: String?
+    @Option(help: "List only messages whose recorded subject contains these words.") var subject:
+        String?
+    @Option(help: "Restrict the command to this account.") var account: String?
+    @Option(help: "The maximum number of messages to list.") var limit = 50
 
     func validate() throws {
         if self.limit < 1 { throw ValidationError("--limit must be at least 1") }
@@ -72,7 +74,7 @@ struct MessageShow: APICommand {
     static let configuration = CommandConfiguration(
         commandName: "show", abstract: "Print a message's text, and list its attachments.")
     @OptionGroup var server: AdminOptions
-    @Argument(help: "Its queue id.") var id: String
+    @Argument(help: "The message's queue id.") var id: String
 
     func perform(_ api: APISession) throws(CommandFailure) {
         try api.callAndShow(API.showContent, MessagePath(argument: self.id), text: Self.text)
@@ -97,10 +99,10 @@ struct MessageShow: APICommand {
 
 struct MessageCat: APICommand {
     static let configuration = CommandConfiguration(
-        commandName: "cat", abstract: "Print a message as an .eml file, or one attachment.")
+        commandName: "cat", abstract: "Print a message in .eml format, or print one attachment.")
     @OptionGroup var server: AdminOptions
-    @Argument(help: "Its queue id.") var id: String
-    @Option(help: "The number that `message show` gives an attachment.") var part: Int?
+    @Argument(help: "The message's queue id.") var id: String
+    @Option(help: "The attachment's number, as listed by `message show`.") var part: Int?
 
     func perform(_ api: APISession) throws(CommandFailure) {
         let message = try MessagePath(argument: self.id)
@@ -116,11 +118,12 @@ struct MessageCat: APICommand {
 
 struct MessageResend: APICommand {
     static let configuration = CommandConfiguration(
-        commandName: "resend", abstract: "Send a kept message again, and print the new queue id.")
+        commandName: "resend", abstract: "Resend a retained message, and print the new queue id.")
     @OptionGroup var server: AdminOptions
-    @Argument(help: "Its queue id.") var id: String
-    @Option(help: "One of its recipients; may be repeated. Default: all.") var to: [String] = []
-    @Flag(help: "Do not ask before sending to all recipients.") var yes = false
+    @Argument(help: "The message's queue id.") var id: String
+    @Option(help: "Resend only to this original recipient instead of all. Can be repeated.") var to:
+        [String] = []
+    @Flag(help: "Do not ask for confirmation before sending to all recipients.") var yes = false
 
     func perform(_ api: APISession) throws(CommandFailure) {
         let path = try MessagePath(argument: self.id)
@@ -149,9 +152,9 @@ struct MessageResend: APICommand {
 
 struct MessageClear: APICommand {
     static let configuration = CommandConfiguration(
-        commandName: "clear", abstract: "Delete all kept content. Queued mail stays.")
+        commandName: "clear", abstract: "Delete all retained content. Queued mail is not affected.")
     @OptionGroup var server: AdminOptions
-    @Flag(help: "Do not ask.") var yes = false
+    @Flag(help: "Do not ask for confirmation.") var yes = false
 
     func perform(_ api: APISession) throws(CommandFailure) {
         if !self.yes {

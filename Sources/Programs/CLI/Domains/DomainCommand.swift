@@ -19,7 +19,7 @@ package enum DomainSubcommands {
 }
 
 struct DomainOwnerOptions: ParsableArguments {
-    @Option(help: "A managed account, whose own domains are meant.")
+    @Option(help: "Use the domains of this managed account.")
     var account: String?
 
     var query: DomainOwnerQuery {
@@ -31,10 +31,14 @@ struct DomainOwnerOptions: ParsableArguments {
 
 /// What `add` and `rotate` take.
 struct NewKeyOptions: ParsableArguments {
-    @Option(help: "The DKIM key's name in the DNS; else a new one is made.") var selector: String?
-    @Option(help: ArgumentHelp("Use this private key; needs --selector.", valueName: "file"))
+    @Option(help: "The DKIM selector. By default, a new selector is generated.") var selector:
+        String?
+    @Option(
+        help: ArgumentHelp("Use this existing private key. Requires --selector.", valueName: "file")
+    )
     var key: String?
-    @Flag(help: "Vouch for the domain: sign at once, whatever the DNS has.") var verified = false
+    @Flag(help: "Treat the domain as verified, and sign immediately without checking the DNS.")
+    var verified = false
 
     func validate() throws {
         if self.key != nil, self.selector == nil {
@@ -58,13 +62,16 @@ struct NewKeyOptions: ParsableArguments {
 
 struct DomainAdd: APICommand {
     static let configuration = CommandConfiguration(
-        commandName: "add", abstract: "Make a DKIM key for a domain, and print its DNS plan.",
-        discussion: "All nodes sign with the DKIM key once the record is published. A domain that "
-            + "exists keeps its DKIM key.")
-    @Argument(help: "The domain of the From addresses; the DKIM key also signs for its subdomains.")
+        commandName: "add",
+        abstract: "Create a DKIM key for a domain, and print the DNS records to publish.",
+        discussion: """
+            All nodes sign with the DKIM key once its DNS record is published. If the domain \
+            already exists, its DKIM key is not changed.
+            """)
+    @Argument(help: "The domain of your From addresses. The DKIM key also signs for subdomains.")
     var domain: String
     @OptionGroup var key: NewKeyOptions
-    @Flag(name: .customLong("ed25519"), help: "Also make an Ed25519 key.") var ed25519 = false
+    @Flag(name: .customLong("ed25519"), help: "Also create an Ed25519 key.") var ed25519 = false
     @OptionGroup var owner: DomainOwnerOptions
     @OptionGroup var server: AdminOptions
 
@@ -80,8 +87,9 @@ struct DomainAdd: APICommand {
 
 struct DomainList: APICommand {
     static let configuration = CommandConfiguration(
-        commandName: "list", abstract: "List the domains that have DKIM keys, and their keys.",
-        discussion: "DNS is what the last check has found; `domain show` asks again.")
+        commandName: "list", abstract: "List the domains and their DKIM keys.",
+        discussion:
+            "The DNS column shows the result of the last check. `domain show` repeats the check.")
     @OptionGroup var owner: DomainOwnerOptions
     @OptionGroup var server: AdminOptions
 
@@ -108,7 +116,8 @@ struct DomainList: APICommand {
 
 struct DomainShow: APICommand {
     static let configuration = CommandConfiguration(
-        commandName: "show", abstract: "Show a domain's records, and what the DNS has now.")
+        commandName: "show",
+        abstract: "Compare a domain's required DNS records with the published records.")
     @Argument(help: "The domain.") var domain: String
     @OptionGroup var owner: DomainOwnerOptions
     @OptionGroup var server: AdminOptions
@@ -123,8 +132,11 @@ struct DomainShow: APICommand {
 
 struct DomainRotate: APICommand {
     static let configuration = CommandConfiguration(
-        commandName: "rotate", abstract: "Make a new DKIM key, and print its DNS record.",
-        discussion: "The old DKIM key signs until the new record is seen. Then all nodes switch.")
+        commandName: "rotate", abstract: "Create a new DKIM key, and print its DNS record.",
+        discussion: """
+            All nodes sign with the old DKIM key until the new DNS record is found, and then \
+            switch to the new key.
+            """)
     @Argument(help: "The domain.") var domain: String
     @OptionGroup var key: NewKeyOptions
     @OptionGroup var owner: DomainOwnerOptions
@@ -141,10 +153,12 @@ struct DomainRotate: APICommand {
 struct DomainRemove: APICommand {
     static let configuration = CommandConfiguration(
         commandName: "remove", abstract: "Delete a domain's DKIM keys.",
-        discussion: "Its mail, queued mail too, then leaves unsigned, unless a parent domain has "
-            + "a DKIM key. An account's queued mail fails instead.")
+        discussion: """
+            The domain's new and queued mail is then sent unsigned, unless a parent domain has a \
+            DKIM key. If the domain belongs to an account, its queued mail fails instead.
+            """)
     @Argument(help: "The domain.") var domain: String
-    @Flag(help: "Do not ask.") var yes = false
+    @Flag(help: "Do not ask for confirmation.") var yes = false
     @OptionGroup var owner: DomainOwnerOptions
     @OptionGroup var server: AdminOptions
 
@@ -186,12 +200,12 @@ extension AdminClient {
 extension DomainSubcommands {
     package static let examples = [
         CommandExample(
-            "Make a DKIM key, and print the DNS record to publish.", "domain add example.com"),
+            "Create a DKIM key, and print the DNS record to publish.", "domain add example.com"),
         CommandExample(
-            "Bring a DKIM key whose record is published.",
+            "Use an existing DKIM key whose record is already published.",
             "domain add example.com --key mail.private --selector mail"),
         CommandExample(
-            "Let an account send from a domain at once.",
+            "Allow an account to send from a domain immediately.",
             "domain add shop.example --account shop --verified"),
         CommandExample("See whether the record is published.", "domain show example.com"),
         CommandExample("Replace the DKIM key.", "domain rotate example.com"),

@@ -8,11 +8,13 @@ import CommandIO
 
 struct BounceRotate: APICommand {
     static let configuration = CommandConfiguration(
-        commandName: "rotate", abstract: "Replace the secret of tokens, after a backup has leaked.",
-        discussion: "Bounces and complaints about earlier mail no longer count.")
+        commandName: "rotate",
+        abstract: "Replace the secret that signs return addresses, if a backup has leaked.",
+        discussion:
+            "Bounces and complaints about mail that was sent before the change are then ignored.")
     @OptionGroup var server: AdminOptions
-    @Flag(help: "Also end the unsubscribe links of all earlier mail.") var links = false
-    @Flag(help: "Do not ask.") var yes = false
+    @Flag(help: "Also invalidate the unsubscribe links in all earlier mail.") var links = false
+    @Flag(help: "Do not ask for confirmation.") var yes = false
 
     func perform(_ api: APISession) throws(CommandFailure) {
         let ended = self.links ? "tokens and unsubscribe links" : "tokens"

@@ -7,7 +7,7 @@ struct ListOptions: ParsableArguments {
     enum Form: String, ExpressibleByArgument, CaseIterable { case table, json, csv }
 
     @OptionGroup var node: AdminAddress
-    @Option(name: [.short, .customLong("output")], help: "table, json or csv.")
+    @Option(name: [.short, .customLong("output")], help: "The output format: table, json or csv.")
     var output = Form.table
 
     func session(_ terminal: Terminal) -> APISession {

@@ -8,22 +8,30 @@ import Primitives
 
 package struct EventsCommand: CLICommand {
     package static let configuration = CommandConfiguration(
-        commandName: "events", abstract: "List the cluster's events, the oldest first.")
+        commandName: "events", abstract: "List delivery events, oldest first.")
 
     enum Form: String, ExpressibleByArgument, CaseIterable { case table, json, csv, postfix }
 
     @OptionGroup var server: AdminAddress
     @Option(
-        name: [.short, .customLong("output")], help: "table, json (a line each), csv or postfix.")
+        name: [.short, .customLong("output")],
+        help: "The output format: table, json (one event per line), csv or postfix.")
     var output = Form.table
-    @Flag(name: .shortAndLong, help: "Wait for new events. Alone, it begins now.")
+    @Flag(
+        name: .shortAndLong,
+        help: "Print new events as they occur. Without --since or --after, past events are omitted."
+    )
     var follow = false
-    @Option(help: "Events since then: 2h, or 2026-03-02T22:00:00Z.")
+    @Option(help: "List events since this time, such as 2h or 2026-03-02T22:00:00Z.")
     var since: String?
-    @Option(help: "Events after this cursor of the HTTP interface.")
+    @Option(help: "List events after this cursor from the HTTP API.")
     var after: String?
     @OptionGroup var selector: SelectorOptions
-    @Option(help: "These events, such as delivered,held; failed is returned,expired.")
+    @Option(
+        help: """
+            List only these event types, such as delivered,held. The type failed means \
+            returned,expired.
+            """)
     var event: [String] = []
 
     package init() {}
@@ -88,7 +96,8 @@ package struct EventsCommand: CLICommand {
 
 extension EventsCommand: CommandWithExamples {
     package static let examples = [
-        CommandExample("Watch bounces as they happen.", "events --follow --event returned"),
-        CommandExample("Give the last two hours to a script.", "events --since 2h -o json"),
+        CommandExample("Watch hard bounces as they occur.", "events --follow --event returned"),
+        CommandExample(
+            "Export the events of the last two hours as JSON.", "events --since 2h -o json"),
     ]
 }

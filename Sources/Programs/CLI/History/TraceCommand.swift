@@ -7,22 +7,28 @@ import Primitives
 
 package struct TraceCommand: CLICommand {
     package static let configuration = CommandConfiguration(
-        commandName: "trace", abstract: "Show what became of messages. Times are in UTC.")
+        commandName: "trace", abstract: "Show what happened to a message. Times are in UTC.")
 
     @OptionGroup var server: ListOptions
     @OptionGroup var cells: CellOptions
     @Argument(
         help: ArgumentHelp(
-            "A queue id, a Message-ID, or the address of a recipient or sender. "
-                + "Or search: jo* for the start of an address, @example.org for a domain, "
-                + "or words of an address, a subject, tags or meta."))
+            """
+            A queue id, a Message-ID, or the address of a recipient or sender. You can also search \
+            for an address prefix (jo*), a domain (@example.org), or words in addresses, subjects, \
+            tags and metadata.
+            """))
     var text = ""
     @OptionGroup var search: TraceSearch
-    @Option(help: "Only messages with an event since then: 2d, or 2026-03-02T22:00:00Z.")
+    @Option(
+        help: """
+            Show only messages with an event since this time, such as 2d or 2026-03-02T22:00:00Z.
+            """)
     var since: String?
-    @Option(help: "The most messages to show; the newest are chosen. Left out: 100, or all as CSV.")
+    @Option(
+        help: "Show at most this many of the newest messages. Defaults to 100, or to all for CSV.")
     var limit: Int?
-    @Flag(help: "Also show the SMTP dialogues of failed attempts and of `queue transcribe`.")
+    @Flag(help: "Also show the SMTP transcripts from failed attempts and from `queue transcribe`.")
     var transcript = false
 
     package init() {}
@@ -170,13 +176,14 @@ package struct TraceCommand: CLICommand {
 
 extension TraceCommand: CommandWithExamples {
     package static let examples = [
-        CommandExample("Find out what became of somebody's mail.", "trace ann@example.org"),
+        CommandExample("Find out what happened to a recipient's mail.", "trace ann@example.org"),
         CommandExample(
-            "Find it by a word of its subject.", "trace ann@example.org --subject invoice"),
-        CommandExample("See what the other host said.", "trace ann@example.org --transcript"),
-        CommandExample("Export a day.", "trace --since 1d -o csv > mail.csv"),
+            "Find a message by a word in its subject.", "trace ann@example.org --subject invoice"),
         CommandExample(
-            "List what has failed for a domain today.",
+            "Show the replies of the receiving server.", "trace ann@example.org --transcript"),
+        CommandExample("Export the mail of the last day.", "trace --since 1d -o csv > mail.csv"),
+        CommandExample(
+            "List the failures for a domain in the last day.",
             "trace @example.org --outcome failed --since 1d"),
     ]
 }

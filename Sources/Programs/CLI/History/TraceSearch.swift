@@ -7,15 +7,18 @@ import Primitives
 
 struct TraceSearch: ParsableArguments {
     @OptionGroup var selector: SelectorOptions
-    @Option(help: "Search mail whose subject has these words.")
+    @Option(help: "Find mail whose subject contains these words.")
     var subject: String?
-    @Option(help: "Search mail with this member of meta: NAME=VALUE, or NAME for any value.")
+    @Option(help: "Find mail with this metadata field: NAME=VALUE, or NAME for any value.")
     var meta: String?
-    @Option(help: "Search these outcomes, such as delivered, bounced, failed, refused or waiting.")
+    @Option(
+        help: """
+            Find mail with these outcomes, such as delivered, bounced, failed, refused or waiting.
+            """)
     var outcome: [String] = []
-    @Option(help: "Search mail with an event up to then; as --since.")
+    @Option(help: "Find mail with an event up to this time, in the same format as --since.")
     var until: String?
-    @Option(help: "Go on with a search, from the cursor that it has printed.")
+    @Option(help: "Continue a search from the cursor that the previous search printed.")
     var after: String?
 
     /// An account alone makes no search, because it also narrows a trace.

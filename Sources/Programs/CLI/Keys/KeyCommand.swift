@@ -8,7 +8,7 @@ import Settings
 
 package struct KeyCommand: ParsableCommand {
     package static let configuration = CommandConfiguration(
-        commandName: "key", abstract: "Give people and programs API keys of their own.",
+        commandName: "key", abstract: "Manage API keys for people and programs.",
         subcommands: [KeyCreate.self, KeyList.self, KeyUpdate.self, KeyRevoke.self])
     package init() {}
 }
@@ -17,25 +17,35 @@ extension Role: ExpressibleByArgument {}
 
 struct KeyCreate: APICommand {
     static let configuration = CommandConfiguration(
-        commandName: "create", abstract: "Make an API key, and print its token once.",
-        discussion: "metrics only scrapes. read also sees status, queue and history, but no "
-            + "message's content. operate also sends, and reads and changes queued mail. admin "
-            + "also changes members, settings, users and keys, and makes backups. With "
-            + "--account: send only sends mail, and manage also reaches that "
-            + "account's domains, keys, "
-            + "suppressions, webhooks, events and queued mail. support finds, reads and resends "
-            + "mail, and lifts suppressions that came from bounces. platform makes accounts, and "
-            + "is like a manage key for each of them; keys of one name are one platform.")
+        commandName: "create", abstract: "Create an API key, and print its token once.",
+        discussion: """
+            The role determines what the API key may do:
+
+              metrics   Read metrics.
+              read      Also view the status, queue and history, but no message content.
+              operate   Also send mail, and read and change queued mail.
+              admin     Also manage nodes, settings, users, keys and backups.
+              support   Find, read and resend mail; remove suppressions caused by bounces.
+              send      Send mail for one account. Requires --account.
+              manage    Send for one account, and manage that account. Requires --account.
+              platform  Create accounts, and act as a manage key for each of them.
+
+            A manage key has access to its account's domains, keys, suppressions, webhooks, events \
+            and queued mail. Platform keys with the same name belong to the same platform.
+            """)
     @OptionGroup var server: AdminOptions
-    @Argument(help: "Whose API key it is; events and the audit log show this name.") var name:
+    @Argument(help: "The name of the key's owner, as shown in events and the audit log.") var name:
         String
-    @Option(help: "What the API key may do.") var role: Role
+    @Option(help: "The role, which determines the API key's permissions.") var role: Role
     @Option(help: "The account of a send, manage or support key.") var account: String?
-    @Flag(help: "The API key's mail has events, but is not sent.") var test = false
-    @Option(help: "transactional or bulk, for its messages that state none.") var stream: String?
-    @Option(help: "Accept the API key only from this network, such as 192.0.2.0/24. Repeatable.")
+    @Flag(help: "Create a test key, whose mail generates events but is not delivered.") var test =
+        false
+    @Option(help: "The stream for messages that do not specify one: transactional or bulk.")
+    var stream: String?
+    @Option(
+        help: "Accept the API key only from this network, such as 192.0.2.0/24. Can be repeated.")
     var network: [String] = []
-    @Option(help: "How long it lasts, such as 90d.") var expires = "never"
+    @Option(help: "How long the API key is valid, such as 90d.") var expires = "never"
 
     func validate() throws {
         guard self.expires == "never" || DurationArgument(argument: self.expires) != nil else {
@@ -85,8 +95,8 @@ struct KeyList: APICommand {
     static let configuration = CommandConfiguration(
         commandName: "list", abstract: "List the API keys, without their secrets.")
     @OptionGroup var server: AdminOptions
-    @Flag(help: "Also those revoked in the last 30 days.") var all = false
-    @Option(help: "Only this account's API keys.") var account: String?
+    @Flag(help: "Include keys that were revoked in the last 30 days.") var all = false
+    @Option(help: "List only this account's API keys.") var account: String?
 
     func perform(_ api: APISession) throws(CommandFailure) {
         var list = KeysDocument()
@@ -116,10 +126,12 @@ struct KeyList: APICommand {
 
 struct KeyUpdate: APICommand {
     static let configuration = CommandConfiguration(
-        commandName: "update", abstract: "Change the networks from which an API key works.")
+        commandName: "update", abstract: "Change the networks from which an API key is accepted.")
     @OptionGroup var server: AdminOptions
-    @Argument(help: "The API key's id, its token, or a name that only one key has.") var key: String
-    @Option(help: "Accept the API key only from this network, such as 192.0.2.0/24. Repeatable.")
+    @Argument(help: "The API key's id, its token, or its name if the name is unique.") var key:
+        String
+    @Option(
+        help: "Accept the API key only from this network, such as 192.0.2.0/24. Can be repeated.")
     var network: [String] = []
     @Flag(help: "Accept the API key from all networks.") var allNetworks = false
 
@@ -157,15 +169,19 @@ extension [String] {
 
 struct KeyRevoke: APICommand {
     static let configuration = CommandConfiguration(
-        commandName: "revoke", abstract: "End an API key on all nodes, for good.")
+        commandName: "revoke", abstract: "Revoke an API key permanently on all nodes.")
     @OptionGroup var server: AdminOptions
-    @Argument(help: "The API key's id, its token, or a name that only one key has.") var key: String
-    @Flag(help: "Do not ask on a terminal.") var yes = false
+    @Argument(help: "The API key's id, its token, or its name if the name is unique.") var key:
+        String
+    @Flag(help: "Do not ask for confirmation on a terminal.") var yes = false
     @Flag(
         inversion: .prefixedNo,
-        help: "Also hold the mail that the API key has queued; by default, ask on a terminal.")
+        help: """
+            Also hold the queued mail that was sent with the API key. By default, the command asks \
+            if it runs on a terminal.
+            """)
     var hold: Bool?
-    @Flag(help: "Also revoke the API keys that were created with it, directly or indirectly.")
+    @Flag(help: "Also revoke all API keys that were created with this key, directly or indirectly.")
     var createdKeys = false
 
     /// A key can create another key until its own revocation, so the search is repeated.
@@ -288,13 +304,15 @@ extension AdminClient {
 
 extension KeyCommand: CommandWithExamples {
     package static let examples = [
-        CommandExample("Make an API key for Prometheus.", "key create prometheus --role metrics"),
-        CommandExample("Let a colleague look.", "key create anna --role read --expires 90d"),
-        CommandExample("Let an application send.", "key create shop --role send --account shop"),
+        CommandExample("Create an API key for Prometheus.", "key create prometheus --role metrics"),
+        CommandExample(
+            "Give a colleague read-only access.", "key create anna --role read --expires 90d"),
+        CommandExample(
+            "Allow an application to send mail.", "key create shop --role send --account shop"),
         CommandExample("List the API keys.", "key list"),
         CommandExample("Limit an API key to a network.", "key update shop --network 192.0.2.0/24"),
-        CommandExample("End an API key.", "key revoke anna"),
-        CommandExample("End a stolen API key, and hold its mail.", "key revoke shop --hold"),
+        CommandExample("Revoke an API key.", "key revoke anna"),
+        CommandExample("Revoke a stolen API key, and hold its mail.", "key revoke shop --hold"),
     ]
 }
 

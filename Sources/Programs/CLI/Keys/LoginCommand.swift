@@ -15,22 +15,24 @@ import Settings
 
 package struct LoginCommand: CLICommand, CommandWithExamples {
     package static let configuration = CommandConfiguration(
-        commandName: "login", abstract: "Keep a node's address and your API key for all commands.",
-        discussion:
-            "The API key comes from the terminal, standard input or a file. Unless the system "
-            + "trusts the node's certificate, you confirm its CA: posthouse ca show prints "
-            + "the fingerprint on any node.")
+        commandName: "login", abstract: "Save a node's URL and your API key for later commands.",
+        discussion: """
+            The API key is read from the terminal, standard input or a file. If the system does \
+            not trust the node's certificate, you must confirm the fingerprint of its CA. To print \
+            the correct fingerprint, run 'posthouse ca show' on any node.
+            """)
     package static let examples = [
         CommandExample("Confirm the CA, and paste the API key.", "login https://10.0.0.1:8680"),
         CommandExample(
-            "From a script.", "login https://10.0.0.1:8680 --ca ca.pem --token-file anna.key"),
+            "Log in from a script.", "login https://10.0.0.1:8680 --ca ca.pem --token-file anna.key"
+        ),
     ]
 
     @Argument(help: "The node's admin URL, or api.url for an account's API key.") var url: String
     @Option(help: "File whose first line is the API key's token, or the admin token.")
     var tokenFile: String?
     @Option(help: "PEM file of the CA to trust.") var ca: String?
-    @Option(help: "Trust the CA that the node shows, if it has this SHA-256 fingerprint.")
+    @Option(help: "Trust the CA that the node presents if it has this SHA-256 fingerprint.")
     var fingerprint: String?
 
     package init() {}
@@ -194,11 +196,11 @@ package struct LoginCommand: CLICommand, CommandWithExamples {
 
 package struct LogoutCommand: CLICommand, CommandWithExamples {
     package static let configuration = CommandConfiguration(
-        commandName: "logout", abstract: "Forget what login has kept.",
-        discussion: "The API key itself stays valid, until posthouse key revoke.")
-    package static let examples = [CommandExample("Forget all logins.", "logout")]
+        commandName: "logout", abstract: "Delete the saved login.",
+        discussion: "The API key remains valid until you run 'posthouse key revoke'.")
+    package static let examples = [CommandExample("Delete all saved logins.", "logout")]
 
-    @Argument(help: "Only the login at this URL.") var url: String?
+    @Argument(help: "Delete only the login for this URL.") var url: String?
 
     package init() {}
 

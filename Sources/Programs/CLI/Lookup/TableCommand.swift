@@ -9,14 +9,14 @@ import Settings
 package struct TableCommand: ParsableCommand, CommandWithExamples {
     package static let configuration = CommandConfiguration(
         commandName: "table",
-        abstract: "Keep lookup tables of domains, recipients, aliases and routes.",
+        abstract: "Manage lookup tables of domains, recipients, aliases and routes.",
         subcommands: [
             TableLoadCommand.self, TableListCommand.self, TableLookupCommand.self,
             TableRemoveCommand.self,
         ])
     package static let examples = [
-        CommandExample("Give all nodes a new list of recipients.", "table load users users.txt"),
-        CommandExample("See which tables are loaded, and since when.", "table list"),
+        CommandExample("Load a new list of recipients on all nodes.", "table load users users.txt"),
+        CommandExample("List the tables and when they were loaded.", "table list"),
         CommandExample("Find the row for an address.", "table lookup users ann@example.com"),
         CommandExample("Remove a table that is no longer used.", "table remove users --yes"),
     ]
@@ -28,12 +28,13 @@ struct TableLoadCommand: APICommand {
     static let configuration = CommandConfiguration(
         commandName: "load", abstract: "Replace all rows of a table, on all nodes at once.",
         discussion: """
-            Each line is a key, and optionally a value, as in Postfix. A pipe cannot tell that \
-            its source has failed halfway, so let scripts export to a file first.
+            Each line contains a key and an optional value, as in Postfix. In scripts, export the \
+            data to a file first, because this command cannot detect that the program at the other \
+            end of a pipe has failed halfway.
             """)
 
     @OptionGroup var server: AdminOptions
-    @Flag(help: "Load a text that removes most rows, is empty, or lacks its last newline.")
+    @Flag(help: "Load the file even if it removes most rows, is empty, or has no final newline.")
     var force = false
     @Argument(help: "The table's name.") var name: String
     @Argument(help: "A text file, or - for standard input.") var file: String
@@ -106,17 +107,18 @@ struct TableListCommand: APICommand {
 
 struct TableLookupCommand: APICommand {
     static let configuration = CommandConfiguration(
-        commandName: "lookup", abstract: "Print the value of the row that applies to a key.",
+        commandName: "lookup", abstract: "Print the value of the row that matches a key.",
         discussion: """
-            The table is searched as the settings use it, so ann+news@example.com may find the \
-            row of ann@example.com or of its domain. Exits with 66 if no row applies.
+            The lookup follows the same rules as the setting that uses the table. For example, \
+            ann+news@example.com may match the row for ann@example.com or for example.com. The \
+            exit code is 66 if no row matches.
             """)
 
     @OptionGroup var server: AdminOptions
     @Option(
         name: .customLong("as"),
         help: ArgumentHelp(
-            "Search as for domains, recipients, aliases, access, clients or routes.",
+            "The lookup rules to apply: domains, recipients, aliases, access, clients or routes.",
             valueName: "use"))
     var use: String?
     @Argument(help: "The table's name.") var name: String
@@ -138,10 +140,10 @@ struct TableLookupCommand: APICommand {
 
 struct TableRemoveCommand: APICommand {
     static let configuration = CommandConfiguration(
-        commandName: "remove", abstract: "Remove a table that the settings no longer name.")
+        commandName: "remove", abstract: "Remove a table that the settings no longer use.")
 
     @OptionGroup var server: AdminOptions
-    @Flag(help: "Do not ask.") var yes = false
+    @Flag(help: "Do not ask for confirmation.") var yes = false
     @Argument(help: "The table's name.") var name: String
 
     func perform(_ api: APISession) throws(CommandFailure) {

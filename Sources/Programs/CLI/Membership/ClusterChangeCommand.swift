@@ -142,13 +142,14 @@ struct ChangeOptions: ParsableArguments {
 struct ClusterDrainCommand: CLICommand {
     static let configuration = CommandConfiguration(
         commandName: ClusterVerb.drain.rawValue,
-        abstract: "Take work away from a node, until undrain.",
+        abstract: "Take a node out of service until you undrain it.",
         discussion: """
-            The node gets no new deliveries and immediately reports not ready to load balancers. \
-            It hands over leadership and refuses new sessions after 10 s; the command waits for \
-            that. It still votes and keeps its copies. The command exits with code 75 if the \
-            other nodes cannot spare the node now; see cluster health --without. You need not \
-            drain before a stop: SIGTERM does that.
+            The node receives no new deliveries, and immediately tells load balancers that it is \
+            not ready. It transfers leadership, and rejects new sessions after 10 seconds. The \
+            command waits until then. A drained node still votes and stores its message copies. \
+            The exit code is 75 if the cluster currently needs the node; see 'cluster health \
+            --without'. You do not need to drain a node before stopping it, because SIGTERM drains \
+            it.
             """)
     @OptionGroup var options: ChangeOptions
     @Flag(help: "Drain the node even if the cluster needs it.")
@@ -186,14 +187,14 @@ struct ClusterRemoveCommand: CLICommand {
         abstract: "Remove a node from the cluster permanently.",
         discussion: """
             The node is drained first. Messages that would have too few copies are copied to other \
-            nodes. Removal is refused with exit code 75 while the node has the only copy of a \
-            message, or if no other node has its DKIM keys, the CA's key or an address of \
-            its pools. --force-dead removes a permanently lost node and lists what is lost with it.
+            nodes. The command fails with exit code 75 if the node has the only copy of a message, \
+            or if no other node has its DKIM keys, the CA's key or an address in its IP pools. \
+            --force-dead removes a permanently lost node, and lists the data that is lost with it.
             """)
     @OptionGroup var options: ChangeOptions
-    @Flag(help: "The node is permanently lost: abandon messages stored only there.")
+    @Flag(help: "Remove a permanently lost node, and abandon the messages that only it stored.")
     var forceDead = false
-    @Flag(help: "Give up keys and pools that only this node has, and skip the health check.")
+    @Flag(help: "Skip the health check, and abandon keys and IP pools that only this node has.")
     var force = false
     @Flag(help: "Do not ask for confirmation.")
     var yes = false
@@ -252,7 +253,7 @@ struct ClusterTransferCommand: CLICommand {
 struct ClusterPromoteCommand: CLICommand {
     static let configuration = CommandConfiguration(
         commandName: ClusterVerb.promote.rawValue,
-        abstract: "Make a worker a voter, once it has caught up.")
+        abstract: "Promote a worker to a voter once it has caught up.")
     @OptionGroup var options: ChangeOptions
     @Argument(help: "The node's name.") var node: String
 
@@ -267,7 +268,7 @@ struct ClusterPromoteCommand: CLICommand {
 
 struct ClusterDemoteCommand: CLICommand {
     static let configuration = CommandConfiguration(
-        commandName: ClusterVerb.demote.rawValue, abstract: "Make a voter a worker.")
+        commandName: ClusterVerb.demote.rawValue, abstract: "Demote a voter to a worker.")
     @OptionGroup var options: ChangeOptions
     @Argument(help: "The node's name.") var node: String
 

@@ -15,17 +15,18 @@ struct ClusterFinalizeCommand: CLICommand {
         commandName: ClusterVerb.finalize.rawValue,
         abstract: "Finish an upgrade. After this, nodes cannot be downgraded.",
         discussion: """
-            During an upgrade, the log keeps the earlier release's format, so any node can be \
-            downgraded. This command switches to the new format. By itself, a cluster goes only \
-            as far as feature level 3, a day after all nodes support it. The command is refused \
-            with exit code 75 while any node runs an earlier release. The step to level 4 stops \
-            all nodes while they convert idempotency keys and suppressed addresses. With several \
-            100,000 of them that takes seconds, so choose a quiet time. From level 6 on, the \
-            cluster's limits for kept content win over larger ones in a node's file; `cluster \
-            status` tells beforehand what that will delete.
+            During an upgrade, the log uses the previous release's format, so that any node can be \
+            downgraded. This command switches to the new format. It fails with exit code 75 while \
+            any node runs an earlier release. Without this command, a cluster advances only to \
+            feature level 3, one day after all nodes support that level.
+
+            The step to level 4 pauses all nodes while they convert idempotency keys and \
+            suppressed addresses. Several hundred thousand entries take a few seconds, so choose a \
+            quiet time. From level 6, the cluster's limits for retained content override larger \
+            limits in a node's file. `cluster status` shows in advance what will be deleted.
             """)
     @OptionGroup var options: ChangeOptions
-    @Flag(help: "Change nothing; list the nodes that run an earlier release.")
+    @Flag(help: "Only list the nodes that run an earlier release.")
     var dryRun = false
 
     func perform(_ terminal: Terminal) throws(CommandFailure) {

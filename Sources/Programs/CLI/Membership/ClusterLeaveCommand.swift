@@ -14,11 +14,13 @@ import Sendmail
 
 package struct ClusterLeaveCommand: CLICommand {
     package static let configuration = CommandConfiguration(
-        commandName: "leave", abstract: "Remove this machine's node, if three nodes stay.",
+        commandName: "leave",
+        abstract: "Remove the local node from the cluster, if at least three nodes remain.",
         discussion: """
-            Call this before a machine is scaled away, not before a restart. The node hands its \
-            vote and its copies to nodes that stay. After exit code 0, stop the node and delete \
-            its disk. After any other, keep the disk. Several nodes may leave at once.
+            Run this command before you decommission a machine, but not before a restart. The node \
+            transfers its vote and its message copies to the remaining nodes. If the exit code is \
+            0, stop the node and delete its disk. Otherwise, keep the disk. Several nodes may \
+            leave at the same time.
             """)
     private static let pauseMicroseconds: UInt32 = 250_000
 

@@ -9,13 +9,15 @@ import Sendmail
 
 package struct SendCommand: APICommand {
     package static let configuration = CommandConfiguration(
-        commandName: "send", abstract: "Submit a message, read from standard input.",
+        commandName: "send", abstract: "Send a message from standard input.",
         discussion: "Prints the queue id when the message is safely stored.")
 
     @OptionGroup package var server: AdminOptions
-    @Option(name: [.customShort("f"), .customLong("from")], help: "Sender; default: your login.")
+    @Option(
+        name: [.customShort("f"), .customLong("from")],
+        help: "The sender's address. Defaults to your login name.")
     var from: String?
-    @Argument(help: "Recipients.") var recipients: [String]
+    @Argument(help: "The recipients' addresses.") var recipients: [String]
     package init() {}
 
     package func perform(_ api: APISession) throws(CommandFailure) {

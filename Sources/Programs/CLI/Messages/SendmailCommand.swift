@@ -18,14 +18,14 @@ package struct SendmailCommand: CLICommand {
 
               -t          Also send to the addresses in To, Cc and Bcc.
               -i, -oi     A line with a single dot does not end the message.
-              -f ADDRESS  The envelope sender (also -r); default: your account.
+              -f ADDRESS  The envelope sender (also -r); default: your login name.
               -F NAME     The sender's name, if the message has no From field.
               -N LIST     Reports: never, or any of success,failure,delay.
               -R PART     What a report returns: full or hdrs.
               -V ID       The envelope id for reports.
               -n          Do not apply aliases.
-              -v          Name the stored file.
-              -bs         Speak SMTP on standard input and output.
+              -v          Print the path of the stored file.
+              -bs         Use SMTP on standard input and output.
               -bv         Print the recipients after aliases; send nothing.
               -bp         List the queue, as mailq does.
               -bi, -I     Check the aliases, as newaliases does.

@@ -19,16 +19,16 @@ extension QueueState: ExpressibleByArgument {
 struct FilterOptions: ParsableArguments {
     @OptionGroup var selector: SelectorOptions
 
-    @Option(help: "Accepted longer ago than this, such as 2h.")
+    @Option(help: "Select messages that are older than this, such as 2h.")
     var older: DurationArgument?
 
-    @Option(help: "Accepted no longer ago than this, such as 5m.")
+    @Option(help: "Select messages that are at most this old, such as 5m.")
     var newer: DurationArgument?
 
-    @Option(help: "Deliveries in this state.")
+    @Option(help: "Select deliveries in this state.")
     var state: QueueState?
 
-    @Flag(help: "All messages.")
+    @Flag(help: "Select all messages.")
     var all = false
 
     var id: String? {

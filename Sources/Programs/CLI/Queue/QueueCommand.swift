@@ -7,7 +7,7 @@ import Primitives
 
 package struct QueueCommand: ParsableCommand {
     package static let configuration = CommandConfiguration(
-        commandName: "queue", abstract: "Show and change the mail queue.",
+        commandName: "queue", abstract: "Inspect and manage the mail queue.",
         subcommands: [
             QueueList.self, QueueShow.self, QueueCat.self, QueueRetry.self, QueueHold.self,
             QueueRelease.self, QueueBounce.self, QueueDrop.self, QueueMove.self, QueueLimit.self,
@@ -19,15 +19,15 @@ package struct QueueCommand: ParsableCommand {
 
 struct QueueList: CLICommand {
     static let configuration = CommandConfiguration(
-        commandName: "list", abstract: "List messages, the oldest first.")
+        commandName: "list", abstract: "List queued messages, oldest first.")
     /// Messages in one request of an export.
     private static let pageMessages = 20_000
 
     @OptionGroup var server: ListOptions
     @OptionGroup var filter: FilterOptions
-    @Option(help: "Messages to show, at most. Left out: 1000, or all as CSV.")
+    @Option(help: "The maximum number of messages to list. Defaults to 1000, or to all for CSV.")
     var limit: Int?
-    @Option(help: "Go on with a list, from the cursor that it has printed.")
+    @Option(help: "Continue from the cursor that the previous listing printed.")
     var after: String?
 
     func validate() throws {
@@ -77,7 +77,7 @@ struct QueueShow: APICommand {
     static let configuration = CommandConfiguration(
         commandName: "show", abstract: "Show one message and its deliveries.")
     @OptionGroup var server: AdminOptions
-    @Argument(help: "Its queue id.") var id: String
+    @Argument(help: "The message's queue id.") var id: String
 
     func perform(_ api: APISession) throws(CommandFailure) {
         let client = try api.client
@@ -136,7 +136,7 @@ struct QueueCat: APICommand {
         commandName: "cat", abstract: "Print one message as it would be sent.", shouldDisplay: false
     )
     @OptionGroup var server: AdminOptions
-    @Argument(help: "Its queue id.") var id: String
+    @Argument(help: "The message's queue id.") var id: String
 
     func perform(_ api: APISession) throws(CommandFailure) {
         let client = try api.client
@@ -216,30 +216,31 @@ struct MessageTable {
 extension QueueCommand: CommandWithExamples {
     package static let examples = [
         CommandExample(
-            "List the mail that waits for one domain.", "queue list --domain example.org"),
-        CommandExample("See which providers the waiting mail is for.", "queue summary"),
-        CommandExample("Try one domain's mail again now.", "queue retry --domain example.org"),
+            "List the queued mail for a domain.", "queue list --domain example.org"),
+        CommandExample("Count the queued mail for each provider.", "queue summary"),
+        CommandExample("Retry the mail for a domain now.", "queue retry --domain example.org"),
         CommandExample("Show a message's recipients and their last replies.", "queue show 2gpTQ1"),
         CommandExample(
-            "Stop one sender's mail, also what comes in the next hour.",
+            "Hold a sender's queued mail, and its new mail for the next hour.",
             "queue hold --from news@example.com --for 1h"),
-        CommandExample("Let that sender's held mail go.", "queue release --from news@example.com"),
+        CommandExample("Release a sender's held mail.", "queue release --from news@example.com"),
         CommandExample(
-            "Return old mail for a domain that is gone.",
+            "Bounce old mail for a domain that no longer exists.",
             "queue bounce --domain gone.example --older 1d --reason 'The domain has closed'"),
         CommandExample(
             "See what would be deleted.", "queue drop --from loop@example.com --dry-run"),
         CommandExample(
-            "Send one provider's mail from another pool for two days.",
+            "Send mail to one provider from another IP pool for two days.",
             "queue move --provider outlook --to-pool spare --for 2d"),
         CommandExample(
-            "Slow one customer down at one provider.",
+            "Limit one customer's delivery rate to one provider.",
             "queue limit --account shop --provider google --rate 600/h --for 1d"),
-        CommandExample("List the rules that act on new mail.", "queue rule list"),
+        CommandExample("List the rules that apply to new mail.", "queue rule list"),
         CommandExample(
-            "Watch what is said about one domain's mail.",
+            "Watch the SMTP sessions for one domain.",
             "queue transcribe --domain example.org --for 10m --follow"),
-        CommandExample("Read what a rule has recorded.", "queue rule transcripts 4711"),
-        CommandExample("End a rule early.", "queue rule cancel 4711"),
+        CommandExample(
+            "Print the transcripts that a rule has recorded.", "queue rule transcripts 4711"),
+        CommandExample("Cancel a rule before it expires.", "queue rule cancel 4711"),
     ]
 }

@@ -50,20 +50,20 @@ extension ActionDocument {
 struct RuleOptions: ParsableArguments {
     @Option(
         name: .customLong("for"),
-        help: "Also act on matching future mail, for this long from now, such as 2h.")
+        help: "Also apply the action to matching mail that arrives within this time, such as 2h.")
     var time: DurationArgument?
 }
 
 struct QueueActionOptions: ParsableArguments {
     @OptionGroup var server: AdminOptions
     @OptionGroup var filter: FilterOptions
-    @Flag(help: "List the matching recipients; change nothing.")
+    @Flag(help: "Only list the matching recipients, without changing anything.")
     var dryRun = false
     @Flag(help: "Do not ask for confirmation.")
     var yes = false
     @Option(help: "The reason, recorded in the log and in bounce messages.")
     var reason: String?
-    @Argument(help: "The message with this queue id, as --id.")
+    @Argument(help: "A message's queue id. This is the same as --id.")
     var message: String?
 
     mutating func validate() throws {
@@ -229,7 +229,7 @@ struct QueueActionOptions: ParsableArguments {
 
 struct QueueRetry: CLICommand {
     static let configuration = CommandConfiguration(
-        commandName: "retry", abstract: "Attempt deferred messages now.")
+        commandName: "retry", abstract: "Retry deferred messages now.")
     @OptionGroup var options: QueueActionOptions
     func perform(_ terminal: Terminal) throws(CommandFailure) {
         try self.options.perform(.retry, terminal)
@@ -250,7 +250,11 @@ struct QueueRelease: CLICommand {
     static let configuration = CommandConfiguration(
         commandName: "release", abstract: "Resume delivery of held messages.")
     @OptionGroup var options: QueueActionOptions
-    @Flag(help: "After a recovery: first drop recipients that this node's history shows delivered.")
+    @Flag(
+        help: """
+            After a recovery, first drop the recipients that this node's history records as \
+            delivered.
+            """)
     var skipDelivered = false
     func perform(_ terminal: Terminal) throws(CommandFailure) {
         if self.skipDelivered { try self.options.dropDelivered(terminal) }
@@ -260,7 +264,7 @@ struct QueueRelease: CLICommand {
 
 struct QueueBounce: CLICommand {
     static let configuration = CommandConfiguration(
-        commandName: "bounce", abstract: "Return messages to their senders.")
+        commandName: "bounce", abstract: "Bounce messages to their senders.")
     @OptionGroup var options: QueueActionOptions
     @OptionGroup var rule: RuleOptions
     func perform(_ terminal: Terminal) throws(CommandFailure) {
@@ -270,7 +274,7 @@ struct QueueBounce: CLICommand {
 
 struct QueueDrop: CLICommand {
     static let configuration = CommandConfiguration(
-        commandName: "drop", abstract: "Delete messages without telling anybody.")
+        commandName: "drop", abstract: "Delete messages without notifying their senders.")
     @OptionGroup var options: QueueActionOptions
     @OptionGroup var rule: RuleOptions
     func perform(_ terminal: Terminal) throws(CommandFailure) {

@@ -6,13 +6,14 @@ import CommandIO
 
 struct RuleCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "rule", abstract: "List or cancel moves, limits, and the rules of --for.",
+        commandName: "rule",
+        abstract: "List or cancel moves, rate limits, and rules created with --for.",
         subcommands: [RuleList.self, RuleCancel.self, RuleTranscripts.self])
 }
 
 struct RuleList: APICommand {
     static let configuration = CommandConfiguration(
-        commandName: "list", abstract: "List the rules in force.")
+        commandName: "list", abstract: "List the active rules.")
     @OptionGroup var server: AdminOptions
 
     func perform(_ api: APISession) throws(CommandFailure) {
@@ -25,9 +26,10 @@ struct RuleList: APICommand {
 
 struct RuleCancel: APICommand {
     static let configuration = CommandConfiguration(
-        commandName: "cancel", abstract: "End a rule now. Mail that it has held stays held.")
+        commandName: "cancel",
+        abstract: "Cancel a rule. Mail that the rule has held is not released.")
     @OptionGroup var server: AdminOptions
-    @Argument(help: "Its number, as `cluster status` shows it.") var id: String
+    @Argument(help: "The rule's number, as shown by `queue rule list`.") var id: String
 
     func perform(_ api: APISession) throws(CommandFailure) {
         var request = CancelRuleRequest()

@@ -17,51 +17,57 @@ struct SizeArgument: ExpressibleByArgument {
 }
 
 struct SelectorOptions: ParsableArguments {
-    @Option(help: "The message with this queue id.")
+    @Option(help: "Select the message with this queue id.")
     var id: String?
 
-    @Option(help: "Messages from this address; \"<>\" for none; \"@example.org\" for a domain.")
+    @Option(
+        help: """
+            Select messages from this address. Use "<>" for the null sender, or "@example.org" for \
+            a domain.
+            """)
     var from: String?
 
-    @Option(help: "This recipient.")
+    @Option(help: "Select this recipient.")
     var to: String?
 
-    @Option(help: "Recipients in this domain; in the queue, also those at this next hop.")
+    @Option(help: "Select recipients in this domain. In the queue, this also matches the next hop.")
     var domain: String?
 
-    @Option(help: "Messages of this account.")
+    @Option(help: "Select messages from this account.")
     var account: String?
 
-    @Option(help: "Messages with this tag: NAME=VALUE, or NAME for any value.")
+    @Option(help: "Select messages with this tag: NAME=VALUE, or NAME for any value.")
     var tag: String?
 
-    @Option(help: "Messages of this stream: transactional, bulk or test.")
+    @Option(help: "Select messages in this stream: transactional, bulk or test.")
     var stream: String?
 
-    @Option(help: "Messages that name this list.")
+    @Option(help: "Select messages that belong to this mailing list.")
     var list: String?
 
-    @Option(help: "Messages of this SMTP user, or of the API key with this name or id.")
+    @Option(help: "Select messages from this SMTP user, or from the API key with this name or id.")
     var user: String?
 
-    @Option(help: "Messages from this client address or network, such as 192.0.2.0/24.")
+    @Option(help: "Select messages from this client address or network, such as 192.0.2.0/24.")
     var client: String?
 
-    @Option(help: "Recipients at this provider, such as google.")
+    @Option(help: "Select recipients at this provider, such as google.")
     var provider: String?
 
-    @Option(help: "Mail that leaves from this pool.")
+    @Option(help: "Select mail that is sent from this IP pool.")
     var pool: String?
 
-    @Option(help: "Mail that leaves from this IP address.")
+    @Option(help: "Select mail that is sent from this IP address.")
     var source: String?
 
-    @Option(help: "Messages above this size, such as 5MB.")
+    @Option(help: "Select messages above this size, such as 5MB.")
     var larger: SizeArgument?
 
     @Flag(
         inversion: .prefixedNo, exclusivity: .exclusive,
-        help: "Messages from clients that may not relay, and the reports about them.")
+        help: """
+            Select messages from clients that may not relay, and the reports about those messages.
+            """)
     var incoming: Bool?
 
     var request: FilterRequest {

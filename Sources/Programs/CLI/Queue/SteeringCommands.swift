@@ -7,10 +7,10 @@ import Settings
 
 struct QueueMove: CLICommand {
     static let configuration = CommandConfiguration(
-        commandName: "move", abstract: "Send messages from another pool, or by another route.")
+        commandName: "move", abstract: "Move messages to another IP pool or route.")
     @OptionGroup var options: QueueActionOptions
     @Option(help: "The name of the [[pool]] to send from.") var toPool: String?
-    @Option(help: "The name of the [[route]] to take. Its conditions are ignored.")
+    @Option(help: "The name of the [[route]] to use. The route's conditions are ignored.")
     var toRoute: String?
     @OptionGroup var rule: RuleOptions
 
@@ -33,13 +33,13 @@ struct QueueMove: CLICommand {
 
 struct QueueLimit: CLICommand {
     static let configuration = CommandConfiguration(
-        commandName: "limit", abstract: "Slow messages down to a rate, for a time.")
+        commandName: "limit", abstract: "Temporarily limit the delivery rate of selected messages.")
     @OptionGroup var options: QueueActionOptions
-    @Option(help: "Recipients for each s, m, h or d on all nodes together, such as 600/h.")
+    @Option(help: "The number of recipients per s, m, h or d across all nodes, such as 600/h.")
     var rate: String
     @Option(
         name: .customLong("for"),
-        help: "How long the limit holds for queued and for future mail, such as 2h.")
+        help: "How long the limit applies to queued and new mail, such as 2h.")
     var time: DurationArgument
 
     func validate() throws {

@@ -11,17 +11,17 @@ import SMTP
 
 package struct BounceCommand: ParsableCommand, CommandWithExamples {
     package static let configuration = CommandConfiguration(
-        commandName: "bounce", abstract: "Bounces and complaints that come back by mail.",
+        commandName: "bounce", abstract: "Inspect bounces and complaints that arrive by mail.",
         subcommands: [
             BounceTestCommand.self, BounceList.self, BounceShow.self, BounceDrop.self,
             BounceRotate.self,
         ])
     package static let examples = [
-        CommandExample("See how Posthouse reads a saved bounce.", "bounce test bounce.eml"),
-        CommandExample("List the reports that a person should read.", "bounce list"),
-        CommandExample("Read one of them.", "bounce show 5KQ2M0VXH7C1T"),
-        CommandExample("Delete it.", "bounce drop 5KQ2M0VXH7C1T"),
-        CommandExample("Stop reports that are forged with a leaked backup.", "bounce rotate"),
+        CommandExample("Show how Posthouse classifies a saved bounce.", "bounce test bounce.eml"),
+        CommandExample("List the reports that need manual review.", "bounce list"),
+        CommandExample("Read a report.", "bounce show 5KQ2M0VXH7C1T"),
+        CommandExample("Delete a report.", "bounce drop 5KQ2M0VXH7C1T"),
+        CommandExample("Prevent forged reports after a backup has leaked.", "bounce rotate"),
     ]
     package init() {}
 
@@ -31,11 +31,13 @@ struct BounceTestCommand: CLICommand {
     private static let bytesMax = ReportReading.Limit.messageBytes
 
     static let configuration = CommandConfiguration(
-        commandName: "test", abstract: "Show how a bounce, a complaint or other mail is read.",
-        discussion: "Needs no running node, and changes nothing.")
-    @Argument(help: "A file with the whole message, such as an .eml file; - for standard input.")
+        commandName: "test",
+        abstract: "Show how Posthouse classifies a bounce, a complaint or another message.",
+        discussion: "This command does not need a running node, and changes nothing.")
+    @Argument(
+        help: "A file with the complete message, such as an .eml file, or - for standard input.")
     var file: String
-    @Option(name: [.short, .customLong("output")], help: "table or json.")
+    @Option(name: [.short, .customLong("output")], help: "The output format: table or json.")
     var output = OutputFormat.table
 
     func perform(_ terminal: Terminal) throws(CommandFailure) {

@@ -8,9 +8,9 @@ import SMTP
 
 struct BounceList: APICommand {
     static let configuration = CommandConfiguration(
-        commandName: "list", abstract: "List the reports that are kept for a person to read.")
+        commandName: "list", abstract: "List the reports that are stored for manual review.")
     @OptionGroup var server: AdminOptions
-    @Option(help: "Only those about this account's mail.") var account: String?
+    @Option(help: "List only reports about this account's mail.") var account: String?
 
     func perform(_ api: APISession) throws(CommandFailure) {
         var query = ReportsQuery()
@@ -31,10 +31,12 @@ struct BounceList: APICommand {
 
 struct BounceShow: APICommand {
     static let configuration = CommandConfiguration(
-        commandName: "show", abstract: "Print the start of a kept report, with its text decoded.")
+        commandName: "show",
+        abstract: "Print the beginning of a stored report, with its text decoded.")
     @OptionGroup var server: AdminOptions
     @Argument(help: "The report's id.") var id: String
-    @Flag(help: "Print its bytes as they came, with any control characters.") var raw = false
+    @Flag(help: "Print the report as it was received, including any control characters.") var raw =
+        false
 
     func perform(_ api: APISession) throws(CommandFailure) {
         var path = ReportPath()
@@ -71,10 +73,10 @@ struct BounceShow: APICommand {
 
 struct BounceDrop: APICommand {
     static let configuration = CommandConfiguration(
-        commandName: "drop", abstract: "Delete a kept report, or all.")
+        commandName: "drop", abstract: "Delete one stored report, or all of them.")
     @OptionGroup var server: AdminOptions
     @Argument(help: "The report's id, or `all`.") var id: String
-    @Flag(help: "Do not ask.") var yes = false
+    @Flag(help: "Do not ask for confirmation.") var yes = false
 
     func perform(_ api: APISession) throws(CommandFailure) {
         if self.id == ReportPath.all, !self.yes {

@@ -13,13 +13,15 @@ import Settings
 
 struct ConfigApplyCommand: CLICommand {
     static let configuration = CommandConfiguration(
-        commandName: "apply", abstract: "Store a settings file and its files for all nodes.",
+        commandName: "apply",
+        abstract: "Replace the cluster's settings with the contents of a file.",
         discussion: """
-            The file replaces all settings that the cluster keeps. Keys that belong to one \
-            machine are left out. Relative paths count from the file's folder. A node's own \
-            settings file brings its posthouse.d along. If nothing differs, no version is made. \
-            A file from `config show` is refused if it would undo a later change that was \
-            not stored from the same file.
+            The cluster also stores the files that the settings refer to. Relative paths are \
+            resolved from the directory of the settings file. Settings that are specific to one \
+            machine are omitted. If the file is a node's own settings file, its posthouse.d \
+            directory is included. No new version is created if nothing has changed. A file that \
+            came from `config show` is rejected if it would undo a later change, unless that \
+            change was applied from the same file.
             """)
     @Argument(help: "The settings file, or - for standard input.")
     var file: String
@@ -51,8 +53,12 @@ struct ConfigApplyCommand: CLICommand {
 
 struct ConfigRollbackCommand: CLICommand {
     static let configuration = CommandConfiguration(
-        commandName: "rollback", abstract: "Store an earlier version again, as a new one.",
-        discussion: "Its files and secrets come back too. Users, keys and domains do not change.")
+        commandName: "rollback",
+        abstract: "Restore an earlier version of the settings as a new version.",
+        discussion: """
+            The version's files and secrets are restored too. Users, keys and domains do not \
+            change.
+            """)
     @Argument(help: "A version from `config history`.")
     var version: UInt64
     @OptionGroup var change: ConfigChange
@@ -71,10 +77,10 @@ struct ConfigAdoptCommand: CLICommand {
         commandName: "adopt",
         abstract: "Move a node's settings, users and DKIM keys into the cluster.",
         discussion: """
-            What was adopted no longer counts from the files of any node. The files themselves \
-            stay as they are. After a failure, repeat the command.
+            All nodes then ignore the adopted values in their own files. The files are not \
+            modified. If the command fails, run it again.
             """)
-    @Flag(help: "Also take adopted users and keys whose secrets were lost with the seal key.")
+    @Flag(help: "Adopt users and keys again if their secrets were lost with the seal key.")
     var again = false
     @OptionGroup var change: ConfigChange
 
@@ -121,13 +127,18 @@ struct ConfigChange: ParsableArguments {
     >
 
     @OptionGroup var server: AdminOptions
-    @Flag(help: "Show the difference and what each node says, but store nothing.")
+    @Flag(help: "Show the changes and the result of each node's check, but store nothing.")
     var dryRun = false
-    @Flag(help: "Do not ask.")
+    @Flag(help: "Do not ask for confirmation.")
     var yes = false
-    @Flag(help: "Store it although nodes refuse it. They keep the version before, or stop mail.")
+    @Flag(
+        help: """
+            Store the settings even if some nodes reject them. Those nodes keep their previous \
+            settings, or stop handling mail if they have none.
+            """)
     var force = false
-    @Option(help: ArgumentHelp("Refuse unless this is the newest version.", valueName: "version"))
+    @Option(
+        help: ArgumentHelp("Fail unless this version is still the newest.", valueName: "version"))
     var base: UInt64?
 
     @discardableResult

@@ -10,7 +10,7 @@ import Settings
 
 package struct ConfigCommand: ParsableCommand {
     package static let configuration = CommandConfiguration(
-        commandName: "config", abstract: "Show and change the settings that the cluster keeps.",
+        commandName: "config", abstract: "Show and change the cluster's settings.",
         subcommands: [
             ConfigGetCommand.self, ConfigSetCommand.self, ConfigUnsetCommand.self,
             ConfigAddCommand.self, ConfigEditCommand.self,
@@ -25,22 +25,22 @@ package struct ConfigCommand: ParsableCommand {
 extension ConfigCommand: CommandWithExamples {
     package static let examples = [
         CommandExample("Print one setting.", "config get delivery.expire"),
-        CommandExample("Change it for all nodes.", "config set delivery.expire 3d"),
-        CommandExample("Type the smart host's new password.", "config set route.password -"),
-        CommandExample("Return a setting to its default.", "config unset delivery.expire"),
+        CommandExample("Change a setting on all nodes.", "config set delivery.expire 3d"),
+        CommandExample("Enter the smart host's new password.", "config set route.password -"),
+        CommandExample("Reset a setting to its default.", "config unset delivery.expire"),
         CommandExample("Merge a file with a new route into the settings.", "config add route.toml"),
         CommandExample("Change the settings in your editor.", "config edit"),
         CommandExample("See what a file would change.", "config apply cluster.toml --dry-run"),
         CommandExample(
-            "Store it for all nodes without a question.", "config apply cluster.toml --yes"),
+            "Apply a file to all nodes without confirmation.", "config apply cluster.toml --yes"),
         CommandExample(
-            "Store renewed certificates, as certbot's hook.",
+            "Store renewed certificates from a certbot hook.",
             "config refresh /etc/letsencrypt/live/mail.example.com"),
-        CommandExample("Print all settings that the cluster keeps.", "config show"),
-        CommandExample("Tell where each value of a node comes from.", "config show --effective"),
+        CommandExample("Print the cluster's settings.", "config show"),
+        CommandExample("Show where each of a node's values comes from.", "config show --effective"),
         CommandExample("List the versions.", "config history"),
         CommandExample("See what version 4 has changed.", "config diff 4"),
-        CommandExample("Return to the settings of version 3.", "config rollback 3"),
+        CommandExample("Restore the settings of version 3.", "config rollback 3"),
         CommandExample("Move this node's settings into the cluster.", "config adopt"),
         CommandExample("Save the settings with their secrets.", "config export /root/settings"),
     ]
@@ -50,13 +50,14 @@ struct ConfigShowCommand: APICommand {
     static let configuration = CommandConfiguration(
         commandName: "show", abstract: "Print the cluster's settings, without secrets.",
         discussion: """
-            The output can be edited and applied. In it, "cluster:NAME" stands for a file or \
-            secret that the cluster has, and keeps it.
+            You can edit the output and apply it. A value of the form "cluster:NAME" refers to a \
+            file or secret that the cluster stores. Leave such a value unchanged to keep that file \
+            or secret.
             """)
     @OptionGroup var server: AdminOptions
-    @Flag(help: "List each value that the asked node uses, and where it comes from.")
+    @Flag(help: "List each value that the contacted node uses, and where the value comes from.")
     var effective = false
-    @Argument(help: "An earlier version; else the newest.")
+    @Argument(help: "The version of the settings. Defaults to the newest.")
     var version: UInt64?
 
     func perform(_ api: APISession) throws(CommandFailure) {
@@ -89,7 +90,7 @@ struct ConfigShowCommand: APICommand {
 
 struct ConfigHistoryCommand: APICommand {
     static let configuration = CommandConfiguration(
-        commandName: "history", abstract: "List the versions of the settings, the newest first.")
+        commandName: "history", abstract: "List the versions of the settings, newest first.")
     @OptionGroup var server: AdminOptions
 
     func perform(_ api: APISession) throws(CommandFailure) {
@@ -112,10 +113,11 @@ struct ConfigHistoryCommand: APICommand {
 
 struct ConfigDiffCommand: APICommand {
     static let configuration = CommandConfiguration(
-        commandName: "diff", abstract: "Show what a version of the settings has changed.")
+        commandName: "diff", abstract: "Show the changes in a version of the settings.")
     @OptionGroup var server: AdminOptions
-    @Argument(help: "By default, the newest.") var version: UInt64?
-    @Option(help: "The version to compare with; by default, the one before.") var base: UInt64?
+    @Argument(help: "The version to show. Defaults to the newest.") var version: UInt64?
+    @Option(help: "The version to compare with. Defaults to the previous version.") var base:
+        UInt64?
 
     func perform(_ api: APISession) throws(CommandFailure) {
         var query = ConfigComparison()
@@ -135,15 +137,17 @@ struct ConfigDiffCommand: APICommand {
 
 struct ConfigExportCommand: CLICommand {
     static let configuration = CommandConfiguration(
-        commandName: "export", abstract: "Write the settings with all secrets into a new folder.",
+        commandName: "export",
+        abstract: "Export the settings, including all secrets, to a new directory.",
         discussion: """
-            The folder gets cluster.toml and the files that it names, for `config apply` on any \
-            cluster. Only its owner can read it. The export is audited.
+            The directory contains cluster.toml and the files that it refers to, ready for `config \
+            apply` on any cluster. Only the directory's owner can read it. The export is recorded \
+            in the audit log.
             """)
     @OptionGroup var server: AdminAddress
-    @Argument(help: "A folder that does not exist yet.")
+    @Argument(help: "The directory to create, which must not exist yet.")
     var folder: String
-    @Argument(help: "An earlier version; else the newest.")
+    @Argument(help: "The version of the settings. Defaults to the newest.")
     var version: UInt64?
 
     func perform(_ terminal: Terminal) throws(CommandFailure) {

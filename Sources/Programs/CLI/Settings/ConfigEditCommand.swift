@@ -11,11 +11,12 @@ import Settings
 
 struct ConfigEditCommand: CLICommand {
     static let configuration = CommandConfiguration(
-        commandName: "edit", abstract: "Open the cluster's settings in an editor, and store them.",
+        commandName: "edit", abstract: "Edit the cluster's settings in a text editor.",
         discussion: """
-            The editor is $VISUAL, $EDITOR, or else the system's. Every node checks the result \
-            first. If a colleague has changed the settings meanwhile, the command shows that \
-            change instead of undoing it. A text that is not stored is kept in a file.
+            The editor is $VISUAL, $EDITOR, or the system's default. Every node checks the result \
+            before it is stored. If somebody else has changed the settings in the meantime, the \
+            command shows that change instead of overwriting it. If your text cannot be stored, it \
+            is saved to a file.
             """)
     @OptionGroup var change: ConfigChange
 

@@ -10,15 +10,17 @@ import Primitives
 import Settings
 
 private let keyHelp = ArgumentHelp(
-    "A setting, such as delivery.expire. Choose one of several tables by its first value or by "
-        + "its position: route[example.org].via, route[2].via.")
+    """
+    A setting, such as delivery.expire. Select a repeated table by its first value or by its \
+    position, as in route[example.org].via or route[2].via.
+    """)
 
 struct ConfigGetCommand: APICommand {
     static let configuration = CommandConfiguration(
         commandName: "get", abstract: "Print the value of a setting, or the values of a table.",
         discussion: """
-            Prints the value that the asked node uses, which may be a default or come from the \
-            node's own files. A string is printed without quotes. A secret is never printed.
+            Prints the value that the contacted node uses, which may be a default or come from the \
+            node's own files. Strings are printed without quotes. Secrets are never printed.
             """)
     @Argument(help: keyHelp) var key: String
     @OptionGroup var server: AdminOptions
@@ -64,8 +66,8 @@ struct ConfigSetCommand: CLICommand {
     static let configuration = CommandConfiguration(
         commandName: "set", abstract: "Change one setting for all nodes.",
         discussion: """
-            Every node checks the change first. Other settings and comments stay as they are. If \
-            the setting names a file, the cluster stores a copy of that file.
+            Every node checks the change first. Other settings and comments are preserved. If the \
+            setting refers to a file, the cluster stores a copy of that file.
             """)
     @Argument(help: keyHelp) var key: String
     @Argument(
@@ -109,8 +111,11 @@ struct ConfigSetCommand: CLICommand {
 
 struct ConfigUnsetCommand: CLICommand {
     static let configuration = CommandConfiguration(
-        commandName: "unset", abstract: "Return a setting to its default, or remove a table.",
-        discussion: "The command asks before it removes a whole section, such as all routes.")
+        commandName: "unset", abstract: "Reset a setting to its default, or remove a table.",
+        discussion: """
+            The command asks for confirmation before it removes a whole section, such as all \
+            routes.
+            """)
     @Argument(help: keyHelp) var key: String
     @OptionGroup var change: ConfigChange
 
@@ -147,15 +152,15 @@ struct ConfigUnsetCommand: CLICommand {
 
 struct ConfigAddCommand: CLICommand {
     static let configuration = CommandConfiguration(
-        commandName: "add", abstract: "Merge a few lines of TOML into the cluster's settings.",
+        commandName: "add", abstract: "Merge a TOML fragment into the cluster's settings.",
         discussion: """
-            The file's keys replace earlier values, but lists such as relay.allow grow. A table \
-            for the same listener, route or name is updated, and other tables are added. Relative \
-            paths are resolved from the file's folder.
+            The file's keys replace existing values, but lists such as relay.allow are extended. \
+            An existing table for the same listener, route or name is updated, and other tables \
+            are added. Relative paths are resolved from the file's directory.
             """)
-    @Argument(help: "The file, - for standard input, or a list that grows, such as relay.allow.")
+    @Argument(help: "A TOML file, - for standard input, or a list to extend, such as relay.allow.")
     var file: String
-    @Argument(help: "After the name of a list: the entries to add, separated by commas.")
+    @Argument(help: "The entries to add to the named list, separated by commas.")
     var entries: String?
     @OptionGroup var change: ConfigChange
 

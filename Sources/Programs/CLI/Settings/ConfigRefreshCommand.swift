@@ -16,15 +16,20 @@ struct ConfigRefreshCommand: APICommand {
 
     static let configuration = CommandConfiguration(
         commandName: "refresh",
-        abstract: "Read the certificates and secrets of the stored settings anew.",
+        abstract: "Update the cluster's copies of certificates and secrets from their files.",
         discussion: """
-            Reads those that you have stored from this machine before, changes no setting, and \
-            does not ask. The cluster keeps its copy of a file that is not here, or that it has \
-            replaced with another. If nothing differs, no version is made.
+            Reads the files that you have previously stored from this machine. The command changes \
+            no setting, and does not ask for confirmation. The cluster's copy is not changed if \
+            the file is missing here, or if the cluster has already replaced that file with \
+            another. No new version is created if nothing has changed.
             """)
-    @Argument(help: "Only these files, of any kind, or the certificates in these folders.")
+    @Argument(
+        help: """
+            Update only these files, which may be of any kind, or the certificates in these \
+            directories.
+            """)
     var paths: [String] = []
-    @Option(help: "The folder from which relative paths in the settings count.")
+    @Option(help: "The directory from which relative paths in the settings are resolved.")
     var dir: String?
     @OptionGroup var change: ConfigChange
 

@@ -9,28 +9,34 @@ import Settings
 
 package struct ImportCommand: ParsableCommand {
     package static let configuration = CommandConfiguration(
-        commandName: "import", abstract: "Translate the settings of another mail server.",
+        commandName: "import", abstract: "Convert the configuration of another mail server.",
         subcommands: [ImportPostfixCommand.self])
     package init() {}
 }
 
 struct ImportPostfixCommand: CLICommand {
     static let configuration = CommandConfiguration(
-        commandName: "postfix", abstract: "Print the settings that match a Postfix configuration.",
-        discussion:
-            "Reads main.cf, master.cf and the text files of their tables, and changes none. "
-            + "Lines that the settings cannot express are listed on stderr, the gravest first. "
-            + "Read those with a mark in capitals before you switch. The settings contain the "
-            + "passwords of sasl_passwd.")
-    @Argument(help: "The directory of main.cf, or a copy of it.", completion: .directory)
+        commandName: "postfix",
+        abstract: "Convert a Postfix configuration, and print the resulting settings.",
+        discussion: """
+            Reads main.cf, master.cf and the text files of their lookup tables, without modifying \
+            them. Lines that cannot be converted are listed on standard error, the most serious \
+            first. Before you switch, review the lines that have a label in capital letters. The \
+            output contains the passwords from sasl_passwd.
+            """)
+    @Argument(
+        help: "The directory that contains main.cf, or a copy of that directory.",
+        completion: .directory)
     var directory = "/etc/postfix"
     @Flag(help: "Also list the harmless lines, instead of counting them.") var all = false
     @Option(
         help: ArgumentHelp(
-            "Write the secrets of OAuth into this existing folder.", valueName: "folder"),
+            "Write the OAuth secrets to this existing directory.", valueName: "folder"),
         completion: .directory)
     var secrets: String?
-    @Option(name: [.short, .customLong("output")], help: "table, or json for settings and notes.")
+    @Option(
+        name: [.short, .customLong("output")],
+        help: "The output format: table, or json to include both the settings and the notes.")
     var output = OutputFormat.table
 
     func perform(_ terminal: Terminal) throws(CommandFailure) {
@@ -91,6 +97,7 @@ struct ImportPostfixCommand: CLICommand {
 
 extension ImportCommand: CommandWithExamples {
     package static let examples = [
-        CommandExample("Translate this machine's Postfix.", "import postfix > posthouse.toml")
+        CommandExample(
+            "Convert this machine's Postfix configuration.", "import postfix > posthouse.toml")
     ]
 }

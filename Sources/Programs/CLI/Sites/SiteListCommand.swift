@@ -6,7 +6,8 @@ package import CommandIO
 
 package struct SiteListCommand: APICommand {
     package static let configuration = CommandConfiguration(
-        commandName: "list", abstract: "List the providers that get mail, the worst first.")
+        commandName: "list",
+        abstract: "List the providers that you send to, starting with those that have problems.")
     @OptionGroup package var server: AdminOptions
 
     package init() {}

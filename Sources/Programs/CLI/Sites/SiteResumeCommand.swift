@@ -6,7 +6,9 @@ package import CommandIO
 
 package struct SiteResumeCommand: APICommand {
     package static let configuration = CommandConfiguration(
-        commandName: "resume", abstract: "End a provider's pauses and alerts, as after a delisting."
+        commandName: "resume",
+        abstract:
+            "Resume delivery to a provider and clear its alerts, for example after a delisting."
     )
     @OptionGroup package var server: AdminOptions
     @Argument(help: "A provider's name, a recipient's domain, or a next hop as HOST:PORT.")

@@ -6,7 +6,7 @@ import CommandIO
 
 package struct SourceCommand: ParsableCommand, CommandWithExamples {
     package static let configuration = CommandConfiguration(
-        commandName: "source", abstract: "Show and pause the addresses that mail is sent from.",
+        commandName: "source", abstract: "List, pause and resume source IP addresses.",
         subcommands: [
             SourceListCommand.self, SourcePauseCommand.self, SourceResumeCommand.self,
         ])
@@ -23,7 +23,8 @@ package struct SourceCommand: ParsableCommand, CommandWithExamples {
 
 struct SourceListCommand: APICommand {
     static let configuration = CommandConfiguration(
-        commandName: "list", abstract: "List the source addresses, the worst first.")
+        commandName: "list",
+        abstract: "List the source addresses, starting with those that have problems.")
 
     @OptionGroup var server: AdminOptions
 
@@ -63,9 +64,9 @@ struct SourceListCommand: APICommand {
 }
 
 struct SourceOptions: ParsableArguments {
-    @Argument(help: "An IP address, or the name of a node that states no address.")
+    @Argument(help: "An IP address, or the name of a node that has no configured source address.")
     var address: String
-    @Option(help: "Only for this provider, which may be given as a domain or as HOST:PORT.")
+    @Option(help: "Apply only to this provider, given as a name, a domain or HOST:PORT.")
     var provider: String?
 
     var request: SourceRequest {
@@ -86,9 +87,9 @@ struct SourcePauseCommand: APICommand {
     static let configuration = CommandConfiguration(
         commandName: "pause", abstract: "Stop sending from an address until you resume it.",
         discussion: """
-            All mail moves to the other addresses of its pool, including bulk mail and deferred \
-            mail. Mail waits if all addresses of its pool are paused. A paused address \
-            also keeps a warming pool from using its overflow pool.
+            All mail moves to the other addresses in the IP pool, including bulk mail and deferred \
+            mail. If all addresses in the pool are paused, the mail waits. A paused address also \
+            prevents a pool that is warming up from using its overflow pool.
             """)
 
     @OptionGroup var server: AdminOptions
@@ -106,7 +107,8 @@ struct SourcePauseCommand: APICommand {
 struct SourceResumeCommand: APICommand {
     static let configuration = CommandConfiguration(
         commandName: "resume",
-        abstract: "End an address's pauses, and the restrictions that refusals have caused.")
+        abstract: "Resume sending from an address, and clear the restrictions caused by rejections."
+    )
 
     @OptionGroup var server: AdminOptions
     @OptionGroup var options: SourceOptions

@@ -8,7 +8,7 @@ import Settings
 
 package struct StatsCommand: CLICommand {
     package static let configuration = CommandConfiguration(
-        commandName: "stats", abstract: "Count what has become of the mail.")
+        commandName: "stats", abstract: "Show delivery statistics.")
     /// Names in a table, unless `--limit` says otherwise.
     private static let tableNames = 50
 
@@ -30,23 +30,31 @@ package struct StatsCommand: CLICommand {
     }
 
     @OptionGroup var server: AdminAddress
-    @Option(help: "Only this account's mail.") var account: String?
+    @Option(help: "Count only this account's mail.") var account: String?
     @Flag(inversion: .prefixedNo, help: "Count only incoming mail, or only your own mail.")
     var incoming: Bool?
     @Option(
         help: ArgumentHelp(
-            "A row for each account, domain (of the sender), site, source (address), "
-                + "stream or list."))
+            "Group by account, sender domain, provider, source address, stream or list."))
     var by: Grouping?
-    @Option(help: "With --by: only the row with this name.") var name: String?
-    @Option(help: "A row for each minute, hour or day.") var step: Step?
-    @Option(help: "7d, or 2026-03-02T22:00:00Z; by default 24h, for minutes 1h, for days 30d.")
+    @Option(help: "With --by, show only the row with this name.") var name: String?
+    @Option(help: "Show a row for each minute, hour or day.") var step: Step?
+    @Option(
+        help: """
+            The start of the period, such as 7d or 2026-03-02T22:00:00Z. Defaults to 24h, to 1h \
+            with --step minute, and to 30d with --step day.
+            """)
     var since: String?
-    @Option(help: "An age or a time; by default now.") var until: String?
-    @Option(help: "name, or a number such as bad_mailbox_rate; by default all events.")
+    @Option(help: "The end of the period, as an age or a time. Defaults to now.") var until: String?
+    @Option(
+        help: """
+            Sort by name, or by a figure such as bad_mailbox_rate. Defaults to the total number of \
+            events.
+            """)
     var sort: String?
-    @Option(help: "The most names; by default 50 in a table, and all otherwise.") var limit: Int?
-    @Option(name: [.short, .customLong("output")], help: "table, json or csv.")
+    @Option(help: "The maximum number of groups. Defaults to 50 for a table, and otherwise to all.")
+    var limit: Int?
+    @Option(name: [.short, .customLong("output")], help: "The output format: table, json or csv.")
     var output = Output.table
 
     package init() {}
@@ -170,7 +178,7 @@ extension StatsCommand: CommandWithExamples {
     package static let examples = [
         CommandExample("Compare the accounts over a week.", "stats --by account --since 7d"),
         CommandExample(
-            "See how each provider treats one account.", "stats --account shop --by site"),
-        CommandExample("Export a month, day by day.", "stats --step day -o csv"),
+            "Show an account's results for each provider.", "stats --account shop --by site"),
+        CommandExample("Export daily figures for the last month.", "stats --step day -o csv"),
     ]
 }

@@ -7,7 +7,7 @@ package import CommandIO
 package struct ClusterProblemsCommand: APICommand {
     package static let configuration = CommandConfiguration(
         commandName: "problems",
-        abstract: "Say whether mail flows and the cluster is safe, and rank the problems.")
+        abstract: "Rank all problems by severity, and show changes that may have caused them.")
     @OptionGroup package var server: AdminOptions
 
     package init() {}
@@ -38,10 +38,11 @@ package struct ClusterProblemsCommand: APICommand {
 package struct ClusterAnnotationsCommand: APICommand {
     package static let configuration = CommandConfiguration(
         commandName: "annotations",
-        abstract: "List elections, lost nodes, pauses of providers and changes of settings.")
+        abstract: "List past elections, node failures, provider pauses and settings changes.")
     @OptionGroup package var server: AdminOptions
-    @Option(help: "An age such as 7d, or a time. By default 24h.") var since: String?
-    @Option(help: "An age or a time. By default now.") var until: String?
+    @Option(help: "The start of the period, as an age such as 7d or as a time. Defaults to 24h.")
+    var since: String?
+    @Option(help: "The end of the period, as an age or a time. Defaults to now.") var until: String?
 
     package init() {}
 

@@ -9,17 +9,17 @@ import Primitives
 package struct ClusterStatusCommand: APICommand {
     package static let configuration = CommandConfiguration(
         commandName: "status",
-        abstract: "Show health and its reasons, members, queue, rates, alarms.",
-        discussion: "Exit code 11 if the cluster has no quorum.")
+        abstract: "Show the relay's health, problems, nodes and queue.",
+        discussion: "The exit code is 11 if the cluster has no quorum.")
     @OptionGroup package var server: AdminOptions
     @OptionGroup var cells: CellOptions
-    @Flag(help: "Show the contacted node's own view; needs no quorum.")
+    @Flag(help: "Show the contacted node's own view, which does not require a quorum.")
     var local = false
     @Flag(help: "For a single node, also show the term, the feature level and the table of nodes.")
     var verbose = false
-    @Flag(help: "Go on until Ctrl-C, with the rates as curves, and the slowest providers.")
+    @Flag(help: "Refresh the status until Ctrl-C, with rate graphs and the slowest providers.")
     var watch = false
-    @Option(help: "With --watch: the time between two pictures, 200ms to 1h; else 1s.")
+    @Option(help: "The refresh interval for --watch, from 200ms to 1h. Defaults to 1s.")
     var interval: DurationArgument?
 
     package init() {}
@@ -64,7 +64,8 @@ package struct ClusterStatusCommand: APICommand {
 
 package struct ClusterHealthCommand: APICommand {
     package static let configuration = CommandConfiguration(
-        commandName: "health", abstract: "Print health, reasons and next steps in one line.",
+        commandName: "health",
+        abstract: "Print the cluster's health on one line, and report it in the exit code.",
         discussion: """
             Exit codes: 0 healthy, 10 degraded, 11 no quorum, 69 no node reachable. With \
             --without, the exit code is 0 if that node may be stopped now, and 10 if it may not.
@@ -77,7 +78,7 @@ package struct ClusterHealthCommand: APICommand {
     var wait: DurationArgument?
     @Option(
         help: ArgumentHelp(
-            "Ask whether this node may be stopped now; \".\" is the node that answers.",
+            "Check whether this node can be stopped safely. Use \".\" for the contacted node.",
             valueName: "node"))
     var without: String?
 

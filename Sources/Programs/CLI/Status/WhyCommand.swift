@@ -6,7 +6,7 @@ package import CommandIO
 
 package struct WhyCommand: APICommand {
     package static let configuration = CommandConfiguration(
-        commandName: "why", abstract: "Say why mail to a domain waits, and what to do.")
+        commandName: "why", abstract: "Explain why mail to a domain is delayed.")
     @OptionGroup package var server: AdminOptions
     @Argument(help: "A recipient's domain or address, or a provider's name.") var domain: String
 
@@ -115,6 +115,6 @@ private struct WhyPage {
 
 extension WhyCommand: CommandWithExamples {
     package static let examples = [
-        CommandExample("Find out why mail to a provider waits.", "why gmail.com")
+        CommandExample("Find out why mail to a provider is delayed.", "why gmail.com")
     ]
 }

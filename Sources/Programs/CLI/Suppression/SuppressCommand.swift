@@ -10,7 +10,8 @@ import SuppressionImport
 
 package struct SuppressCommand: ParsableCommand {
     package static let configuration = CommandConfiguration(
-        commandName: "suppress", abstract: "Show and change the addresses that get no mail.",
+        commandName: "suppress",
+        abstract: "Manage the lists of addresses to which no mail is sent.",
         subcommands: [
             SuppressList.self, SuppressAdd.self, SuppressImport.self, SuppressExport.self,
             SuppressRemove.self,
@@ -20,11 +21,13 @@ package struct SuppressCommand: ParsableCommand {
 
 /// Which suppression list a command is about, and which part of it.
 struct SuppressionOptions: ParsableArguments {
-    @Option(help: "This account's list instead of the operator's.") var account: String?
+    @Option(help: "Use this account's suppression list instead of the operator's.") var account:
+        String?
     @Option(
         help: """
-            Entries for this list only; '*': for bulk mail; '**': also for unmarked mail; '<ID>': \
-            for the discussion list with that List-Id.
+            Restrict the entries to this mailing list. Use '*' for all bulk mail, '**' for all \
+            mail that is not marked as transactional, or '<ID>' for the discussion list with that \
+            List-Id.
             """)
     var list: String?
 
@@ -39,13 +42,14 @@ struct SuppressList: CLICommand {
     static let configuration = CommandConfiguration(
         commandName: "list", abstract: "List suppressed addresses.")
     @OptionGroup var server: AdminAddress
-    @Option(name: [.short, .customLong("output")], help: "table, json or csv.")
+    @Option(name: [.short, .customLong("output")], help: "The output format: table, json or csv.")
     var output = StatsCommand.Output.table
     @OptionGroup var owner: SuppressionOptions
-    @Option(help: "Only those added since then: 12h, or 2026-03-02T22:00:00Z.") var since: String?
-    @Option(help: "Only entries with this cause, such as bounce or unsubscribe.")
+    @Option(help: "List only entries added since this time, such as 12h or 2026-03-02T22:00:00Z.")
+    var since: String?
+    @Option(help: "List only entries with this cause, such as bounce or unsubscribe.")
     var cause: String?
-    @Argument(help: "Only this address.") var address: String?
+    @Argument(help: "List only the entries for this address.") var address: String?
 
     func perform(_ terminal: Terminal) throws(CommandFailure) {
         let client = try self.server.client(terminal)
@@ -111,12 +115,15 @@ struct SuppressList: CLICommand {
 
 struct SuppressAdd: APICommand {
     static let configuration = CommandConfiguration(
-        commandName: "add", abstract: "Refuse new mail for these addresses.",
-        discussion: "What is not an address is named and left out. The rest is added, and the "
-            + "exit code is 65.")
+        commandName: "add",
+        abstract: "Add addresses to a suppression list, so that new mail to them is rejected.",
+        discussion: """
+            Invalid addresses are reported and skipped. The valid addresses are still added, but \
+            the exit code is then 65.
+            """)
     @OptionGroup var server: AdminOptions
     @OptionGroup var owner: SuppressionOptions
-    @Option(help: "Why; shown by `suppress list`.") var reason: String?
+    @Option(help: "The reason, which `suppress list` shows.") var reason: String?
     @Argument(help: "The addresses.") var addresses: [String]
 
     func perform(_ api: APISession) throws(CommandFailure) {
@@ -128,12 +135,18 @@ struct SuppressAdd: APICommand {
 
 struct SuppressRemove: APICommand {
     static let configuration = CommandConfiguration(
-        commandName: "remove", abstract: "Accept mail for these addresses again.")
+        commandName: "remove", abstract: "Remove addresses from a suppression list.")
     @OptionGroup var server: AdminOptions
     @OptionGroup var owner: SuppressionOptions
-    @Option(help: "Undo what refusals have added since then: 12h, or 2026-03-02T22:00:00Z.")
+    @Option(
+        help: """
+            Remove the entries that bounces have added since this time, such as 12h or \
+            2026-03-02T22:00:00Z.
+            """)
     var since: String?
-    @Option(name: .customLong("import"), help: "Undo the import that has printed this id.")
+    @Option(
+        name: .customLong("import"),
+        help: "Undo the import with this id, which `suppress import` printed.")
     var importID: String?
     @Argument(help: "The addresses.") var addresses: [String] = []
 
@@ -262,15 +275,18 @@ extension SuppressionRequest {
 
 extension SuppressCommand: CommandWithExamples {
     package static let examples = [
-        CommandExample("List the addresses of the last day.", "suppress list --since 1d"),
+        CommandExample(
+            "List the addresses that were added in the last day.", "suppress list --since 1d"),
         CommandExample(
             "Stop mail to an address.", "suppress add ann@example.org --reason 'Asked us to'"),
         CommandExample(
             "Stop only one account's newsletter.",
             "suppress add ann@example.org --account shop --list news"),
-        CommandExample("Bring the list of your earlier provider.", "suppress import bounces.csv"),
         CommandExample(
-            "Take only some rows of a table.", "suppress import people.csv --stop-if Left=yes"),
+            "Import the list from your previous provider.", "suppress import bounces.csv"),
+        CommandExample(
+            "Import only the matching rows of a table.",
+            "suppress import people.csv --stop-if Left=yes"),
         CommandExample("Save an account's list.", "suppress export --account shop"),
         CommandExample("Allow mail to an address again.", "suppress remove ann@example.org"),
     ]

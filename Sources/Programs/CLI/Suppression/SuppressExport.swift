@@ -7,9 +7,11 @@ import SuppressionImport
 
 struct SuppressExport: CLICommand {
     static let configuration = CommandConfiguration(
-        commandName: "export", abstract: "Write a list as CSV that `suppress import` reads back.")
+        commandName: "export",
+        abstract: "Export a suppression list as CSV, in a format that `suppress import` reads.")
     @OptionGroup var server: AdminAddress
-    @Option(help: "This account's list instead of the operator's.") var account: String?
+    @Option(help: "Use this account's suppression list instead of the operator's.") var account:
+        String?
 
     func perform(_ terminal: Terminal) throws(CommandFailure) {
         var query = SuppressionQuery()

@@ -12,25 +12,28 @@ import SuppressionImport
 
 struct SuppressImport: APICommand {
     static let configuration = CommandConfiguration(
-        commandName: "import", abstract: "Refuse new mail for the addresses in a file.",
+        commandName: "import", abstract: "Add the addresses in a file to a suppression list.",
         discussion: """
-            Reads `suppress export`, the exports of SendGrid, Mailgun, Amazon SES, Postmark and \
-            Mailchimp, and any table or plain list. Rows that the file marks as subscribed or \
-            active are left out. If an unknown column divides the rows, the command asks about it \
-            first. A bad row is named and left out. The rest is added, and the exit code is 65.
+            Reads the output of `suppress export`, exports from SendGrid, Mailgun, Amazon SES, \
+            Postmark and Mailchimp, and any other table or plain list. Rows that are marked as \
+            subscribed or active are skipped. If an unknown column, such as "Accepts Marketing", \
+            divides the rows into groups, the command asks which rows to import. Invalid rows are \
+            reported and skipped. The valid rows are still added, but the exit code is then 65.
             """)
     @OptionGroup var server: AdminOptions
     @OptionGroup var owner: SuppressionOptions
-    @Option(help: "Why, in place of each row's own reason; shown by `suppress list`.")
+    @Option(help: "The reason that `suppress list` shows, instead of each row's own reason.")
     var reason: String?
-    @Option(help: "The title or number of the column to take, if several hold addresses.")
+    @Option(help: "The title or number of the column to import, if several contain addresses.")
     var column: String?
-    @Option(help: "COLUMN=VALUE: such rows get no more mail, and the others do. May be repeated.")
+    @Option(help: "Suppress only the rows that match COLUMN=VALUE. Can be repeated.")
     var stopIf: [String] = []
-    @Option(help: "A column that decides nothing. May be repeated.") var ignore: [String] = []
-    @Flag(help: "Add every row, whatever the file says of its state.") var allRows = false
+    @Option(help: "Ignore this column when selecting the rows to import. Can be repeated.")
+    var ignore: [String] = []
+    @Flag(help: "Import every row, regardless of its subscription status.") var allRows = false
     @Flag(help: "Read the file and count its rows, but add nothing.") var dryRun = false
-    @Argument(help: "CSV, JSON, or one address a line; - is standard input.") var file: String
+    @Argument(help: "A file with CSV, JSON or one address per line, or - for standard input.")
+    var file: String
 
     func validate() throws {
         if self.allRows, !self.stopIf.isEmpty {

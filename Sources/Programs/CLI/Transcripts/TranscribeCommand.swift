@@ -8,17 +8,18 @@ import Primitives
 struct QueueTranscribe: APICommand {
     static let configuration = CommandConfiguration(
         commandName: "transcribe",
-        abstract: "Record the SMTP dialogues of some mail, with next hosts and with clients.")
+        abstract: "Record the incoming and outgoing SMTP sessions of selected mail.")
 
     @OptionGroup var server: AdminOptions
     @OptionGroup var filter: FilterOptions
-    @Option(name: .customLong("for"), help: "Record for this long from now, such as 30m.")
+    @Option(name: .customLong("for"), help: "How long to record, such as 30m.")
     var time: DurationArgument
-    @Flag(name: .shortAndLong, help: "Print the dialogues of all nodes until the time is over.")
+    @Flag(
+        name: .shortAndLong, help: "Print the transcripts from all nodes until the recording ends.")
     var follow = false
-    @Flag(help: "Show the rule; change nothing.")
+    @Flag(help: "Show the rule without creating it.")
     var dryRun = false
-    @Flag(help: "Accepted for scripts; this command never asks.")
+    @Flag(help: "Has no effect, because this command never asks for confirmation.")
     var yes = false
     @Option(help: "The reason, shown with the rule.")
     var reason: String?
@@ -51,8 +52,8 @@ struct RuleTranscripts: APICommand {
         commandName: "transcripts", abstract: "Print what `queue transcribe` has recorded.")
 
     @OptionGroup var server: AdminOptions
-    @Argument(help: "The rule's number. The rule may have ended.") var id: String
-    @Flag(name: .shortAndLong, help: "Wait for new dialogues until the rule ends.")
+    @Argument(help: "The number of the rule, which may already have expired.") var id: String
+    @Flag(name: .shortAndLong, help: "Print new transcripts until the rule expires.")
     var follow = false
 
     func perform(_ api: APISession) throws(CommandFailure) {

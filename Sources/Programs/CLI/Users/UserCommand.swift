@@ -12,15 +12,15 @@ import Settings
 
 package struct UserCommand: ParsableCommand {
     package static let configuration = CommandConfiguration(
-        commandName: "user", abstract: "List and change the users of SMTP AUTH.",
+        commandName: "user", abstract: "Manage SMTP AUTH users.",
         subcommands: [UserAdd.self, UserUpdate.self, UserRemove.self, UserList.self])
     package init() {}
 }
 
 /// Where a user is kept.
 struct UserStoreOptions: ParsableArguments {
-    @Flag(help: "In the cluster, for all nodes at once.") var cluster = false
-    @Option(help: "In this file of users (relay.users); else \(UsersOnDisk.usualFile).")
+    @Flag(help: "Change the users that the cluster stores for all nodes.") var cluster = false
+    @Option(help: "Change this users file (relay.users). Defaults to \(UsersOnDisk.usualFile).")
     var file: String?
     @OptionGroup var server: AdminOptions
 
@@ -129,7 +129,7 @@ enum UserStream: String, ExpressibleByArgument, CaseIterable {
     case transactional, bulk
     case unset = "none"
 
-    static var help: ArgumentHelp { "The stream of the user's messages that state none." }
+    static var help: ArgumentHelp { "The stream for the user's messages that do not specify one." }
 
     var inFile: Settings.Stream? { Settings.Stream(rawValue: self.rawValue) }
 }
@@ -137,14 +137,17 @@ enum UserStream: String, ExpressibleByArgument, CaseIterable {
 struct UserAdd: CLICommand {
     static let configuration = CommandConfiguration(
         commandName: "add", abstract: "Add a user, or change a user's password.",
-        discussion:
-            "The password comes from the terminal, standard input or a file. With --cluster, "
-            + "all nodes obey at once. A running node loads a change of its file on SIGHUP.")
+        discussion: """
+            The password is read from the terminal, standard input or a file. With --cluster, the \
+            change applies to all nodes immediately. A change to a users file applies when the \
+            node receives SIGHUP.
+            """)
     @Argument(help: "The user's name.") var name: String
     @OptionGroup var place: UserStoreOptions
-    @Option(help: "File whose first line is the password. Spaces around it are ignored.")
+    @Option(
+        help: "A file whose first line is the password. Leading and trailing spaces are ignored.")
     var passwordFile: String?
-    @Option(help: "How the password is stored. Only scram also allows SCRAM-SHA-256.")
+    @Option(help: "The password hashing scheme. SCRAM-SHA-256 authentication requires scram.")
     var hash = PasswordHash.Scheme.scram
     @Option(help: UserStream.help) var stream: UserStream?
 
@@ -197,7 +200,7 @@ struct UserAdd: CLICommand {
 
 struct UserUpdate: CLICommand {
     static let configuration = CommandConfiguration(
-        commandName: "update", abstract: "Change a user's stream, and keep the password.")
+        commandName: "update", abstract: "Change a user's stream without changing the password.")
     @Argument(help: "The user's name.") var name: String
     @OptionGroup var place: UserStoreOptions
     @Option(help: UserStream.help) var stream: UserStream
@@ -254,7 +257,7 @@ extension UserCommand: CommandWithExamples {
             "Add a user to this node's file, from a script.",
             "user add shop --password-file shop.password"),
         CommandExample(
-            "Keep complaints about newsletters from stopping a user's mail.",
+            "Prevent complaints about newsletters from blocking a user's mail.",
             "user update wiki --cluster --stream transactional"),
         CommandExample("Remove a user.", "user remove shop --cluster"),
         CommandExample("See who can authenticate.", "user list"),

@@ -9,9 +9,10 @@ import Settings
 
 struct UserList: APICommand {
     static let configuration = CommandConfiguration(
-        commandName: "list", abstract: "List the cluster's users, and those of the node's file.")
+        commandName: "list", abstract: "List the users in the cluster and in the node's users file."
+    )
     @OptionGroup var server: AdminOptions
-    @Option(help: "List only this file of users, and ask no node.") var file: String?
+    @Option(help: "List only the users in this file, without contacting a node.") var file: String?
 
     func perform(_ api: APISession) throws(CommandFailure) {
         let all = if let file { try Self.users(in: file) } else { try self.users(api) }

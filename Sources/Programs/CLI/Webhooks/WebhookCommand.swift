@@ -8,7 +8,7 @@ import Settings
 
 package struct WebhookCommand: ParsableCommand, CommandWithExamples {
     package static let configuration = CommandConfiguration(
-        commandName: "webhook", abstract: "Post an account's events to its application.",
+        commandName: "webhook", abstract: "Manage webhooks, which post events to applications.",
         subcommands: [
             WebhookCreate.self, WebhookList.self, WebhookShow.self, WebhookUpdate.self,
             WebhookTest.self, WebhookAttempts.self, WebhookReplayCommand.self, WebhookRotate.self,
@@ -16,38 +16,46 @@ package struct WebhookCommand: ParsableCommand, CommandWithExamples {
         ])
     package static let examples = [
         CommandExample(
-            "Make a webhook for failed mail.",
+            "Create a webhook for failed mail.",
             "webhook create https://shop.example/hooks --account shop --events returned,expired"),
         CommandExample(
-            "Feed a bounce handler that was written for SES.",
+            "Post events to a bounce handler that was written for SES.",
             "webhook create https://me:secret@shop.example/ses --account shop --format ses"),
-        CommandExample("Go on without the event that it refuses.", "webhook skip wh_C3P0R2D2BB8K2"),
+        CommandExample("Skip an event that the endpoint rejects.", "webhook skip wh_C3P0R2D2BB8K2"),
         CommandExample("See which endpoints fail.", "webhook list"),
-        CommandExample("Let its events wait.", "webhook update wh_C3P0R2D2BB8K2 --disable"),
-        CommandExample("Send a day's events again.", "webhook replay wh_C3P0R2D2BB8K2 --since 1d"),
-        CommandExample("See how far it has come.", "webhook show wh_C3P0R2D2BB8K2"),
-        CommandExample("Try the endpoint.", "webhook test wh_C3P0R2D2BB8K2"),
-        CommandExample("See what the endpoint answered.", "webhook attempts wh_C3P0R2D2BB8K2"),
+        CommandExample(
+            "Disable a webhook, so that its events wait.",
+            "webhook update wh_C3P0R2D2BB8K2 --disable"),
+        CommandExample(
+            "Resend the events of the last day.", "webhook replay wh_C3P0R2D2BB8K2 --since 1d"),
+        CommandExample("Show a webhook's progress.", "webhook show wh_C3P0R2D2BB8K2"),
+        CommandExample("Test the endpoint.", "webhook test wh_C3P0R2D2BB8K2"),
+        CommandExample("Show the endpoint's responses.", "webhook attempts wh_C3P0R2D2BB8K2"),
         CommandExample(
             "Replace a secret that has leaked.", "webhook rotate wh_C3P0R2D2BB8K2 --overlap 0s"),
-        CommandExample("End it.", "webhook delete wh_C3P0R2D2BB8K2 --yes"),
+        CommandExample("Delete a webhook.", "webhook delete wh_C3P0R2D2BB8K2 --yes"),
     ]
     package init() {}
 
 }
 
 struct WebhookOptions: ParsableArguments {
-    @Option(help: "Only these kinds of event, with commas between them; '' for the usual ones.")
+    @Option(help: "Send only these event types, separated by commas. Use '' for the default types.")
     var events: String?
-    @Option(help: "Only mail with this tag, NAME or NAME=VALUE. Repeat it for more; '' for all.")
+    @Option(
+        help: """
+            Include only mail with this tag, as NAME or NAME=VALUE. Can be repeated. Use '' for \
+            all mail.
+            """)
     var tag: [String] = []
-    @Option(help: "Only mail that names one of these lists; '' for all.") var lists: String?
-    @Option(help: "Only mail in one of these streams; '' for all.") var streams: String?
-    @Option(help: "Only mail from these domains and their subdomains; '' for all.")
+    @Option(help: "Include only mail for these mailing lists. Use '' for all mail.") var lists:
+        String?
+    @Option(help: "Include only mail in these streams. Use '' for all mail.") var streams: String?
+    @Option(help: "Include only mail from these domains and their subdomains. Use '' for all mail.")
     var domains: String?
-    @Option(help: "One line, for people.") var description: String?
-    @Option(help: "Whose requests it sends: posthouse, ses or postmark.") var format: String?
-    @Option(help: "A file with USER:PASSWORD for Basic authentication; '' for none.")
+    @Option(help: "A one-line description of the webhook.") var description: String?
+    @Option(help: "The request format: posthouse, ses or postmark.") var format: String?
+    @Option(help: "A file with USER:PASSWORD for Basic authentication. Use '' for none.")
     var basicAuthFile: String?
 
     func change() throws(CommandFailure) -> WebhookChange {
@@ -80,10 +88,11 @@ struct WebhookArgument: ParsableArguments {
 
 struct WebhookCreate: APICommand {
     static let configuration = CommandConfiguration(
-        commandName: "create", abstract: "Make a webhook, and print its secret once.")
+        commandName: "create", abstract: "Create a webhook, and print its secret once.")
     @OptionGroup var server: AdminOptions
-    @Argument(help: "Where events are posted.") var url: String
-    @Option(help: "Whose events it gets. An account's own API key needs none.") var account: String?
+    @Argument(help: "The URL to which events are posted.") var url: String
+    @Option(help: "The account whose events are sent. Not needed with that account's own API key.")
+    var account: String?
     @OptionGroup var options: WebhookOptions
 
     func perform(_ api: APISession) throws(CommandFailure) {
@@ -98,7 +107,7 @@ struct WebhookList: APICommand {
     static let configuration = CommandConfiguration(
         commandName: "list", abstract: "List the webhooks of accounts.")
     @OptionGroup var server: AdminOptions
-    @Option(help: "Only this account's.") var account: String?
+    @Option(help: "Restrict the command to this account.") var account: String?
 
     func perform(_ api: APISession) throws(CommandFailure) {
         let client = try api.client
@@ -131,13 +140,14 @@ struct WebhookShow: APICommand {
 
 struct WebhookUpdate: APICommand {
     static let configuration = CommandConfiguration(
-        commandName: "update", abstract: "Change, disable or enable a webhook, and retry at once.")
+        commandName: "update",
+        abstract: "Change, disable or enable a webhook, and retry its pending events now.")
     @OptionGroup var server: AdminOptions
     @OptionGroup var webhook: WebhookArgument
-    @Option(help: "Where events are posted.") var url: String?
+    @Option(help: "The URL to which events are posted.") var url: String?
     @OptionGroup var options: WebhookOptions
-    @Flag(help: "Let its events wait.") var disable = false
-    @Flag(help: "Go on where it has stopped.") var enable = false
+    @Flag(help: "Disable a webhook, so that its events wait.") var disable = false
+    @Flag(help: "Enable the webhook, and continue from where it stopped.") var enable = false
 
     func validate() throws {
         if self.enable, self.disable {
@@ -155,8 +165,8 @@ struct WebhookUpdate: APICommand {
 
 struct WebhookTest: APICommand {
     static let configuration = CommandConfiguration(
-        commandName: "test", abstract: "Post a test event, and show the answer.",
-        discussion: "The exit code is 75 if the endpoint does not confirm it.")
+        commandName: "test", abstract: "Post a test event, and show the response.",
+        discussion: "The exit code is 75 if the endpoint does not accept the event.")
     @OptionGroup var server: AdminOptions
     @OptionGroup var webhook: WebhookArgument
 
@@ -172,7 +182,7 @@ struct WebhookTest: APICommand {
 
 struct WebhookAttempts: APICommand {
     static let configuration = CommandConfiguration(
-        commandName: "attempts", abstract: "List a webhook's last requests, the newest first.")
+        commandName: "attempts", abstract: "List a webhook's recent requests, newest first.")
     @OptionGroup var server: AdminOptions
     @OptionGroup var webhook: WebhookArgument
 
@@ -199,10 +209,10 @@ struct WebhookAttempts: APICommand {
 
 struct WebhookReplayCommand: APICommand {
     static let configuration = CommandConfiguration(
-        commandName: "replay", abstract: "Send the events from a time on again.")
+        commandName: "replay", abstract: "Resend all events since a given time.")
     @OptionGroup var server: AdminOptions
     @OptionGroup var webhook: WebhookArgument
-    @Option(help: "An age such as 12h, or a time.") var since: String
+    @Option(help: "The starting point, as an age such as 12h or as a time.") var since: String
 
     func perform(_ api: APISession) throws(CommandFailure) {
         var request = WebhookReplay()
@@ -217,11 +227,12 @@ struct WebhookReplayCommand: APICommand {
 
 struct WebhookSkipCommand: APICommand {
     static let configuration = CommandConfiguration(
-        commandName: "skip", abstract: "Skip one event that the endpoint refuses.",
-        discussion: "A replay sends it again.")
+        commandName: "skip", abstract: "Skip one event that the endpoint rejects.",
+        discussion: "`webhook replay` can resend a skipped event.")
     @OptionGroup var server: AdminOptions
     @OptionGroup var webhook: WebhookArgument
-    @Argument(help: "By default the event whose request has just failed.") var eventID: String?
+    @Argument(help: "The event to skip. Defaults to the event whose request has just failed.")
+    var eventID: String?
 
     func perform(_ api: APISession) throws(CommandFailure) {
         var request = WebhookSkip()
@@ -234,10 +245,11 @@ struct WebhookSkipCommand: APICommand {
 
 struct WebhookRotate: APICommand {
     static let configuration = CommandConfiguration(
-        commandName: "rotate", abstract: "Give a webhook a new secret, and print it once.")
+        commandName: "rotate",
+        abstract: "Replace a webhook's secret, and print the new secret once.")
     @OptionGroup var server: AdminOptions
     @OptionGroup var webhook: WebhookArgument
-    @Option(help: "How long the old secret signs too.") var overlap = "1d"
+    @Option(help: "How long requests are also signed with the old secret.") var overlap = "1d"
 
     func validate() throws {
         guard DurationArgument(argument: self.overlap) != nil else {
@@ -255,10 +267,10 @@ struct WebhookRotate: APICommand {
 
 struct WebhookDelete: APICommand {
     static let configuration = CommandConfiguration(
-        commandName: "delete", abstract: "Delete a webhook. Events that wait are not sent.")
+        commandName: "delete", abstract: "Delete a webhook. Its pending events are not sent.")
     @OptionGroup var server: AdminOptions
     @OptionGroup var webhook: WebhookArgument
-    @Flag(help: "Do not ask.") var yes = false
+    @Flag(help: "Do not ask for confirmation.") var yes = false
 
     func perform(_ api: APISession) throws(CommandFailure) {
         if !self.yes {

@@ -10,7 +10,7 @@ import Settings
 struct CheckCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "check",
-        abstract: "Check the settings, the relay rules, a route and a sender's DNS records.",
+        abstract: "Test settings, relay rules, routes and DNS records.",
         subcommands: [
             CheckConfigCommand.self, CheckRelayCommand.self, CheckRouteCommand.self,
             CheckSenderCommand.self, CheckNotifyCommand.self,
@@ -19,16 +19,19 @@ struct CheckCommand: ParsableCommand {
 
 struct CheckConfigCommand: CLICommand {
     static let configuration = CommandConfiguration(
-        commandName: "config", abstract: "Check a settings file and the files that it names.",
-        discussion:
-            "Prints each fault to stderr with its file, line and remedy. Exits with 78 if there "
-            + "is a fault. Valid but risky settings produce warnings. If the cluster keeps "
-            + "settings, the files are checked over the last version that this node has applied. "
-            + "Run as root, it also checks that the relay's user can read each file."
+        commandName: "config",
+        abstract: "Validate a settings file and the files that it refers to.",
+        discussion: """
+            Prints each error to standard error, with its file, line and remedy. The exit code is \
+            78 if there is an error. Valid but risky settings produce warnings. If the cluster \
+            stores settings, the files are checked together with the last version that this node \
+            has applied. When run as root, the command also checks that the relay's user can read \
+            each file.
+            """
     )
     @Option(help: "The settings file.")
     var config = SetupFiles.defaultSettings
-    @Flag(help: "Check the files alone, as `serve` reads them with this option.")
+    @Flag(help: "Check only the local files, as `serve` reads them with the same option.")
     var withoutClusterSettings = false
 
     func perform(_ terminal: Terminal) throws(CommandFailure) {
@@ -54,11 +57,12 @@ extension CheckCommand: CommandWithExamples {
     static let examples = [
         CommandExample("Check the settings before a reload.", "check config"),
         CommandExample(
-            "Connect and authenticate as mail to a domain would.", "check route example.org"),
+            "Test the connection and authentication for mail to a domain.",
+            "check route example.org"),
         CommandExample("Check SPF, DKIM, DMARC and reverse DNS.", "check sender example.com"),
         CommandExample("Send a test notification.", "check notify"),
         CommandExample(
-            "Ask whether a client may relay.",
+            "Check whether a client may relay.",
             "check relay --from 10.0.0.7 app@example.com ann@example.org"),
     ]
 }

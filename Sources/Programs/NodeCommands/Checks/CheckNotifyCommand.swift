@@ -7,8 +7,10 @@ import CommandIO
 
 struct CheckNotifyCommand: APICommand {
     static let configuration = CommandConfiguration(
-        commandName: "notify", abstract: "Send a test notification to everybody in [notify].",
-        discussion: "Exits with 10 if a notification fails, or if [notify] names nobody.")
+        commandName: "notify",
+        abstract: "Send a test notification to all destinations in [notify].",
+        discussion:
+            "The exit code is 10 if a notification fails, or if [notify] has no destination.")
 
     @OptionGroup var server: AdminOptions
 

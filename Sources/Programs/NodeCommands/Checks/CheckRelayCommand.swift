@@ -19,39 +19,50 @@ import Tenants
 
 struct CheckRelayCommand: CLICommand {
     static let configuration = CommandConfiguration(
-        commandName: "relay", abstract: "Show whether mail would be accepted, and where it goes.",
+        commandName: "relay",
+        abstract: "Show whether a message would be accepted, and how it would be routed.",
         discussion: """
-            Names the rules that admit, rewrite, copy, route and sign the mail, with file and \
-            line. It reads the settings file, over those of the cluster. Without --from, it \
-            simulates a client on the internet, which reveals an open relay. Exits with 0 if all \
-            recipients are accepted, or 77 if any is refused. It takes the sender for the From \
-            field too. It names the filters, but asks neither them nor the DNS. It does not \
-            verify recipients at the next hop (route.verify) or in a Maildir, nor look at the \
-            suppression list, nor check the token in a return address.
+            Lists the rules that accept, rewrite, copy, route and sign the message, each with its \
+            file and line. The command combines the settings file with the cluster's settings. \
+            Without --from, it simulates a client on the Internet, which reveals an open relay. \
+            The sender's address is also used as the From field. The exit code is 0 if all \
+            recipients are accepted, and 77 if any is rejected.
+
+            The command lists the filters, but queries neither the filters nor the DNS. It does \
+            not verify recipients at the next hop (route.verify) or in a Maildir, consult the \
+            suppression list, or check the token in a return address.
             """)
 
     @Option(help: "The settings file.")
     var config = SetupFiles.defaultSettings
-    @Option(help: "How the mail comes; `posthouse send` uses http.")
+    @Option(help: "The submission method. `posthouse send` uses http.")
     var wayIn = SubmissionMethod.smtp
-    @Option(help: "The user of this machine who runs sendmail, or uses HTTP without a token.")
+    @Option(help: "The local user who runs sendmail, or who uses HTTP without a token.")
     var localUser: String?
-    @Option(help: "The client's address; behind a balancer, the one in the PROXY header.")
+    @Option(
+        help: """
+            The client's IP address. Behind a load balancer, use the address in the PROXY header.
+            """)
     var from: String?
-    @Option(help: "The user who has authenticated; needs TLS. With --account: a key's name or id.")
+    @Option(
+        help: """
+            The authenticated user, which requires TLS. With --account, give an API key's name or \
+            id.
+            """)
     var user: String?
-    @Option(help: "The client has an API key of this managed account; SMTP needs TLS.")
+    @Option(
+        help: "Simulate a client with an API key of this managed account. SMTP then requires TLS.")
     var account: String?
-    @Flag(help: "The session is under TLS.")
+    @Flag(help: "Simulate a session that uses TLS.")
     var tls = false
-    @Option(help: "The listener, as address:port; default: the first one.")
+    @Option(help: "The listener, as ADDRESS:PORT. Defaults to the first listener.")
     var listener: String?
     @OptionGroup var message: TrialMessageOptions
-    @Option(name: [.short, .customLong("output")], help: "table or json.")
+    @Option(name: [.short, .customLong("output")], help: "The output format: table or json.")
     var output = OutputFormat.table
-    @Argument(help: "The sender's address; \"<>\" for none.")
+    @Argument(help: "The sender's address, or \"<>\" for the null sender.")
     var sender: String
-    @Argument(help: "Addresses of recipients.")
+    @Argument(help: "The recipients' addresses.")
     var recipients: [String] = []
 
     func perform(_ terminal: Terminal) throws(CommandFailure) {

@@ -19,35 +19,38 @@ import Settings
 
 struct CheckRouteCommand: APICommand {
     static let configuration = CommandConfiguration(
-        commandName: "route", abstract: "Connect and authenticate as mail to a domain would.",
+        commandName: "route",
+        abstract: "Test the connection and authentication for mail to a domain.",
         discussion: """
-            Tries the next hop and each fallback, shows the dialogue without secrets, and sends \
-            no mail. A running node does it, with its settings in force. If this machine runs \
-            none, the command does it with the settings file, but uses no refresh token. Exits \
-            with 65 if a host does not work.
+            Connects to the next hop and to each fallback, and prints the SMTP transcript without \
+            secrets. No mail is sent. A running node performs the test with its current settings. \
+            If no node runs on this machine, the command performs the test with the settings file, \
+            but does not use OAuth refresh tokens. The exit code is 65 if a host fails the test.
             """)
 
     @OptionGroup var server: AdminOptions
     @Option(help: "The settings file of this machine's node.")
     var config: String?
-    @Flag(help: "Ask no node: try the settings file, as before a reload.")
+    @Flag(help: "Test the settings file without contacting a node, for example before a reload.")
     var local = false
-    @Option(help: "The envelope sender, for routes by sender; \"<>\" for none.")
+    @Option(help: "The envelope sender to match against routes, or \"<>\" for the null sender.")
     var from: String?
-    @Option(help: "The account, for routes and pools by account.")
+    @Option(help: "The account to use when selecting the route and the IP pool.")
     var account: String?
     @Option(help: "The SMTP user, or the name or id of the API key.")
     var user: String?
     @Option(help: "The client's IP address.")
     var client: String?
-    @Flag(help: "The client may not relay.")
+    @Flag(help: "Simulate a client that may not relay.")
     var incoming = false
     @OptionGroup var message: TrialMessageOptions
-    @Option(help: "Try the route of this name, whatever its conditions.")
+    @Option(help: "Test the route with this name, regardless of its conditions.")
     var route: String?
     @Option(
         help: ArgumentHelp(
-            "Also give --from and this recipient to the route's host, to see whether it relays.",
+            """
+            Also send the --from address and this recipient to the host, to test whether it relays.
+            """,
             valueName: "address"))
     var rcpt: String?
     @Argument(help: "A recipient's domain or address.") var domain: String

@@ -8,7 +8,7 @@ import Settings
 struct TrialMessageOptions: ParsableArguments {
     @Option(help: "A tag of the message, as NAME=VALUE. Can be repeated.")
     var tag: [String] = []
-    @Option(help: "The message's list.")
+    @Option(help: "The message's mailing list.")
     var list: String?
     @Option(help: "The message's stream: transactional or bulk.")
     var stream: String?

@@ -10,18 +10,21 @@ struct DNSCommand: APICommand, CommandWithExamples {
     static let configuration = CommandConfiguration(
         commandName: "dns", abstract: "Print the DNS records to keep, add or change.",
         discussion: """
-            Compares the live DNS with the names and addresses that all nodes send with. No \
-            proposed record weakens a policy, takes the name of another machine, or breaks the \
-            domain's other senders. Only the records to publish are printed without a semicolon.
+            Compares the published DNS records with the host names and IP addresses that the nodes \
+            send from. A proposed record never weakens a policy, takes over another machine's \
+            name, or breaks the domain's other senders. Every line except the records to publish \
+            begins with a semicolon.
             """)
     static let examples = [
-        CommandExample("See what the DNS lacks for all domains.", "dns"),
-        CommandExample("See the records of a customer.", "dns shop.example --account shop"),
+        CommandExample("Show the missing DNS records of all domains.", "dns"),
+        CommandExample(
+            "Show the records for a customer's domain.", "dns shop.example --account shop"),
     ]
 
-    @Argument(help: "A domain; without it, the first 20 sending and 20 served domains.")
+    @Argument(
+        help: "The domain. Defaults to the first 20 sender domains and the first 20 relay domains.")
     var domain: String?
-    @Option(help: "A managed account, whose own domains are meant.") var account: String?
+    @Option(help: "Use the domains of this managed account.") var account: String?
     @OptionGroup var server: AdminOptions
 
     func perform(_ api: APISession) throws(CommandFailure) {

@@ -11,14 +11,14 @@ struct DoctorCommand: APICommand, CommandWithExamples {
     private typealias Check = DoctorDocument.Check
 
     static let configuration = CommandConfiguration(
-        commandName: "doctor", abstract: "Check everything on all nodes, and say what to do.",
+        commandName: "doctor", abstract: "Check the installation, and suggest fixes.",
         discussion: """
-            Checks the settings, the way out, reverse DNS, SPF, DKIM, DMARC, certificates and \
-            clocks, and whether the seal key is saved. It gives a smart host a sender and a \
-            recipient, but sends no mail. Exits with 10 if a check fails or gets no answer; \
-            warnings do not count.
+            Checks the settings, outbound connectivity, reverse DNS, SPF, DKIM, DMARC, \
+            certificates and clocks on all nodes, and whether the seal key has been exported. A \
+            smart host is tested with a sender and a recipient, but no mail is sent. The exit code \
+            is 10 if a check fails or gets no answer. Warnings do not affect the exit code.
             """)
-    static let examples = [CommandExample("See what is left to do.", "doctor")]
+    static let examples = [CommandExample("List the remaining setup steps.", "doctor")]
 
     @OptionGroup var server: AdminOptions
     @Option(help: "The settings file of this machine's node.")

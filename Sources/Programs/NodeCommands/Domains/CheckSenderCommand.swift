@@ -13,19 +13,24 @@ import Settings
 
 struct CheckSenderCommand: CLICommand {
     static let configuration = CommandConfiguration(
-        commandName: "sender", abstract: "Check the DNS records that providers ask of a sender.",
-        discussion: "Checks the addresses of all nodes. Exits with 65 if there is an error, and 75 "
-            + "if the DNS does not answer or a node's addresses are not known.")
-    @Argument(help: "The domain of the From field and of the envelope's sender.") var domain: String
+        commandName: "sender",
+        abstract: "Check the DNS records that providers require of a sender.",
+        discussion: """
+            Checks the source addresses of all nodes. The exit code is 65 if there is an error, \
+            and 75 if the DNS does not answer or a node's addresses are unknown.
+            """)
+    @Argument(help: "The domain of the From field and of the envelope sender.") var domain: String
     @Option(
         help: ArgumentHelp(
-            "A public IP address that mail leaves from; may be given several times. Else "
-                + "those of the pools, else each node's own.",
+            """
+            A public IP address that mail is sent from. Can be repeated. Defaults to the addresses \
+            of the IP pools, or else to each node's own addresses.
+            """,
             valueName: "address"))
     var from: [String] = []
     @OptionGroup var options: KeyFileOptions
     @OptionGroup var server: AdminAddress
-    @Option(name: [.short, .customLong("output")], help: "table or json.")
+    @Option(name: [.short, .customLong("output")], help: "The output format: table or json.")
     var output = OutputFormat.table
 
     func perform(_ terminal: Terminal) throws(CommandFailure) {

@@ -16,9 +16,10 @@ struct DomainCommand: CommandWithExamples {
     static let examples: [CommandExample] =
         DomainSubcommands.examples + [
             CommandExample(
-                "See whether the published records fit the DKIM keys.", "domain check example.com"),
+                "Check whether the published records match the DKIM keys.",
+                "domain check example.com"),
             CommandExample(
-                "Take over the DKIM keys of OpenDKIM.", "domain import /etc/opendkim.conf"),
+                "Import the DKIM keys from OpenDKIM.", "domain import /etc/opendkim.conf"),
         ]
 }
 
@@ -26,22 +27,25 @@ struct DomainCommand: CommandWithExamples {
 struct DKIMCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "dkim",
-        abstract: "Make and import DKIM key files, and check the keys that sign mail.",
+        abstract: "Manage DKIM key files on this machine. See also 'posthouse domain'.",
         shouldDisplay: false, subcommands: [DKIMNew.self, DKIMCheck.self, DKIMImport.self])
 }
 
 struct DKIMNew: CLICommand {
     static let configuration = CommandConfiguration(
-        commandName: "new", abstract: "Make a DKIM key and print its DNS record.",
-        discussion:
-            "A running relay finds the DKIM key, and signs with it once the record is published."
+        commandName: "new", abstract: "Create a DKIM key file, and print its DNS record.",
+        discussion: """
+            A running relay detects the new key, and signs with it once the DNS record is \
+            published.
+            """
     )
-    @Argument(help: "The domain of the From addresses; the DKIM key also signs for its subdomains.")
+    @Argument(help: "The domain of your From addresses. The DKIM key also signs for subdomains.")
     var domain: String
-    @Option(help: "The DKIM key's name in the DNS; else one is made from the year.")
+    @Option(help: "The DKIM selector. By default, it is derived from the current year.")
     var selector: String?
     @Flag(
-        name: .customLong("ed25519"), help: "Make an Ed25519 key, and an RSA key if there is none.")
+        name: .customLong("ed25519"),
+        help: "Create an Ed25519 key, and also an RSA key if the domain has none.")
     var ed25519 = false
     @OptionGroup var options: KeyFileOptions
 
@@ -83,12 +87,14 @@ struct DKIMNew: CLICommand {
 struct DKIMCheck: CLICommand {
     static let configuration = CommandConfiguration(
         commandName: "check", abstract: "Compare the DKIM keys with their DNS records.",
-        discussion: "Checks this machine's key files, and the cluster's keys if a node answers. "
-            + "Exits with 65 if a record does not fit, and 75 if the DNS does not answer.")
-    @Argument(help: "Only the DKIM keys that can sign for this domain.") var domain: String?
+        discussion: """
+            Checks this machine's key files, and also the cluster's keys if a node is reachable. \
+            The exit code is 65 if a record does not match, and 75 if the DNS does not answer.
+            """)
+    @Argument(help: "Check only the DKIM keys that can sign for this domain.") var domain: String?
     @OptionGroup var options: KeyFileOptions
     @OptionGroup var server: AdminAddress
-    @Option(name: [.short, .customLong("output")], help: "table or json.")
+    @Option(name: [.short, .customLong("output")], help: "The output format: table or json.")
     var output = OutputFormat.table
 
     func perform(_ terminal: Terminal) throws(CommandFailure) {
@@ -107,10 +113,14 @@ struct DKIMCheck: CLICommand {
 
 struct DKIMImport: CLICommand {
     static let configuration = CommandConfiguration(
-        commandName: "import", abstract: "Copy the DKIM keys of OpenDKIM or rspamd.",
-        discussion:
-            "Selectors stay, so no DNS record changes. Exits with 65 if a DKIM key is left out.")
-    @Argument(help: "opendkim.conf, or rspamd's dkim_signing.conf.") var file: String
+        commandName: "import",
+        abstract: "Import DKIM keys from OpenDKIM or rspamd as key files on this machine.",
+        discussion: """
+            The selectors are preserved, so no DNS record needs to change. To move the keys into \
+            the cluster afterwards, run 'posthouse config adopt'. The exit code is 65 if a DKIM \
+            key cannot be imported.
+            """)
+    @Argument(help: "The path of opendkim.conf, or of rspamd's dkim_signing.conf.") var file: String
     @OptionGroup var options: KeyFileOptions
 
     func perform(_ terminal: Terminal) throws(CommandFailure) {

@@ -10,9 +10,11 @@ import Settings
 
 struct KeyFileOptions: ParsableArguments {
 
-    @Option(help: "The settings file; else /etc/posthouse/posthouse.toml, if it exists.")
+    @Option(help: "The settings file. Defaults to /etc/posthouse/posthouse.toml, if it exists.")
     var config: String?
-    @Option(help: ArgumentHelp("The directory of the keys; else dkim.keys.", valueName: "dir"))
+    @Option(
+        help: ArgumentHelp(
+            "The directory of the key files. Defaults to dkim.keys.", valueName: "dir"))
     var keys: String?
 
     func settings(_ terminal: Terminal) throws(CommandFailure) -> Settings {

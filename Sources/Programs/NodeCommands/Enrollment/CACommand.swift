@@ -13,15 +13,19 @@ import Settings
 
 struct CACommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "ca", abstract: "Make the cluster's own certificates.",
+        commandName: "ca", abstract: "Create the cluster's CA and node certificates.",
         subcommands: [CAInit.self, CAIssue.self, CAShow.self])
 }
 
 struct CAInit: CLICommand {
     static let configuration = CommandConfiguration(
-        commandName: "init", abstract: "Make a certificate authority.",
-        discussion: "Keep DIR/ca.key away from the nodes: anyone who has it can join the cluster.")
-    @Argument(help: "Directory; made if it does not exist.") var directory: String
+        commandName: "init", abstract: "Create a certificate authority (CA).",
+        discussion: """
+            Do not store DIR/ca.key on the nodes, because anyone who has this key can join the \
+            cluster.
+            """)
+    @Argument(help: "The CA's directory, which is created if it does not exist.") var directory:
+        String
 
     func perform(_ terminal: Terminal) throws(CommandFailure) {
         if mkdir(self.directory, 0o700) != 0 && errno != EEXIST {
@@ -48,10 +52,10 @@ struct CAInit: CLICommand {
 
 struct CAIssue: CLICommand {
     static let configuration = CommandConfiguration(
-        commandName: "issue", abstract: "Make a node's key and certificate.")
+        commandName: "issue", abstract: "Create a node's private key and certificate.")
     @Argument(help: "The CA's directory.") var directory: String
     @Option(help: "The node's name (node.name).") var node: String
-    @Option(help: "A host name or address of the node; may be given several times.")
+    @Option(help: "A host name or IP address of the node. Can be repeated.")
     var address: [String] = []
 
     func validate() throws {
@@ -88,9 +92,14 @@ struct CAIssue: CLICommand {
 struct CAShow: CLICommand {
     static let configuration = CommandConfiguration(
         commandName: "show", abstract: "Print the fingerprint of this node's CA.",
-        discussion: "It is the SHA-256 of the first certificate in cluster.ca, for posthouse login."
+        discussion: """
+            The fingerprint is the SHA-256 hash of the first certificate in cluster.ca. 'posthouse \
+            login' asks you to confirm it.
+            """
     )
-    @Option(help: "The settings file; else $POSTHOUSE_CONFIG, or \(SetupFiles.systemSettings).")
+    @Option(
+        help: "The settings file. Defaults to $POSTHOUSE_CONFIG, then \(SetupFiles.systemSettings)."
+    )
     var config: String?
 
     func perform(_ terminal: Terminal) throws(CommandFailure) {
@@ -146,9 +155,9 @@ private enum CertificateFolder {
 
 extension CACommand: CommandWithExamples {
     static let examples = [
-        CommandExample("Make a CA in the folder pki.", "ca init pki"),
+        CommandExample("Create a CA in the directory pki.", "ca init pki"),
         CommandExample(
-            "Make the certificate of node a.", "ca issue pki --node a --address 10.0.0.1"),
-        CommandExample("On a node, print what posthouse login asks you to compare.", "ca show"),
+            "Issue a certificate for node a.", "ca issue pki --node a --address 10.0.0.1"),
+        CommandExample("On a node, print the fingerprint to confirm during a login.", "ca show"),
     ]
 }

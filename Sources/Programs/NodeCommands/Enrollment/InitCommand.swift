@@ -11,11 +11,13 @@ import Settings
 
 struct InitCommand: CLICommand {
     static let configuration = CommandConfiguration(
-        commandName: "init", abstract: "Make this machine the first node of a cluster.",
-        discussion: "Writes pki/ and posthouse.d/cluster.toml beside the settings file, and "
-            + "restarts the service. Queued mail stays.")
+        commandName: "init", abstract: "Create a cluster with this machine as its first node.",
+        discussion: """
+            Writes pki/ and posthouse.d/cluster.toml next to the settings file, and restarts the \
+            service. Queued mail is preserved.
+            """)
 
-    @Option(help: "The cluster's name; else posthouse.") var name: String?
+    @Option(help: "The cluster's name. Defaults to posthouse.") var name: String?
     @OptionGroup var options: NewNodeOptions
 
     func perform(_ terminal: Terminal) throws(CommandFailure) {
@@ -119,6 +121,6 @@ struct InitCommand: CLICommand {
 
 extension InitCommand: CommandWithExamples {
     static let examples = [
-        CommandExample("Begin a cluster on this machine.", "init --listen 10.0.0.1:7650")
+        CommandExample("Create a cluster on this machine.", "init --listen 10.0.0.1:7650")
     ]
 }

@@ -17,28 +17,32 @@ import Settings
 
 struct JoinCommand: CLICommand {
     static let configuration = CommandConfiguration(
-        commandName: "join", abstract: "Add this machine to a cluster, with a join token.",
-        discussion: "Writes pki/ and posthouse.d/cluster.toml beside the settings file, and "
-            + "restarts the service. This machine's queue must be empty. If it is interrupted, "
-            + "repeat it.")
+        commandName: "join", abstract: "Add this machine to a cluster, using a join token.",
+        discussion: """
+            Writes pki/ and posthouse.d/cluster.toml next to the settings file, and restarts the \
+            service. This machine's queue must be empty. If the command is interrupted, run it \
+            again.
+            """)
 
-    @Argument(help: "Host and peer port (else 7650) of a node of the cluster.")
+    @Argument(help: "The host and peer port of any node in the cluster. The port defaults to 7650.")
     var address: String
     @Option(
         name: [.customLong("join-token-file"), .customLong("token-file")],
         help: ArgumentHelp(
-            "File with the join token from posthouse token create, not the admin token; - is "
-                + "standard input.", valueName: "file"))
+            """
+            A file with the join token from 'posthouse token create', or - for standard input. \
+            This is not the admin token.
+            """, valueName: "file"))
     var tokenFile: String
-    @Flag(help: "Take the place of a lost node that has this name and another address.")
+    @Flag(help: "Replace a lost node that had the same name but a different address.")
     var replace = false
-    @Flag(help: "Keep this machine's routes and TLS overrides, although the cluster has others.")
+    @Flag(help: "Keep this machine's routes and TLS overrides, even if the cluster's differ.")
     var ownRoutes = false
-    @Option(help: "This machine's name in the DNS, which it needs to deliver directly.")
+    @Option(help: "This machine's DNS name, which is required for direct delivery.")
     var hostname: String?
     @Option(
         help: ArgumentHelp(
-            "Behind NAT: the address that receivers see this machine's mail come from.",
+            "The public IP address that this machine sends from, if it is behind NAT.",
             valueName: "address"))
     var publicAddress: [String] = []
     @OptionGroup var options: NewNodeOptions
@@ -225,6 +229,7 @@ struct JoinCommand: CLICommand {
 extension JoinCommand: CommandWithExamples {
     static let examples = [
         CommandExample(
-            "On the new machine, use that token.", "join 10.0.0.1 --join-token-file join.token")
+            "Run this on the new machine, with a token from an existing node.",
+            "join 10.0.0.1 --join-token-file join.token")
     ]
 }

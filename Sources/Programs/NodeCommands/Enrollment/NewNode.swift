@@ -11,13 +11,17 @@ import Primitives
 import Settings
 
 struct NewNodeOptions: ParsableArguments {
-    @Option(help: "The settings file; made if it does not exist.")
+    @Option(help: "The settings file, which is created if it does not exist.")
     var config = SetupFiles.defaultSettings
-    @Option(help: "This node's name; else node.name, else the host name.")
+    @Option(help: "This node's name. Defaults to node.name, then the host name.")
     var node: String?
-    @Option(help: "IP address and port for peers; else this machine's address, and port 7650.")
+    @Option(
+        help: """
+            The IP address and port to listen on for other nodes. Defaults to this machine's \
+            address and port 7650.
+            """)
     var listen: String?
-    @Option(help: "Host and port at which peers reach this node, if not at --listen (NAT).")
+    @Option(help: "The host and port at which other nodes reach this node, if it is behind NAT.")
     var advertise: String?
 }
 

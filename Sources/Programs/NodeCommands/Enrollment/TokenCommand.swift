@@ -13,22 +13,25 @@ import Storage
 
 struct TokenCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "token", abstract: "Make join tokens, with which machines enter the cluster.",
+        commandName: "token", abstract: "Create and revoke tokens for joining the cluster.",
         discussion: "A join token is not the admin token, which is in admin.token_file.",
         subcommands: [TokenCreate.self, TokenRevoke.self])
 }
 
 struct TokenCreate: APICommand {
     static let configuration = CommandConfiguration(
-        commandName: "create", abstract: "Print a join token that lets one machine join.",
-        discussion: "Any node makes join tokens if the cluster keeps its CA, as after posthouse "
-            + "init. Else only a node with cluster.ca_key does. Keep the join token secret.")
+        commandName: "create", abstract: "Create a token that allows one machine to join.",
+        discussion: """
+            Any node can create join tokens if the cluster stores its CA key, as it does after \
+            'posthouse init'. Otherwise, use a node that has cluster.ca_key. Keep the join token \
+            secret.
+            """)
 
     private static let alone = CommandFailure(
         .configuration, "this machine belongs to no cluster; run posthouse init first")
 
     @Option(help: "The settings file of this machine's node.") var config: String?
-    @Option(help: "How long the join token is valid; 1h by default and at most.")
+    @Option(help: "How long the join token is valid. The default and the maximum are 1h.")
     var ttl: DurationArgument?
     @OptionGroup var server: AdminOptions
 
@@ -102,7 +105,7 @@ struct TokenRevoke: APICommand {
     static let configuration = CommandConfiguration(
         commandName: "revoke", abstract: "Revoke all join tokens.",
         discussion:
-            "A machine that has used a join token and is no member yet must then join again.")
+            "A machine that has used a join token but is not yet a member must then join again.")
 
     @OptionGroup var server: AdminOptions
 
@@ -116,7 +119,7 @@ struct TokenRevoke: APICommand {
 
 extension TokenCommand: CommandWithExamples {
     static let examples = [
-        CommandExample("Make a join token for one new machine.", "token create > join.token"),
-        CommandExample("Take back all join tokens, after one has leaked.", "token revoke"),
+        CommandExample("Create a join token for one new machine.", "token create > join.token"),
+        CommandExample("Revoke all join tokens after one has leaked.", "token revoke"),
     ]
 }

@@ -8,7 +8,7 @@ import Primitives
 
 struct ClusterCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "cluster", abstract: "Show the cluster's status, and change its nodes.",
+        commandName: "cluster", abstract: "Inspect the cluster, and manage its nodes.",
         subcommands: [ClusterStatusCommand.self, ClusterHealthCommand.self]
             + ClusterVerb.allCases.map(\.command) + [
                 ClusterLeaveCommand.self, ClusterRecoverCommand.self, ClusterProblemsCommand.self,
@@ -18,20 +18,21 @@ struct ClusterCommand: ParsableCommand {
 
 extension ClusterCommand: CommandWithExamples {
     static let examples = [
-        CommandExample("See whether the relay is healthy.", "cluster status"),
-        CommandExample("Follow its traffic.", "cluster status --watch"),
-        CommandExample("Ask whether node b may be stopped now.", "cluster health --without b"),
-        CommandExample("Take work away from node b, for maintenance.", "cluster drain b"),
-        CommandExample("Give node b work again.", "cluster undrain b"),
+        CommandExample("Check whether the relay is healthy.", "cluster status"),
+        CommandExample("Watch the cluster's traffic.", "cluster status --watch"),
+        CommandExample("Check whether node b can be stopped safely.", "cluster health --without b"),
+        CommandExample("Take node b out of service for maintenance.", "cluster drain b"),
+        CommandExample("Return node b to service.", "cluster undrain b"),
         CommandExample(
             "In a script, wait until the cluster is healthy.", "cluster health --wait 2m"),
-        CommandExample("See what needs you first.", "cluster problems"),
-        CommandExample("See what happened in the night.", "cluster annotations --since 12h"),
-        CommandExample("Retire node c.", "cluster remove c"),
-        CommandExample("On a machine that is being scaled away.", "cluster leave"),
+        CommandExample("List the most urgent problems first.", "cluster problems"),
+        CommandExample(
+            "Show what happened in the last 12 hours.", "cluster annotations --since 12h"),
+        CommandExample("Remove node c permanently.", "cluster remove c"),
+        CommandExample("Run this on a machine before you decommission it.", "cluster leave"),
         CommandExample("Make node b the leader.", "cluster transfer-leader b"),
-        CommandExample("Let node d vote.", "cluster promote d"),
-        CommandExample("Let node d work without a vote.", "cluster demote d"),
+        CommandExample("Promote node d to a voter.", "cluster promote d"),
+        CommandExample("Demote node d to a worker.", "cluster demote d"),
         CommandExample("See whether all nodes run the new release.", "cluster finalize --dry-run"),
         CommandExample("See what a recovery from this disk may lose.", "cluster recover --dry-run"),
     ]

@@ -14,24 +14,31 @@ import Settings
 
 struct BackupCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "backup", abstract: "Save the queue to a file, check it, and restore it.",
+        commandName: "backup", abstract: "Create, verify and restore backups.",
         subcommands: [BackupSave.self, BackupVerify.self, BackupRestore.self])
 }
 
 struct BackupSave: RecoveryCommand {
     static let configuration = CommandConfiguration(
-        commandName: "save", abstract: "Save all queued mail, while the cluster keeps working.",
-        discussion:
-            "It has what the cluster keeps, with its secrets sealed, but neither the seal key nor "
-            + "any node's files. Exit code 10: saved, but bodies or other data are missing. "
-            + "--offline changes nothing on the disk. From a damaged one, it saves what is sound "
-            + "and lists the rest.")
-    @Argument(help: "The file to write; it may replace an earlier backup.", completion: .file())
+        commandName: "save", abstract: "Back up all queued mail while the cluster is running.",
+        discussion: """
+            The backup contains the data that the cluster stores, with the secrets encrypted. It \
+            contains neither the seal key nor the nodes' own files. Exit code 10 means that the \
+            backup was written, but lacks some message bodies or other data. --offline does not \
+            modify the node's disk. If that disk is damaged, the command saves the intact data and \
+            lists the rest.
+            """)
+    @Argument(
+        help: "The file to write. An earlier backup at this path is replaced.", completion: .file())
     var file: String
     @OptionGroup var server: AdminOptions
-    @Flag(help: "Read this machine's stopped node, which has only its own share of the bodies.")
+    @Flag(
+        help: """
+            Read the disk of the stopped local node, which has only its own share of the message \
+            bodies.
+            """)
     var offline = false
-    @Option(help: "With --offline: the settings file.")
+    @Option(help: "The settings file to use with --offline.")
     var config: String?
 
     func validate() throws {
@@ -87,13 +94,19 @@ struct BackupSave: RecoveryCommand {
 
 struct BackupVerify: RecoveryCommand {
     static let configuration = CommandConfiguration(
-        commandName: "verify", abstract: "Check every byte of a backup; needs no node.",
-        discussion: "Exit codes: 10 intact, but saved without some bodies; 65 unusable.")
-    @Argument(help: "The backup.", completion: .file()) var file: String
-    @Option(name: [.short, .customLong("output")], help: "table or json.")
+        commandName: "verify",
+        abstract: "Verify the integrity of a backup, without a running node.",
+        discussion: """
+            The exit code is 10 if the backup is intact but lacks some message bodies, and 65 if \
+            it is unusable.
+            """)
+    @Argument(help: "The backup file.", completion: .file()) var file: String
+    @Option(name: [.short, .customLong("output")], help: "The output format: table or json.")
     var output = OutputFormat.table
     @Option(
-        help: ArgumentHelp("Check that this file has the key of its secrets.", valueName: "file"),
+        help: ArgumentHelp(
+            "Also check that this file contains the seal key for the backup's secrets.",
+            valueName: "file"),
         completion: .file())
     var sealKey: String?
 
@@ -110,9 +123,13 @@ struct BackupVerify: RecoveryCommand {
 
 struct BackupRestore: RecoveryCommand {
     static let configuration = CommandConfiguration(
-        commandName: "restore", abstract: "Make this stopped node a new cluster from a backup.",
-        discussion: "Its queue must be empty. All mail is held until posthouse queue release.")
-    @Argument(help: "The backup.", completion: .file()) var file: String
+        commandName: "restore",
+        abstract: "Create a new cluster from a backup, on this stopped node.",
+        discussion: """
+            The node's queue must be empty. All restored mail is held until you run 'posthouse \
+            queue release'.
+            """)
+    @Argument(help: "The backup file.", completion: .file()) var file: String
     @OptionGroup var options: NewClusterOptions
 
     func attempt(_ terminal: Terminal) throws {
@@ -153,6 +170,6 @@ extension BackupCommand: CommandWithExamples {
         CommandExample("Save the queue.", "backup save queue.backup"),
         CommandExample("Check that a backup is intact.", "backup verify queue.backup"),
         CommandExample(
-            "See what a restore would bring back.", "backup restore queue.backup --dry-run"),
+            "Show what would be restored.", "backup restore queue.backup --dry-run"),
     ]
 }

@@ -14,15 +14,17 @@ import Primitives
 struct ClusterRecoverCommand: RecoveryCommand {
     static let configuration = CommandConfiguration(
         commandName: "recover",
-        abstract: "Make this stopped node a new cluster, after most disks are lost for good.",
+        abstract:
+            "Create a new cluster from this stopped node, after most disks are permanently lost.",
         discussion: """
-            First try to start the old disks: that loses nothing. Otherwise run this on the \
-            survivor with the newest log; --dry-run shows its term and index. All mail is held \
-            until posthouse queue release. The old disks cannot join the new cluster.
+            First try to restart the nodes with their old disks, because that loses no mail. \
+            Otherwise, run this command on the surviving node with the newest log. --dry-run shows \
+            the log's term and index. All mail is held until you run 'posthouse queue release'. \
+            Nodes with the old disks cannot join the new cluster.
             """)
     @Option(
         help: ArgumentHelp(
-            "A backup with bodies that this disk lacks; may be given several times.",
+            "A backup with message bodies that are missing from this disk. Can be repeated.",
             valueName: "file"), completion: .file())
     var with: [String] = []
     @OptionGroup var options: NewClusterOptions

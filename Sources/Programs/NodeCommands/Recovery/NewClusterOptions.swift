@@ -15,16 +15,16 @@ struct NewClusterOptions: ParsableArguments {
     var config = SetupFiles.defaultSettings
     @Option(
         help: ArgumentHelp(
-            "A file from posthouse seal export, if this node lacks the key of the secrets.",
+            "A file from 'posthouse seal export', if this node does not have the seal key.",
             valueName: "file"), completion: .file())
     var sealKey: String?
-    @Flag(help: "Show what may be lost or sent twice; change nothing.")
+    @Flag(help: "Show what may be lost or sent twice, without changing anything.")
     var dryRun = false
     @Flag(help: "Do not ask for confirmation.")
     var yes = false
-    @Flag(help: "Go on despite a refusal that names this flag.")
+    @Flag(help: "Override a safety check whose error message mentions this option.")
     var force = false
-    @Option(name: [.short, .customLong("output")], help: "table or json.")
+    @Option(name: [.short, .customLong("output")], help: "The output format: table or json.")
     var output = OutputFormat.table
 
     /// A node that takes new members needs its reserve, spare segments and low-water mark.

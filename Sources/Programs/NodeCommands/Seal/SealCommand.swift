@@ -10,7 +10,7 @@ import Operations
 
 struct SealCommand: ParsableCommand, CommandWithExamples {
     static let configuration = CommandConfiguration(
-        commandName: "seal", abstract: "Keep and replace the key that seals the cluster's secrets.",
+        commandName: "seal", abstract: "Manage the key that encrypts the cluster's secrets.",
         subcommands: [
             SealStatus.self, SealExport.self, SealImport.self, SealRotate.self,
             SealResetCommand.self,
@@ -19,8 +19,8 @@ struct SealCommand: ParsableCommand, CommandWithExamples {
         CommandExample("See which nodes have the seal key.", "seal status"),
         CommandExample("Save the seal key, for restoring backups.", "seal export seal.key"),
         CommandExample("Replace the seal key.", "seal rotate"),
-        CommandExample("Bring back a seal key that all nodes have lost.", "seal import seal.key"),
-        CommandExample("Go on without a seal key that is lost for good.", "seal reset"),
+        CommandExample("Restore a seal key that all nodes have lost.", "seal import seal.key"),
+        CommandExample("Continue without a permanently lost seal key.", "seal reset"),
     ]
 }
 
@@ -28,7 +28,10 @@ private struct SealStatus: APICommand {
     static let configuration = CommandConfiguration(
         commandName: "status",
         abstract: "Show which nodes have the seal key, and any lost secrets.",
-        discussion: "Exit code 10: a node lacks the seal key, or a secret must be given again.")
+        discussion: """
+            The exit code is 10 if a node lacks the seal key, or if a secret must be supplied \
+            again.
+            """)
     @OptionGroup var server: AdminOptions
 
     func perform(_ api: APISession) throws(CommandFailure) {
@@ -42,9 +45,12 @@ private struct SealStatus: APICommand {
 
 private struct SealExport: CLICommand {
     static let configuration = CommandConfiguration(
-        commandName: "export", abstract: "Write the seal key and the earlier ones to a new file.",
-        discussion: "With this file, a backup reveals all secrets. Keep the two apart.")
-    @Argument(help: "The file to create; - for standard output.", completion: .file())
+        commandName: "export", abstract: "Write the current and previous seal keys to a new file.",
+        discussion: """
+            This file can decrypt all secrets in a backup, so store it separately from your \
+            backups.
+            """)
+    @Argument(help: "The file to create, or - for standard output.", completion: .file())
     var file: String
     @OptionGroup var server: AdminAddress
 
@@ -67,7 +73,7 @@ private struct SealExport: CLICommand {
 private struct SealImport: RecoveryCommand {
     static let configuration = CommandConfiguration(
         commandName: "import",
-        abstract: "Give the seal key to a cluster whose nodes have all lost it.")
+        abstract: "Restore the seal key after all nodes have lost it.")
     @Argument(help: "A file from posthouse seal export.", completion: .file()) var file: String
     @OptionGroup var server: AdminOptions
 
@@ -81,9 +87,12 @@ private struct SealImport: RecoveryCommand {
 
 private struct SealRotate: APICommand {
     static let configuration = CommandConfiguration(
-        commandName: "rotate", abstract: "Replace the seal key, while mail flows.",
-        discussion: "The secrets stay as they are. Earlier keys still open earlier backups.")
-    @Flag(help: "Take the last key of the node's own file, instead of making one.")
+        commandName: "rotate", abstract: "Replace the seal key without interrupting mail.",
+        discussion: """
+            The secrets do not change. Previous keys can still decrypt the backups that were made \
+            with them.
+            """)
+    @Flag(help: "Use the last key in the node's own key file, instead of generating a key.")
     var supplied = false
     @OptionGroup var server: AdminOptions
 
@@ -98,13 +107,16 @@ private struct SealRotate: APICommand {
 private struct SealResetCommand: APICommand {
     static let configuration = CommandConfiguration(
         commandName: "reset",
-        abstract: "Give up a seal key that is lost everywhere, with all secrets.",
-        discussion: "Mail and everything else stay. It lists the secrets that you must give again.")
-    @Flag(help: "Take the last key of the node's own file, instead of making one.")
+        abstract: "Abandon a permanently lost seal key, and all secrets that it encrypted.",
+        discussion: """
+            Mail and all other data are preserved. The command lists the secrets that you must \
+            supply again.
+            """)
+    @Flag(help: "Use the last key in the node's own key file, instead of generating a key.")
     var supplied = false
     @Flag(help: "Do not ask for confirmation.")
     var yes = false
-    @Flag(help: "Go on although a node is not reached.")
+    @Flag(help: "Continue even if a node is unreachable.")
     var force = false
     @OptionGroup var server: AdminOptions
 

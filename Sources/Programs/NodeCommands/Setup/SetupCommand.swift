@@ -16,16 +16,17 @@ import Settings
 
 struct SetupCommand: CLICommand, CommandWithExamples {
     static let configuration = CommandConfiguration(
-        commandName: "setup", abstract: "Set this machine up to send a domain's mail.",
+        commandName: "setup", abstract: "Configure this machine to send mail for a domain.",
         discussion: """
-            Makes the settings, a DKIM key, an SMTP user and a key for the console, and prints the \
-            DNS plan. On a terminal, it asks for what the options leave open. It tries a smart \
-            host before storing it. Repeat the command to add a domain or a certificate, or to \
-            correct a value: it changes only what you name.
+            Creates the settings, a DKIM key, an SMTP user and an API key for the console, and \
+            prints the DNS records to publish. On a terminal, the command asks for any values that \
+            the options do not provide. A smart host is tested before it is stored. Run the \
+            command again to add a domain or a certificate, or to correct a value. Only the values \
+            that you specify are changed.
             """)
     static let examples = [
-        CommandExample("Answer the questions.", "setup example.com"),
-        CommandExample("Deliver directly, and ask nothing.", "setup example.com --yes"),
+        CommandExample("Set up a relay interactively.", "setup example.com"),
+        CommandExample("Set up direct delivery without any questions.", "setup example.com --yes"),
         CommandExample("Send through Google Workspace.", "setup example.com --provider google"),
         CommandExample(
             "Relay for an office's printers.",
@@ -33,42 +34,62 @@ struct SetupCommand: CLICommand, CommandWithExamples {
     ]
 
     @Argument(help: "The domain in your From addresses.") var domain: String
-    @Option(help: ArgumentHelp("A smart host, as smtp://HOST:587; else by MX.", valueName: "url"))
-    var via: String?
-    @Option(help: "A well-known smart host. --via replaces its address.") var provider:
-        SmartHostPreset?
-    @Option(help: "The region of SES; else $AWS_REGION.") var region: String?
-    @Option(help: "The user at the smart host; else $POSTHOUSE_VIA_USER.") var user: String?
-    @Option(help: "File with that user's password; else $POSTHOUSE_VIA_PASSWORD.")
-    var passwordFile: String?
-    @Option(help: "For OAuth at Microsoft 365: the tenant's id, or the token endpoint's URL.")
-    var tenant: String?
-    @Option(name: .customLong("client-id"), help: "For OAuth: the application's id.")
-    var clientID: String?
-    @Option(help: "For OAuth: file with the application's client secret.")
-    var clientSecretFile: String?
-    @Flag(help: "Store the smart host without trying it.") var force = false
     @Option(
         help: ArgumentHelp(
-            "A network that may send without a password, such as 192.168.1.0/24; may be given "
-                + "several times. It replaces the networks that were allowed before.",
+            "A smart host, such as smtp://HOST:587. By default, mail goes directly to MX hosts.",
+            valueName: "url"))
+    var via: String?
+    @Option(
+        help: "Use the preset for a well-known smart host. --via overrides the preset's address.")
+    var provider: SmartHostPreset?
+    @Option(help: "The Amazon SES region. Defaults to $AWS_REGION.") var region: String?
+    @Option(help: "The user name for the smart host. Defaults to $POSTHOUSE_VIA_USER.") var user:
+        String?
+    @Option(
+        help: """
+            A file with the smart host's password. By default, the password is read from \
+            $POSTHOUSE_VIA_PASSWORD.
+            """)
+    var passwordFile: String?
+    @Option(help: "The Microsoft 365 tenant id for OAuth, or the URL of the token endpoint.")
+    var tenant: String?
+    @Option(name: .customLong("client-id"), help: "The application's OAuth client id.")
+    var clientID: String?
+    @Option(help: "A file with the application's OAuth client secret.")
+    var clientSecretFile: String?
+    @Flag(help: "Store the smart host without testing it.") var force = false
+    @Option(
+        help: ArgumentHelp(
+            """
+            A network that may send without a password, such as 192.168.1.0/24. Can be repeated. \
+            These networks replace the previously allowed networks.
+            """,
             valueName: "network"))
     var allow: [String] = []
-    @Option(help: "This machine's name in the DNS; else a name that no other machine has.")
+    @Option(
+        help: "This machine's DNS name. By default, a name that no other machine uses is chosen.")
     var hostname: String?
     @Option(
         help: ArgumentHelp(
-            "Behind NAT: the address that receivers see this machine's mail come from.",
+            "The public IP address that this machine sends from, if it is behind NAT.",
             valueName: "address"))
     var publicAddress: [String] = []
-    @Option(help: "Who gets mail about the relay's problems; else postmaster@DOMAIN.")
+    @Option(
+        help: """
+            The address that receives mail about the relay's problems. Defaults to \
+            postmaster@DOMAIN.
+            """)
     var postmaster: String?
-    @Option(help: "PEM file that opens port 587; else certbot's for the host name, if it exists.")
+    @Option(
+        help: """
+            A PEM file with a certificate, which enables port 587. Defaults to certbot's \
+            certificate for the host name, if there is one.
+            """)
     var certificate: String?
-    @Option(help: "PEM file with that certificate's key.") var key: String?
-    @Option(help: "The settings file; made if it does not exist.") var config: String?
-    @Flag(help: "Do not ask.") var yes = false
-    @Option(name: [.short, .customLong("output")], help: "table or json.")
+    @Option(help: "A PEM file with the certificate's private key.") var key: String?
+    @Option(help: "The settings file, which is created if it does not exist.") var config: String?
+    @Flag(help: "Do not ask for confirmation.") var yes = false
+    @Option(name: [.short, .customLong("output")], help: "The output format: table or json.")
     var output = OutputFormat.table
 
     var hasOAuth: Bool { (self.tenant ?? self.clientID ?? self.clientSecretFile) != nil }

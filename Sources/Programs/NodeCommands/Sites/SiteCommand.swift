@@ -15,7 +15,7 @@ import Settings
 struct SiteCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "provider",
-        abstract: "Limits and reply rules for the providers that get mail.",
+        abstract: "Inspect the limits and state of mailbox providers.",
         subcommands: [
             SiteListCommand.self, SiteShowCommand.self, SiteTestCommand.self,
             SiteResumeCommand.self,
@@ -30,9 +30,10 @@ struct FormerSiteCommand: ParsableCommand {
 }
 
 struct SiteOptions: ParsableArguments {
-    @Option(help: "The settings file; else /etc/posthouse/posthouse.toml, if it can be read.")
+    @Option(
+        help: "The settings file. Defaults to /etc/posthouse/posthouse.toml, if it is readable.")
     var config: String?
-    @Option(name: [.short, .customLong("output")], help: "table or json.")
+    @Option(name: [.short, .customLong("output")], help: "The output format: table or json.")
     var output = OutputFormat.table
 
     func settings(_ terminal: Terminal) throws(CommandFailure) -> Settings {
@@ -65,15 +66,20 @@ struct SiteTestCommand: CLICommand {
     private static let replyBytesMax = ReplyParser.Limit.replyBytes
 
     static let configuration = CommandConfiguration(
-        commandName: "test", abstract: "Say what a refusal means and what delivery would do.",
-        discussion: "Needs no running node, and changes nothing.")
-    @Argument(help: "The reply with its code, or a log line that has it; - for standard input.")
+        commandName: "test",
+        abstract: "Show how Posthouse classifies and handles a 4xx or 5xx reply.",
+        discussion: "This command does not need a running node, and changes nothing.")
+    @Argument(
+        help: """
+            The reply with its code, a log line that contains the reply, or - for standard input.
+            """)
     var reply: [String]
-    @Option(help: "The provider, or a domain of it, whose own rules apply too.")
+    @Option(help: "Also apply the rules of this provider, given as a name or a domain.")
     var provider: String?
     @Option(help: .hidden) var site: String?
-    @Option(help: "What the reply answers: connect, mail, recipient or data.") var stage: String?
-    @Option(help: "Who gave the reply: mx, route or smart-host.") var host = "mx"
+    @Option(help: "The SMTP stage of the reply: connect, mail, recipient or data.") var stage:
+        String?
+    @Option(help: "The kind of host that sent the reply: mx, route or smart-host.") var host = "mx"
     @OptionGroup var options: SiteOptions
 
     func validate() throws {
@@ -150,12 +156,12 @@ struct SiteTestCommand: CLICommand {
 
 extension SiteCommand: CommandWithExamples {
     static let examples = [
-        CommandExample("See how each provider takes mail now.", "site list"),
+        CommandExample("Show the current state of each provider.", "site list"),
         CommandExample("Show the limits for a provider.", "site show gmail.com"),
         CommandExample(
-            "See what Posthouse makes of a reply.",
+            "Show how Posthouse handles a reply.",
             "site test '421 4.7.28 Your mail has been rate limited' --provider gmail.com"),
         CommandExample(
-            "Send again after a provider has lifted its block.", "site resume gmail.com"),
+            "Resume delivery after a provider has lifted its block.", "site resume gmail.com"),
     ]
 }

@@ -14,7 +14,10 @@ struct SiteShowCommand: CLICommand {
     static let configuration = CommandConfiguration(
         commandName: "show",
         abstract: "Show the limits and rules of a provider, or list all providers.",
-        discussion: "Needs no running node. For the limits now in force, see posthouse why.")
+        discussion: """
+            This command shows the configured limits, and does not need a running node. For the \
+            limits that currently apply, run 'posthouse why'.
+            """)
     @Argument(help: "A provider's name, or a recipient's domain.") var name: String?
     @OptionGroup var options: SiteOptions
 

@@ -19,24 +19,34 @@ package struct RelayOptions: ParsableArguments {
 
     @Option(
         help: ArgumentHelp(
-            "The smart host, as smtp://HOST:587, or mx for none; else $POSTHOUSE_VIA.",
+            """
+            The smart host, such as smtp://HOST:587, or mx for direct delivery. Defaults to \
+            $POSTHOUSE_VIA.
+            """,
             valueName: "url"))
     var via: String?
     @Option(
         help: ArgumentHelp(
-            "Where to accept mail; else $POSTHOUSE_LISTEN, or port 25 (2525 without the right to "
-                + "it) of loopback, and with --allow of all addresses.", valueName: "address"))
+            """
+            The address on which to accept mail. Defaults to $POSTHOUSE_LISTEN, then port 25, or \
+            2525 for an unprivileged user. The default port is opened on loopback, or on all \
+            addresses with --allow.
+            """, valueName: "address"))
     var listen: String?
     @Option(
         help: ArgumentHelp(
-            "A network that may send, besides loopback, or the word host for this machine or this "
-                + "container's host; else $POSTHOUSE_ALLOW.",
+            """
+            A network that may send, in addition to loopback. The word host means this machine, or \
+            the host of this container. Defaults to $POSTHOUSE_ALLOW.
+            """,
             valueName: "network"))
     var allow: [String] = []
     @Option(
         help: ArgumentHelp(
-            "The queue's folder; else $POSTHOUSE_DATA, /var/lib/posthouse, or without the right "
-                + "to that ~/.local/state/posthouse.", valueName: "folder"))
+            """
+            The data directory. Defaults to $POSTHOUSE_DATA, then /var/lib/posthouse, or \
+            ~/.local/state/posthouse for an unprivileged user.
+            """, valueName: "folder"))
     var data: String?
 
     package init() {}
