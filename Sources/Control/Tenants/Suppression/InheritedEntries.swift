@@ -88,7 +88,8 @@ extension SuppressionService {
             }
             return versions
         }
-        let step = TableBatch.changesMax / 2
+        // Each entry takes two changes, and the condition on the caller's key needs room too.
+        let step = TableBatch.changesMax / 4
         for start in stride(from: 0, to: versions.count, by: step) {
             var batch = TableBatch()
             for version in versions[start...].prefix(step) {

@@ -244,9 +244,24 @@ package final class SuppressionService: Sendable {
     private func remove(
         _ addresses: [String], _ scope: SuppressionScope, from list: SuppressionList
     ) async throws(NodeError) -> Int {
+        let given = try Self.canonical(addresses)
+        // An address has a further name for each key with which the list has hashed addresses.
+        let names = await self.storedNames(of: given, in: list)
+        var removed = 0
+        for some in names.slices(of: TableBatch.changesMax / 2) {
+            removed += try await self.remove(names: some, scope, from: list)
+        }
+        guard case .account(let name, let keyID) = list else { return removed }
+        if scope == .allLists { removed += try await self.removeComplaints(given, from: list) }
+        return try await removed + self.liftInherited(given, scope, account: name, by: keyID)
+    }
+
+    private func remove(
+        names: [String], _ scope: SuppressionScope, from list: SuppressionList
+    ) async throws(NodeError) -> Int {
         var firstBounces = TableBatch()
         var entries = TableBatch()
-        for address in await self.storedNames(of: try Self.canonical(addresses), in: list) {
+        for address in names {
             switch list {
             case .global:
                 firstBounces.delete(FirstBounce.self, FirstBounce.key(address))
@@ -258,11 +273,7 @@ package final class SuppressionService: Sendable {
             }
         }
         if scope == .allMail { _ = try await self.commit(firstBounces, to: list) }
-        var removed = try await self.commit(entries, to: list)
-        guard case .account(let name, let keyID) = list else { return removed }
-        let given = try Self.canonical(addresses)
-        if scope == .allLists { removed += try await self.removeComplaints(given, from: list) }
-        return try await removed + self.liftInherited(given, scope, account: name, by: keyID)
+        return try await self.commit(entries, to: list)
     }
 
     private func removeAutomatic(

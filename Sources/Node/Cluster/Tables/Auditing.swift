@@ -87,10 +87,11 @@ extension TableService {
     ) async throws(NodeError) -> TableResult {
         var both = batch
         both.put(row)
-        guard both.isWithinLimits else { return try await self.change(batch, by: row.keyID) }
         switch try await self.change(both, by: row.keyID) {
         case .applied(let changed): return .applied(changed: changed - 1)
-        case .full(UInt32(AuditRow.table.id)): return try await self.change(batch, by: row.keyID)
+        // A batch that is too large is invalid at its last change, which is the audit row.
+        case .full(UInt32(AuditRow.table.id)), .invalid(UInt32(batch.changes.count)):
+            return try await self.change(batch, by: row.keyID)
         case let refusal: return refusal
         }
     }

@@ -11,8 +11,8 @@
 // again, for at most three attempts. A request that a platform makes for one of its accounts gets
 // the same condition on the account's row.
 //
-// If the conditions would take the batch over its size limits, the batch is proposed without them,
-// and only this node's check of the key applies.
+// The conditions count towards the batch's size limits. A batch that leaves no room for them is
+// invalid, like any other batch that is too large.
 //
 // See       Docs/Internals/Access.md#api-keys.
 
@@ -43,7 +43,6 @@ extension TableService {
             }
             let guards = UInt32(guarded.changes.count)
             guarded.append(batch)
-            guard guarded.isWithinLimits else { return try await self.change(batch) }
             switch try await self.change(guarded) {
             case .conflict(let index) where index < guards: continue
             case .conflict(let index): return .conflict(index: index - guards)
