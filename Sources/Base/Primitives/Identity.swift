@@ -56,11 +56,11 @@ package struct QueueID: Hashable, Comparable, Sendable {
         }
     }
 
-    /// Reads `text` back; letters of either case.
+    /// Reads `text` or `outwardText`, with letters of either case.
     package init?(text: String) {
         let parts = text.utf8.split(separator: UInt8(ascii: "-"), omittingEmptySubsequences: false)
-        guard parts.count == 2, let session = Base32.value(parts[0]),
-            let sequence = Base32.value(parts[1])
+        guard parts.count == 2 || parts.count == 3 && Self.isClusterPart(parts[2]),
+            let session = Base32.value(parts[0]), let sequence = Base32.value(parts[1])
         else { return nil }
         self.init(session: SessionID(raw: session), sequence: sequence)
     }

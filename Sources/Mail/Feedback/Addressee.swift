@@ -1,8 +1,8 @@
 // Addressee.swift - one recipient's copy of a message, as its header field and its link tell it.
 //
 // Format    queue id, varint recipient, varint `AccountID.storedIndex`; then account, list,
-//           address, original and sender as strings. Links never expire, so fields may only be
-//           appended.
+//           address, original and sender as strings; then the accepting cluster as u64, if there is
+//           one. Links never expire, so fields may only be appended.
 
 import MailQueue
 package import Primitives
@@ -30,6 +30,8 @@ package struct Addressee: Hashable, Sendable {
     package var original = ""
     /// The envelope's sender before it was replaced.
     package var sender = ""
+    /// See `MessageFact.acceptingCluster`.
+    package var acceptingCluster: ClusterID?
 
     package init(message: QueueID, recipient: UInt16, account: AccountID, address: String) {
         (self.message, self.recipient) = (message, recipient)
@@ -46,6 +48,7 @@ package struct Addressee: Hashable, Sendable {
         writer.string(self.address)
         writer.string(self.original)
         writer.string(self.sender)
+        if let acceptingCluster { writer.u64(acceptingCluster.raw) }
     }
 
     init(from reader: inout ByteReader) throws(CodecError) {
@@ -58,6 +61,9 @@ package struct Addressee: Hashable, Sendable {
         self.address = try reader.string()
         self.original = try reader.string()
         self.sender = try reader.string()
+        if reader.remaining >= MemoryLayout<UInt64>.size {
+            self.acceptingCluster = ClusterID(raw: try reader.u64())
+        }
         // Whoever has a backup can seal any values, and these go into the log and into rows' keys.
         guard self.list.isEmpty || MailList.name(self.list) == self.list,
             max(self.account.name.utf8.count, self.address.utf8.count) <= Self.textBytesMax

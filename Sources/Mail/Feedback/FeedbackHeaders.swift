@@ -52,6 +52,7 @@ package struct FeedbackHeaders: Sendable {
     /// This is set for incoming mail with outside targets.
     package let forwarding: Forwarding?
     private let message: QueueID
+    private let acceptingCluster: ClusterID?
     private let sender: String
     private let acceptedAt: WallTime
     private let list: String
@@ -67,6 +68,7 @@ package struct FeedbackHeaders: Sendable {
         self.forwarding = forwarding
         self.account = forwarding == nil ? facts.account : .forwarding
         self.list = forwarding == nil ? facts[text: .list] ?? "" : ""
+        self.acceptingCluster = facts.acceptingCluster
         self.roles = RecipientRoles(in: facts)
         self.mayReplaceSender =
             rules.settings.feedback.isOn && !sender.isEmpty && !facts.has(.statedReturnPath)
@@ -146,6 +148,7 @@ package struct FeedbackHeaders: Sendable {
             message: self.message, recipient: index, account: self.account,
             address: recipient.address)
         copy.list = self.list
+        copy.acceptingCluster = self.acceptingCluster
         if self.roles[Int(index)] == .alias || self.forwarding != nil {
             copy.original = recipient.original ?? ""
         }

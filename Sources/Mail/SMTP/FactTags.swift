@@ -69,6 +69,8 @@ package enum MessageFact: UInt8, Sendable, CaseIterable {
     case list = 55
     /// Text: `list` in the client's letter case, if it is SES's contact list and perhaps a topic.
     case sesList = 120
+    /// Number: the `ClusterID` in the outward id that the sender received; see OutwardID.swift.
+    case acceptingCluster = 122
     /// Number: a `Simulation`.
     case simulation = 56
     /// Bytes: see `Envelope.markSkipped`.
@@ -110,6 +112,11 @@ extension Facts<MessageFact> {
             self[text: .account] = newValue == .noAccount ? nil : newValue.name
             self[number: .managedAccount] = newValue.createdIndex
         }
+    }
+
+    package var acceptingCluster: ClusterID? {
+        get { self[number: .acceptingCluster].map { ClusterID(raw: $0) } }
+        set { self[number: .acceptingCluster] = newValue?.raw }
     }
 }
 

@@ -91,6 +91,7 @@ extension EventDocument {
         let (message, isKnown) = (event.message, event.message.recipients > 0)
         let origin = MessageOrigin(text: message.client)
         self.id = event.id.text
+        self.outwardID = message.furtherFacts.acceptingCluster.map { event.id.outwardText(in: $0) }
         self.messageID = Self.known(event.messageID)
         self.from = isKnown || !event.sender.isEmpty ? event.sender : nil
         self.headerFrom = event.author

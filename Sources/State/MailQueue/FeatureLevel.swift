@@ -169,6 +169,8 @@ package enum FeatureLevel {
     package static let narrowComplaints: UInt8 = 6
     /// A body, its Enqueue and the previous message's Outcome share one sync of the journal.
     package static let sharedSyncs: UInt8 = 6
+    /// Amazon SES's API answers with ids that are unique among clusters.
+    package static let outwardIDs: UInt8 = 6
     /// The table of ACME certificates.
     package static let acme: UInt8 = 6
     /// The brake counts refusals for spam and the volume of each API key, and an API key can be

@@ -107,7 +107,9 @@ extension AdminServerTests {
             let json = try JSON.parse(Array(await client.get("/v1/openapi.json").body.utf8))
             let show = json["paths"]?["/v1/queue/{id}"]?["get"]
             #expect(show?["x-permission"] == "read_account")
-            #expect(show?["responses"]?["404"]?["x-errors"] == .list(["no_such_message"]))
+            #expect(
+                show?["responses"]?["404"]?["x-errors"]
+                    == .list(["no_such_message", "no_such_account"]))
             #expect(json["paths"]?["/v1/backup"] == nil && json["paths"]?["/"] == nil)
         }
     }

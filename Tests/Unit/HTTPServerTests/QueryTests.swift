@@ -67,7 +67,7 @@ struct QueryTests {
         #expect(answer?["properties"]?["named"]?["type"] == "array")
         #expect(answer?["additionalProperties"] == nil)
         #expect(request?["required"] == nil)
-        #expect(request?["additionalProperties"]?["type"]?.asText == "null")
+        #expect(request?["additionalProperties"]?.asFlag == false)
         #expect(schemas?["FilterRequest"]?["properties"]?["older_ms"]?["minimum"] == 0)
     }
 }

@@ -65,6 +65,14 @@ struct ValueTests {
         #expect(large.text.utf8.count <= 40)
     }
 
+    @Test func `an outward id reads back as its queue id`() {
+        let queueID = QueueID(session: SessionID(raw: 45), sequence: 1)
+        #expect(queueID.outwardText(in: nil) == "1D-1")
+        #expect(queueID.outwardText(in: ClusterID(raw: 33)) == "1D-1-0000000000011")
+        #expect(QueueID(text: queueID.outwardText(in: ClusterID(raw: .max))) == queueID)
+        #expect(QueueID(text: "1D-1-000000000001U") == nil)
+    }
+
     @Test(arguments: [
         "", "-", "1", "1-", "-1", "1-2-3", "1-U", "ZZZZZZZZZZZZZZ-1", "GZZZZZZZZZZZZ-1",
     ])

@@ -1,5 +1,12 @@
 // OpenAPI.swift - endpoints as an OpenAPI description.
 //
+// Applications generate their clients from this description. A port builds it from the same
+// declarations as its router, so it has every endpoint except web pages and Amazon SES's API.
+//
+// The node accepts several forms of some members: `to` may be a list or one string, for example.
+// Generators turn such unions into code that does not compile, or that rejects valid values. The
+// description therefore has only the usual form of each member.
+//
 // Standard  OpenAPI 3.1.1; JSON Schema 2020-12.
 
 package import Primitives
@@ -40,7 +47,9 @@ package struct OpenAPI {
     private mutating func operation(_ endpoint: Declaration) -> JSON {
         var parameters = endpoint.parameters.map { self.parameter($0, in: "path") }
         parameters += endpoint.query.map { self.parameter($0, in: "query") }
-        parameters += endpoint.headers.map { header in
+        // OpenAPI describes `Accept` by the media types of the response.
+        let headers = endpoint.headers.filter { $0.name != MailCSV.accept.name }
+        parameters += (headers + endpoint.commonHeaders).map { header in
             [
                 "name": .text(header.name), "in": "header", "schema": ["type": "string"],
                 "description": Self.prose(header.about),
@@ -56,10 +65,15 @@ package struct OpenAPI {
             "summary": Self.prose(endpoint.summary), "description": Self.prose(endpoint.details),
             "security": .list(isOpen ? [] : [["token": .list([])]]),
             "x-permission": .text(endpoint.permission.rawValue),
+            "x-platforms-only": self.isOnlyForPlatforms(endpoint) ? .flag(true) : .null,
             "parameters": parameters.isEmpty ? .null : .list(parameters),
             "requestBody": endpoint.request.isEmpty ? .null : body,
             "responses": self.responses(endpoint),
         ])
+    }
+
+    private func isOnlyForPlatforms(_ endpoint: Declaration) -> Bool {
+        self.isAPIPort && endpoint.isForPlatforms
     }
 
     private mutating func parameter(_ member: Schema.Member, in place: String) -> JSON {
@@ -74,7 +88,9 @@ package struct OpenAPI {
     }
 
     private mutating func responses(_ endpoint: Declaration) -> JSON {
-        let content = self.content(endpoint.answer, isRequest: false)
+        let hasCSV = endpoint.headers.contains { $0.name == MailCSV.accept.name }
+        let forms = endpoint.answer + (hasCSV ? [ContentForm(MailCSV.mediaType)] : [])
+        let content = self.content(forms, isRequest: false)
         var responses = endpoint.statuses.map { status in
             let about = status == endpoint.statuses.first ? "Done." : "See the description."
             let response: JSON = [
@@ -82,7 +98,10 @@ package struct OpenAPI {
             ]
             return JSON.Member(name: "\(status)", value: Self.withoutNulls(response))
         }
-        let errors = endpoint.errors.map { self.isAPIPort ? $0.onAPIPort : $0 }.withoutRepeats
+        var possible = endpoint.errors
+        if endpoint.takesAccountField { possible.append(.noSuchAccount) }
+        if self.isOnlyForPlatforms(endpoint) { possible.append(.noSuchPath) }
+        let errors = possible.map { self.isAPIPort ? $0.onAPIPort : $0 }.withoutRepeats
         for status in errors.map(\.status).withoutRepeats.sorted() {
             let codes = errors.filter { $0.status == status }
             let lines = codes.map { "- `\($0.name)`: \($0.meaning)" }
@@ -129,13 +148,10 @@ package struct OpenAPI {
             json = ["type": type("array"), "items": self.schema(item, isRequest: isRequest)]
         case .texts: json = ["type": type("object"), "additionalProperties": ["type": "string"]]
         case .either(let forms):
-            let all = forms.map { self.schema($0, isRequest: isRequest) }
-            json = ["anyOf": .list(all + (schema.isNullable ? [["type": "null"]] : []))]
-        case .map:
-            // The reader takes `[]` too, as PHP writes an empty map. Some generators of clients
-            // leave out an operation that has an array without `items`.
-            let empty: JSON = ["type": "array", "items": ["type": "string"], "maxItems": 0]
-            json = ["anyOf": .list([["type": type("object")], empty])]
+            var usual = forms[0]
+            usual.isNullable = schema.isNullable
+            json = self.schema(usual, isRequest: isRequest)
+        case .map: json = ["type": type("object"), "additionalProperties": true]
         case .document(let name, let members):
             let link = self.component(name, members, isRequest: isRequest)
             json = schema.isNullable ? ["anyOf": .list([link, ["type": "null"]])] : link
@@ -163,8 +179,7 @@ package struct OpenAPI {
         let json = Self.withoutNulls([
             "type": "object", "properties": .object(properties),
             "required": required.isEmpty ? .null : .list(required.map { .text($0.name) }),
-            // The reader takes a member that is null as missing, also an unknown one.
-            "additionalProperties": isRequest ? ["type": "null"] : .null,
+            "additionalProperties": isRequest ? .flag(false) : .null,
         ])
         let title = Schema.title(name, isRequest: isRequest)
         if let known = self.components.first(where: { $0.name == title }) {
@@ -191,5 +206,24 @@ package struct OpenAPI {
     private static func withoutNulls(_ object: JSON) -> JSON {
         guard case .object(let members) = object else { return object }
         return .object(members.filter { !$0.value.isNull })
+    }
+}
+
+extension Declaration {
+    fileprivate var takesAccountField: Bool {
+        self.isForAccounts && self.permission.audience != .anybody
+    }
+
+    /// The header fields that the server reads before it calls the handler.
+    fileprivate var commonHeaders: [Header] {
+        let account = Header(
+            API.accountField, "The account for which a platform's key acts, like `?account=NAME`.")
+        let progress = Header(
+            ProgressDocument.requestField,
+            """
+            With `true`, a request that takes more than a second returns lines of progress, of the \
+            type `\(ProgressDocument.mediaType)`. You must then read the raw response.
+            """)
+        return (self.takesAccountField ? [account] : []) + (self.reportsProgress ? [progress] : [])
     }
 }

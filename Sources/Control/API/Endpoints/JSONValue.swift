@@ -106,7 +106,9 @@ extension QueueID: JSONValue {
         self = id
     }
     package var json: JSON { .text(self.text) }
-    package static var schema: Schema { Schema(.pattern("^[0-9A-Za-z]{1,13}-[0-9A-Za-z]{1,13}$")) }
+    package static var schema: Schema {
+        Schema(.pattern("^[0-9A-Za-z]{1,13}-[0-9A-Za-z]{1,13}(-[0-9A-Za-z]{13})?$"))
+    }
 }
 
 /// Null is nil.

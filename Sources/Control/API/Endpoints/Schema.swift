@@ -15,7 +15,7 @@ package struct Schema: Equatable, Sendable {
         case map
         /// An object of strings whose names the client chooses.
         case texts
-        /// The first is the usual form.
+        /// The first is the usual form, and the only one in the OpenAPI description.
         case either([Schema])
         case anything
     }

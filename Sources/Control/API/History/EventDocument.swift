@@ -22,6 +22,7 @@ package struct EventDocument: Document {
     package var from: String?
     package var headerFrom: String?
     package var fromName: String?
+    package var outwardID: String?
     package var resendOf: String?
     package var originalFrom: String?
     package var subject: String?
@@ -77,6 +78,8 @@ package struct EventDocument: Document {
         visitor.visitIfPresent("original_from", &self.originalFrom, "The sender before a rewrite.")
         visitor.visit("header_from", &self.headerFrom, "The address in the From field.")
         visitor.visitIfPresent("from_name", &self.fromName, "The name in it; shown like `subject`.")
+        visitor.visitIfPresent(
+            "outward_id", &self.outwardID, "The `MessageId` that the SES API has returned.")
         visitor.visitIfPresent("resend_of", &self.resendOf, "The message that it sends again.")
         visitor.visitIfPresent(
             "subject", &self.subject, "If it is [recorded](Events.md#subjects) and you may read it."

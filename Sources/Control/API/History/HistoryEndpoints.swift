@@ -7,12 +7,12 @@ extension API {
         .get, "/v1/events", name: "listEvents", topic: "History", permission: .readAccount,
         isForAccounts: true, testKeys: .allowed,
         summary: "Returns [events](Events.md) in the order in which they happened.",
-        query: EventsQuery.self, answer: EventsDocument.self,
+        query: EventsQuery.self, headers: [MailCSV.accept], answer: EventsDocument.self,
         errors: [.noSuchAccount, .conflict, .noQuorum, .disk, .busy] + .ofReading,
         details: """
             Store `next` together with your data, and pass it as `after` in the next request, to \
             any node. You then get each event exactly once. An empty parameter other than `from` \
-            counts as absent. `Accept: text/csv` gives [CSV](Events.md#csv).
+            counts as absent.
 
             | answer | cause |
             |---|---|

@@ -6,6 +6,7 @@ import Primitives
 
 package enum MailCSV {
     package static let mediaType = "text/csv; charset=utf-8"
+    static let accept = Declaration.Header("Accept", "`text/csv` returns [CSV](Events.md#csv).")
 
     package static let eventHeader = CSV.line([
         "time", "id", "event", "from", "header_from", "to", "subject", "account", "list", "tags",

@@ -7,14 +7,14 @@ extension API {
         .get, "/v1/search", name: "searchMail", topic: "History", permission: .readAccount,
         isForAccounts: true, testKeys: .allowed,
         summary: "Lists recipients with their outcomes, the newest first.",
-        query: SearchQuery.self, answer: SearchDocument.self,
+        query: SearchQuery.self, headers: [MailCSV.accept], answer: SearchDocument.self,
         errors: [.noSuchAccount, .conflict, .noQuorum, .disk] + .ofReading,
         details: """
             A recipient must match all parameters; an empty one other than `from` counts as \
             absent. The node [searches](../Guides/Troubleshooting.md#search) for at most 2 s. So \
             an answer may be short or empty although older mail matches: repeat the request with \
-            `next` as `after`, at any node, until `next` is null. `Accept: text/csv` gives \
-            [CSV](Events.md#csv). `from` also finds the address in the header's From field.
+            `next` as `after`, at any node, until `next` is null. `from` also finds the \
+            address in the header's From field.
             """)
 }
 

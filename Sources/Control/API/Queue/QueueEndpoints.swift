@@ -7,10 +7,10 @@ extension API {
         .get, "/v1/queue", name: "listQueue", topic: "Queue", permission: .readAccount,
         isForAccounts: true, testKeys: .allowed,
         summary: "Lists queued mail, the oldest first.", query: ListRequest.self,
-        answer: QueueDocument.self, errors: [.noSuchAccount] + .ofReading,
+        headers: [MailCSV.accept], answer: QueueDocument.self,
+        errors: [.noSuchAccount] + .ofReading,
         details: """
-            The parameters are a filter. It selects the recipients that match all of them. \
-            `Accept: text/csv` gives [CSV](Events.md#csv).
+            The parameters are a filter. It selects the recipients that match all of them.
             """)
 
     package static let showMessage = HTTPEndpoint(

@@ -36,8 +36,11 @@ extension API {
         summary: "Describes the endpoints of this port, in OpenAPI 3.1.", query: IgnoredQuery.self,
         answer: OpenAPIContent.self, errors: [],
         details: """
-            Use it to generate a client. Each operation names its permission in `x-permission`, \
-            and each error response its codes in `x-errors`.
+            Use it to [generate a client](../Guides/Sending.md#generate-a-client). It omits only \
+            web pages and the SES API. If a member accepts several forms, it describes the first \
+            form. Each operation states its permission in `x-permission`, and each error response \
+            lists its codes in `x-errors`. On the port for applications, `x-platforms-only` marks \
+            the operations that need a platform's key.
             """)
 
     /// One file of the console.

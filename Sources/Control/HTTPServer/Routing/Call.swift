@@ -52,7 +52,6 @@ final class PortState: Sendable {
         self.metrics = metrics
         self.logger = logger
         self.endpoints = routes.filter { $0.dialect == nil }.map(\.declaration)
-            .filter { kind == .admin || !$0.isForPlatforms }
         self.dialect = routes.lazy.compactMap(\.dialect).first
     }
 

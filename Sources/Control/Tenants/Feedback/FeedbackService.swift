@@ -85,6 +85,7 @@ extension SentCopy {
         }
         self.message.account = known.account
         self.message.list = known.list
+        self.message.furtherFacts.acceptingCluster = known.acceptingCluster
         guard !known.original.isEmpty else { return }
         self.message.roles = RecipientRoles(repeatElement(.given, count: self.recipient) + [.alias])
     }

@@ -22,6 +22,8 @@ package struct Injection: Equatable, Sendable {
     package var list: String?
     /// See `MessageFact.sesList`.
     package var sesList: String?
+    /// This is set if the sender will receive an outward id.
+    var acceptingCluster: ClusterID?
     package var stream: StreamMark?
     /// A time in the past means now.
     package var sendAt: WallTime?
@@ -77,6 +79,7 @@ package struct Injection: Equatable, Sendable {
         envelope.facts[text: .meta] = self.meta
         if !self.tags.isEmpty { envelope.facts[text: .tags] = self.tags.text }
         envelope.facts[text: .list] = self.list
+        if let acceptingCluster { envelope.facts.acceptingCluster = acceptingCluster }
         if let sesList { envelope.facts[text: .sesList] = sesList }
         envelope.facts.streamMark = self.stream
         envelope.setTiming(sendAt: self.sendAt, expiresIn: self.expiresIn)

@@ -64,14 +64,44 @@ package final class SESService: Sendable {
             mail.key =
                 "\(id) \(call.caller.keyID) \(call.signedBodyHash) \(call.request.uri.string)"
             mail.keyLifetime = IdempotencyKey.invocationLifetime
-            mail.requestHash = 0
         }
         do {
-            return ["MessageId": .text(try await self.messages.submit(call, mail).id.text)]
+            return ["MessageId": .text(try await self.submit(call, mail))]
         } catch let error as APIError where error.code == .senderNotAllowed {
             // Nodemailer tests a key with `invalid@invalid`, and takes only this answer as success.
             guard !Recipient(address: mail.sender).domain.contains(".") else { throw error }
             throw SESError.invalid("the sender \(mail.sender.shown) has no complete domain")
         }
+    }
+
+    /// The cluster for new outward ids, or nil while the feature level cannot store it.
+    var outwardCluster: ClusterID? {
+        get async {
+            await self.node.inspect { queue, state -> ClusterID? in
+                queue.level >= FeatureLevel.outwardIDs ? state.cluster : nil
+            }
+        }
+    }
+
+    /// Queues the message, and returns the id that its notifications will contain.
+    private func submit(_ call: Call, _ mail: Injection) async throws -> String {
+        let cluster = await self.outwardCluster
+        do {
+            return try await self.submit(call, mail, in: cluster)
+        } catch let error as APIError where error.code == .keyReused {
+            // The upgrade was finalized between two attempts, and the other attempt was queued.
+            let current = await self.outwardCluster
+            return try await self.submit(call, mail, in: cluster == nil ? current : nil)
+        }
+    }
+
+    private func submit(
+        _ call: Call, _ mail: Injection, in cluster: ClusterID?
+    ) async throws -> String {
+        var mail = mail
+        mail.acceptingCluster = cluster
+        // The key already covers the request, so this value only records the form of the id.
+        mail.requestHash = cluster == nil ? 0 : 1
+        return try await self.messages.submit(call, mail).id.outwardText(in: cluster)
     }
 }

@@ -12,7 +12,7 @@ extension ProviderNotice {
         guard let details = self.recordDetails else { return nil }
         let isBulk = self.event.stream == "bulk"
         let common: JSON = [
-            "MessageID": .text(self.event.id), "ServerID": 1, "Metadata": self.metadata,
+            "MessageID": .text(self.id), "ServerID": 1, "Metadata": self.metadata,
             "MessageStream": .text(isBulk ? "broadcast" : "outbound"),
         ]
         // django-anymail would make a tag of an empty one.

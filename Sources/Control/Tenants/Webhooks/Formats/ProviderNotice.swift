@@ -63,6 +63,9 @@ struct ProviderNotice {
         return parts.compactMap { $0 }.joined(separator: " ")
     }
 
+    /// The id that the sender received for the message.
+    var id: String { self.event.outwardID ?? self.event.id }
+
     var author: String { self.event.headerFrom ?? self.event.from ?? "" }
 
     var tags: [(name: String, value: String)] {

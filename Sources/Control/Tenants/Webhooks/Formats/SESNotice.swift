@@ -52,11 +52,11 @@ extension ProviderNotice {
         let tags = self.tags.map { JSON.Member(name: $0.name, value: .list([.text($0.value)])) }
         let common: JSON = [
             "from": .list([.text(self.author)]), "to": self.recipients,
-            "messageId": .text(self.event.messageID ?? self.event.id), "subject": "",
+            "messageId": .text(self.event.messageID ?? self.id), "subject": "",
         ]
         return [
             "timestamp": .text(self.event.acceptedAt ?? self.event.time),
-            "messageId": .text(self.event.id), "source": .text(self.event.from ?? ""),
+            "messageId": .text(self.id), "source": .text(self.event.from ?? ""),
             "sendingAccountId": .text(SNSEnvelope.accountNumber), "destination": self.recipients,
             "headersTruncated": false, "headers": .list(headers), "commonHeaders": common,
             "tags": .object(tags),
