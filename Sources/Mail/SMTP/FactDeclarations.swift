@@ -127,6 +127,7 @@ extension MessageFact {
         case .simulation: Fact(Size.small, level: 3, personal: .no, copies: .events)
         case .countsAsTest, .keepsContent: Fact(Size.small, level: 5, personal: .no, copies: [])
         case .acceptingCluster: Fact(Size.number, level: 6, personal: .no, copies: .events)
+        case .isNotKept: Fact(Size.small, level: 6, personal: .no, copies: .refusals)
         case .resendOf: Fact(Size.queueID, level: 5, personal: .no, copies: [.events, .resends])
         case .statedReturnPath: Fact(Size.small, level: 3, personal: .no, copies: .resends)
         case .sendAt: Fact(Size.number, level: 3, personal: .no, copies: .events)

@@ -64,6 +64,8 @@ package enum MessageFact: UInt8, Sendable, CaseIterable {
     case hiddenAliases = 121
     /// Number, 1: the message becomes a `KeptMessage` when it leaves the queue.
     case keepsContent = 36
+    /// Number, 1: the sender has asked that the content is neither kept nor shown.
+    case isNotKept = 37
 
     /// Text: the `MailList` that the message belongs to.
     case list = 55

@@ -132,7 +132,9 @@ extension AdmissionSession {
             }
         }
         self.policy.annotate(&message.envelope, of: self.principal, limit: self.userLimit)
-        if self.isKeptForOtherNodes { message.envelope.facts[number: .keepsContent] = 1 }
+        if self.isKeptForOtherNodes, !message.envelope.facts.has(.isNotKept) {
+            message.envelope.facts[number: .keepsContent] = 1
+        }
         message.envelope.facts.classify(stated: self.principal.stream, header: message.lists)
         if self.placeholder.take()?.isFound == true,
             message.envelope.facts.isBulk || message.envelope.facts.has(.list)

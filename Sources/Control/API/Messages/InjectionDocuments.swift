@@ -20,6 +20,7 @@ package struct InjectionRequest: Document {
     package var tags: Tags?
     package var list: String?
     package var stream: String?
+    package var keeps: Bool?
     package var sendAt: String?
     /// Never a bare number: senders would mean seconds, and the rest of the API milliseconds.
     package var expiresIn: String?
@@ -51,6 +52,10 @@ package struct InjectionRequest: Document {
         visitor.visitIfPresent(
             "stream", &self.stream,
             "`transactional` or `bulk`. Left out: the key, the list and the header decide.")
+        visitor.visitIfPresent(
+            "keep", &self.keeps,
+            "False for mail such as a password reset: its content and subject are "
+                + "[neither kept nor shown](Applications.md#mail-that-is-not-kept).")
         visitor.visitIfPresent(
             "send_at", &self.sendAt, "RFC 3339, with a zone. A time in the past means now.")
         visitor.visitIfPresent(

@@ -143,6 +143,7 @@ package struct EnvelopeQuery: Document {
     package var tags: [String]?
     package var list: String?
     package var stream: String?
+    package var keeps: Bool?
     package var sendAt: String?
     package var expiresIn: String?
 
@@ -156,6 +157,7 @@ package struct EnvelopeQuery: Document {
         visitor.visitIfPresent("tag", &self.tags, "`NAME=VALUE`, or `NAME`.")
         visitor.visitIfPresent("list", &self.list, "As the member of that name.")
         visitor.visitIfPresent("stream", &self.stream, "As the member of that name.")
+        visitor.visitIfPresent("keep", &self.keeps, "As the member of that name.")
         visitor.visitIfPresent("send_at", &self.sendAt, "As the member of that name.")
         visitor.visitIfPresent("expires_in", &self.expiresIn, "As the member of that name.")
     }

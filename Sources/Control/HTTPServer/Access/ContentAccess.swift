@@ -43,6 +43,15 @@ extension Call {
         }
     }
 
+    /// Call before giving out the content of a queued message. An administrator can read all queued
+    /// mail in a backup anyway, and must be able to inspect a sender who hides spam this way.
+    package func checkAccess(isNotKept: Bool) async throws(APIError) {
+        guard isNotKept, await !self.has(.administer) else { return }
+        throw APIError(
+            .forbidden,
+            "the sender has asked not to keep this message, so only the role admin can read it")
+    }
+
     /// Call before an answer that has a subject, or that depends on subjects. Consoles and programs
     /// poll, so a caller gets one row an hour for each endpoint and account.
     package func auditSubjects(if areRead: Bool) async {

@@ -66,6 +66,8 @@ extension RouteList<any QueueServing> {
                     // Test keys lie in CI systems, and real mail holds sign-in links.
                     try call.checkAccess(isTestData: message.isTest)
                 }
+                let view = try await service.view(input.parameters.id)
+                try await call.checkAccess(isNotKept: view.isNotKept)
                 let body = try await service.body(input.parameters.id)
                 await call.audit("content read", ["id": "\(input.parameters.id.text)"])
                 return ResponseBody(contentsOf: body.parts)

@@ -145,6 +145,7 @@ package final class ContentService: Sendable {
         try call.checkKey()
         // Test keys lie in CI systems, and real mail holds sign-in links.
         try call.checkAccess(isTestData: found.isTest)
+        try await call.checkAccess(isNotKept: found.envelope.facts.has(.isNotKept))
         if found.waits == nil, await call.subjectAccess == .noMail {
             throw APIError.needsReadKept("\(id.text) has left the queue, so its content")
         }

@@ -25,6 +25,8 @@ package struct Injection: Equatable, Sendable {
     /// This is set if the sender will receive an outward id.
     var acceptingCluster: ClusterID?
     package var stream: StreamMark?
+    /// See `MessageFact.isNotKept`.
+    package var isNotKept = false
     /// A time in the past means now.
     package var sendAt: WallTime?
     package var expiresIn: Duration?
@@ -65,6 +67,7 @@ package struct Injection: Equatable, Sendable {
 
     /// The feature level that the message needs.
     var level: UInt8 {
+        if self.isNotKept { return FeatureLevel.unkeptContent }
         if self.stream != nil { return FeatureLevel.streams }
         if self.hasOptions || self.key != nil && self.keyOwner != nil {
             return FeatureLevel.messageOptions
@@ -82,6 +85,7 @@ package struct Injection: Equatable, Sendable {
         if let acceptingCluster { envelope.facts.acceptingCluster = acceptingCluster }
         if let sesList { envelope.facts[text: .sesList] = sesList }
         envelope.facts.streamMark = self.stream
+        if self.isNotKept { envelope.facts[number: .isNotKept] = 1 }
         envelope.setTiming(sendAt: self.sendAt, expiresIn: self.expiresIn)
         if self.hasStatedReturnPath { envelope.facts[number: .statedReturnPath] = 1 }
         if let original { envelope.facts.copy(MessageFact.inResends, from: original) }
@@ -126,6 +130,7 @@ package struct Injection: Equatable, Sendable {
         let meta = self.hashesOrder ? self.meta : self.meta.map { MessageMeta.sorted($0) }
         for text in [self.sender, meta ?? ""] + self.recipients { envelope.string(text) }
         if let stream { envelope.string(stream.label) }
+        if self.isNotKept { envelope.string("not kept") }
         var request = SHA256()
         request.update(envelope.bytes)
         self.content.withUnsafeReadableBytes { request.update($0) }

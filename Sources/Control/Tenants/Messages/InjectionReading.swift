@@ -44,6 +44,7 @@ extension Injection {
         }
         try self.set(tags: tags, list: query.list, sendAt: query.sendAt, expiresIn: query.expiresIn)
         try self.set(stream: query.stream)
+        self.isNotKept = query.keeps == false
     }
 
     /// - Parameter limit: bytes of the content.
@@ -78,6 +79,7 @@ extension Injection {
             list: request.list,
             sendAt: request.sendAt, expiresIn: request.expiresIn)
         try self.set(stream: request.stream)
+        self.isNotKept = request.keeps == false
     }
 
     private init(envelopeOf draft: MessageDraft, content: ByteBuffer) throws(APIError) {

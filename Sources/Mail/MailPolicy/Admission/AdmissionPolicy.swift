@@ -253,6 +253,13 @@ package final class AdmissionPolicy: Sendable {
         if principal.isHiddenOperator { envelope.user = "operator" }
         if let account = principal.account { self.annotate(&envelope, for: account) }
         limit?.annotate(&envelope)
+        // A developer must see the password reset that the application has sent.
+        if self.isDev { envelope.facts[number: .isNotKept] = nil }
+        if envelope.facts.has(.isNotKept) {
+            // A bounce would carry the body to the sender's mailbox, or to the postmaster.
+            envelope.ret = .headers
+            return
+        }
         if principal.account?.options.keepContent ?? self.keepContent > .zero, !principal.isRelay {
             envelope.facts[number: .keepsContent] = 1
         }

@@ -61,6 +61,8 @@ extension AdmissionPolicy {
             }
             envelope.facts[text: .list] = name
         }
+        guard let keeps = fields.keepsContent else { throw .field(.keep, "takes yes or no") }
+        if !keeps { envelope.facts[number: .isNotKept] = 1 }
         try fields.readSES(into: &envelope)
         try fields.readTags(.tags, into: &envelope)
         try fields.readMeta(into: &envelope)

@@ -24,6 +24,8 @@ package struct RefusalRecord: Equatable, Sendable {
     package var reply: String
     /// All recipients of a refused message.
     package var recipients: [Recipient] = []
+    /// The refused message has asked not to be kept.
+    package var isNotKept = false
 }
 
 /// The sender, recipient or message that the last command refers to.
@@ -80,11 +82,13 @@ extension ServerSession {
             guard let envelope, let first = envelope.recipients.first else { return }
             refusal = (.message, envelope.sender, first.address)
         }
+        let isNotKept = (self.transaction?.reader?.ownFields ?? OwnFields()).keepsContent != true
         self.refusal = RefusalRecord(
             subject: refusal.subject, sender: refusal.sender, recipient: refusal.recipient,
             recipientCount: envelope?.recipients.count ?? 0, messageID: self.messageID,
             reply: reply(),
-            recipients: refusal.subject == .message ? envelope?.recipients ?? [] : [])
+            recipients: refusal.subject == .message ? envelope?.recipients ?? [] : [],
+            isNotKept: isNotKept)
     }
 
     /// A message whose content has begun and not ended, with an empty reply; nil: there is none.

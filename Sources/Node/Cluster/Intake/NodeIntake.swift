@@ -46,8 +46,9 @@ extension Node {
         if submission.filtered?.holdReason != nil, !self.mayQuarantine {
             return self.refuse(submission, .unavailable)
         }
-        if self.context.machine.queue.level < FeatureLevel.scheduling,
-            submission.envelope.needsFinalizing
+        let level = self.context.machine.queue.level
+        if level < FeatureLevel.scheduling && submission.envelope.needsFinalizing
+            || level < FeatureLevel.unkeptContent && submission.envelope.facts.has(.isNotKept)
         {
             return self.refuse(submission, .notFinalized)
         }

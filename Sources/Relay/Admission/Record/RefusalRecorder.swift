@@ -102,7 +102,10 @@ extension AdmissionService {
             guard !scanner.isHeaderless else { return }
             envelope.facts[text: .messageID] = scanner.messageID
             var fields = RecordedFields()
-            fields.begin(keepingSubject: policy.keepsSubjects(of: principal))
+            let mayHide = HeaderFields(Array(start), 0..<start.count).fields.contains {
+                $0.name == OwnFields.Name.keep.rawValue.lowercased()
+            }
+            fields.begin(keepingSubject: policy.keepsSubjects(of: principal) && !mayHide)
             fields.scan(start)
             fields.put(into: &envelope.facts, sender: given.sender)
         }

@@ -71,6 +71,7 @@ extension AdmissionSession {
         if refusal.subject == .message {
             addresses = refusal.recipients.map(\.address)
             envelope.facts[text: .messageID] = refusal.messageID
+            if refusal.isNotKept { envelope.facts[number: .isNotKept] = 1 }
             self.recorded.put(into: &envelope.facts, sender: refusal.sender)
         }
         if !principal.mayRelay { addresses.removeAll { !self.isOwn($0) } }

@@ -145,6 +145,8 @@ struct Reporter {
         var envelope = Envelope(
             sender: "", recipients: [recipient], eightBit: composed.eightBit, utf8: composed.utf8)
         envelope.isTrusted = true
+        // The report quotes the original's header, with its subject.
+        if leased.original.facts.has(.isNotKept) { envelope.facts[number: .isNotKept] = 1 }
         if leased.client.sender != nil { envelope.facts[number: .reportsOnClient] = 1 }
         let client = RouteClient(
             envelope, receivedFrom: "", bytes: UInt64(composed.content.readableBytes),

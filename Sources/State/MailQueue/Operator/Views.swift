@@ -82,6 +82,7 @@ package struct MessageView: Equatable, Sendable {
     package var author: String?
     /// Only for those who may read content.
     package var subject: String?
+    package var isNotKept = false
     /// Its place in the order of arrival, the same on all nodes.
     package var order: UInt64 = 0
 }
@@ -378,7 +379,8 @@ extension MailQueue {
             sendAt: timing.isScheduled ? timing.start : nil, expiresAt: timing.end,
             author: contents.envelope.facts[text: .author].map {
                 $0.isEmpty ? contents.envelope.sender : $0
-            }, subject: contents.envelope.facts[text: .subject], order: row.order)
+            }, subject: contents.envelope.facts[text: .subject],
+            isNotKept: contents.envelope.facts.has(.isNotKept), order: row.order)
     }
 
     /// Without the addresses.

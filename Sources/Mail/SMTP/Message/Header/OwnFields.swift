@@ -12,6 +12,7 @@ package struct OwnFields: Equatable, Sendable {
         case list = "Posthouse-List"
         case tags = "Posthouse-Tags"
         case meta = "Posthouse-Meta"
+        case keep = "Posthouse-Keep"
         /// These two count only where `AddressRewriting.speaksSES`.
         case sesTags = "X-SES-MESSAGE-TAGS"
         case sesList = "X-SES-LIST-MANAGEMENT-OPTIONS"
@@ -46,6 +47,15 @@ package struct OwnFields: Equatable, Sendable {
 
     /// Unfolded, decoded, and without the blanks around it.
     package subscript(name: Name) -> String? { self.values[name] }
+
+    /// The value of `Posthouse-Keep`: true without that field, and nil if the value is invalid.
+    package var keepsContent: Bool? {
+        switch self.values[.keep]?.lowercased() ?? "yes" {
+        case "yes", "true": true
+        case "no", "false": false
+        case _: nil
+        }
+    }
 
     mutating func add(_ name: Name, _ value: UnsafeRawBufferPointer) {
         guard value.count <= Self.valueBytesMax else { return self.note(.tooLong(name)) }

@@ -161,7 +161,8 @@ package struct RecordedFields {
     /// them.
     package mutating func put(into facts: inout Facts<MessageFact>, sender: String) {
         defer { if self.keepsReplyTo { self.putReplyTo(into: &facts, sender: sender) } }
-        if self.hasSubject {
+        // A subject often has the one-time code that the sender wants to hide.
+        if self.hasSubject, !facts.has(.isNotKept) {
             Self.put(self.subject, as: .subject, most: Limit.subjectBytes, into: &facts)
         }
         let count = self.fromBytes
