@@ -19,7 +19,7 @@ def file_server(node: str, admin: str, port: int = 0) -> Iterator[str]:
     """Gives its address. Files get the header fields of the page at the address `admin`."""
     policies = {page: [(name, value) for name, value in request(admin, page).headers.items()
                        if name.lower() != "content-type"]
-                for page in ("/", "/messages/sandbox.html")}
+                for page in ("/", "/messages/sandbox.html", "/messages/sandbox.html?pictures")}
 
     class Handler(http.server.BaseHTTPRequestHandler):
         def answer(self, status: int, fields: list[tuple[str, str]], body: bytes) -> None:

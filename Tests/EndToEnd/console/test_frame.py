@@ -19,6 +19,8 @@ WITH = "import(arguments[0]).then({})"
 
 
 def files(rig: ConsoleRig) -> None:
+    preview = request(rig.relay.admin, "/messages/sandbox.html?pictures")
+    rig.check("no remote pictures", "http" not in preview.headers["Content-Security-Policy"])
     policy = request(rig.relay.admin, "/").headers["Content-Security-Policy"]
     rig.check("a strict policy", "default-src 'none'" in policy and "unsafe" not in policy, policy)
     if rig.options.files:

@@ -17,8 +17,8 @@ NO_NEW_PRIVILEGES = ("--no-new-privs",)
 USER_1000 = (*USUAL, "--reuid=1000", "--regid=0", "--clear-groups")
 # As an engine does, it copies the owner and mode of the image's folder to a new volume.
 START = """
-top=$1 program=$2 entrypoint=$3 volume=$4 folders=$5 mounts=$6 podman_host=$7
-shift 7
+top=$1 program=$2 entrypoint=$3 volume=$4 folders=$5 mounts=$6 podman_host=$7 last_step=$8
+shift 8
 hostname e508959023b2
 mount -t tmpfs -o mode=755 tmpfs "$top"
 cd "$top"
@@ -42,6 +42,7 @@ for mount in $mounts; do
     mount --mkdir --bind -o "${mount#*:}" "${mount%:*}" "root/srv/${mount#*:}"
 done
 for folder in proc dev; do mount --rbind "/$folder" "root/$folder"; done
+eval "$last_step"
 exec chroot root setpriv "$@"
 """
 
@@ -56,17 +57,19 @@ class ContainerRig(StartRig):
 
     def run_container(self, rights: tuple[str, ...] = USUAL, *, mounts: str = "",
                       start: str = "/usr/bin/posthouse-entrypoint", options: tuple[str, ...] = (),
-                      podman_host: str = "", **variables: str) -> None:
+                      podman_host: str = "", command: str = "serve", last_step: str = "",
+                      **variables: str) -> None:
         """`mounts` has words such as FOLDER:ro. That folder appears as /srv/ro.
 
-        With `podman_host`, the engine is Podman, and names that address as the host."""
+        With `podman_host`, the engine is Podman, and names that address as the host.
+        `last_step` is a script that changes the folder `root` before the start."""
         node = self.relay
         node.stop()
         node.admin = "127.0.0.1:8680"
         node.daemon = Daemon(
             "unshare", "--mount", "--uts", "sh", "-ec", START, "start", str(self.folder / "top"),
             self.program, str(ROOT / "Deploy/compose/entrypoint"), str(self.volume), FOLDERS,
-            mounts, podman_host, *rights, start, "serve", *options,
+            mounts, podman_host, last_step, *rights, start, command, *options,
             **{"POSTHOUSE_VIA": self.via, "POSTHOUSE_SETTINGS": self.dns_settings} | variables)
         node.runs.append(node.daemon)
         node.is_running = True

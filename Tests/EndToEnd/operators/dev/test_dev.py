@@ -149,7 +149,9 @@ def test_refused_starts(rig: DevRig) -> None:
     node.stop()
     refuses(78, "not from posthouse dev", "dev", "--data", node.data)
     for option in ("--smtp", "--http"):
-        refuses(64, "loopback", "dev", option, "0.0.0.0:1234")
+        refuses(64, "--host", "dev", option, "mail:1234")
+    for name in ("mail:8025", "http://mail", "*"):
+        refuses(64, "without a scheme", "dev", "--host", name)
     rig.dev("--data", str(caught)).stop()
     node.settings["node"]["data"] = str(caught)
     config = write_secret(rig.folder / "serve.toml", toml(node.settings).encode())
