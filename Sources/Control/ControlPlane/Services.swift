@@ -77,7 +77,7 @@ package final class Services: Sendable {
         self.suppression = SuppressionService(node, accounts: accounts)
         self.messages = MessageService(
             node, settings, admission: admission, accounts: accounts, keys: keys,
-            history: self.history)
+            history: self.history, tokens: self.tokens)
         self.content = ContentService(node, messages: self.messages, tokens: self.tokens)
         self.feedback = FeedbackService(node, tokens: self.tokens, history: self.history)
         self.reports = ReportService(node, accounts: accounts, feedback: self.feedback)

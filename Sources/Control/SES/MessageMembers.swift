@@ -26,6 +26,30 @@ extension Members {
         return trimmed
     }
 
+    /// Returns a draft with the sender and the addresses for bounces and replies.
+    mutating func senders(from: String, returnPath: String) throws(SESError) -> MessageDraft {
+        self.skip(SESMessage.amazonsOwn)
+        var draft = MessageDraft()
+        draft.from = try self.address(from, .reverse) ?? ""
+        draft.returnPath = try self.address(returnPath, .reverse)
+        draft.replyTo = try self.addresses("ReplyToAddresses")
+        return draft
+    }
+
+    mutating func fields(_ name: String) throws(SESError) -> [(name: String, value: String)] {
+        try self.objects(name) { field throws(SESError) in
+            (try field.requiredText("Name"), try field.requiredText("Value"))
+        }
+    }
+
+    mutating func tags(_ member: String) throws(SESError) -> MessageTags {
+        var tags = MessageTags()
+        for (name, value) in try self.fields(member) {
+            do { try tags.add(name: name, value: value) } catch { throw SESError(error) }
+        }
+        return tags
+    }
+
     mutating func base64(_ name: String) throws(SESError) -> Base64Text {
         let text = try self.requiredText(name)
         do {
@@ -45,6 +69,14 @@ extension Members {
 }
 
 extension MessageDraft {
+    mutating func readDestination(_ members: inout Members) throws(SESError) {
+        try members.object("Destination") { destination throws(SESError) in
+            self.to = try destination.addresses("ToAddresses")
+            self.cc = try destination.addresses("CcAddresses")
+            self.bcc = try destination.addresses("BccAddresses")
+        }
+    }
+
     mutating func readTexts(_ message: inout Members) throws(SESError) {
         self.subject = try message.content("Subject")
         try message.object("Body") { body throws(SESError) in
@@ -54,9 +86,7 @@ extension MessageDraft {
 
     /// What only version 2 has.
     mutating func readExtras(_ message: inout Members) throws(SESError) {
-        self.headers = try message.objects("Headers") { field throws(SESError) in
-            (try field.requiredText("Name"), try field.requiredText("Value"))
-        }
+        self.headers = try message.fields("Headers")
         self.attachments = try message.objects("Attachments") { file throws(SESError) in
             var attachment = DraftAttachment(content: try file.base64("RawContent"))
             attachment.filename = try file.requiredText("FileName")

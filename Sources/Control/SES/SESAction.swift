@@ -38,7 +38,7 @@ extension SESError {
         Self(
             .unknownOperation,
             "\(name.shown) is not served: Posthouse has SES's operations for sending without "
-                + "templates, the quota, suppression and identities")
+                + "stored templates, the quota, suppression and identities")
     }
 }
 

@@ -10,7 +10,7 @@ package import struct NIOCore.ByteBuffer
 
 package struct SESMessage: Sendable {
     /// Names a configuration at Amazon, or grants a right there. Here the key decides.
-    private static let amazonsOwn = [
+    static let amazonsOwn = [
         "ConfigurationSetName", "ConfigurationOverrides", "EndpointId", "TenantName", "SourceArn",
         "FromArn", "ReturnPathArn", "FromEmailAddressIdentityArn",
         "FeedbackForwardingEmailAddressIdentityArn",
@@ -40,7 +40,7 @@ package struct SESMessage: Sendable {
 
     package init(sendRawEmail members: inout Members) throws(SESError) {
         members.skip(Self.amazonsOwn)
-        try self.readTags(&members, "Tags")
+        self.tags = try members.tags("Tags")
         var envelope = MessageDraft()
         envelope.from = try members.address("Source", .reverse) ?? ""
         envelope.to = try members.addresses("Destinations")
@@ -63,7 +63,8 @@ package struct SESMessage: Sendable {
         }
         let raw: RawMessage?? = try members.object("Content") { content throws(SESError) in
             guard !content.has("Template") else {
-                throw content.fault("Template", "is not supported; send Simple or Raw")
+                throw content.fault(
+                    "Template", "is not supported; send Simple or Raw, or use SendBulkEmail")
             }
             guard content.has("Raw") != content.has("Simple") else {
                 throw .invalid("Content takes either Simple or Raw")
@@ -86,29 +87,10 @@ package struct SESMessage: Sendable {
     private mutating func readCommon(
         _ members: inout Members, from: String, returnPath: String, tags: String
     ) throws(SESError) -> MessageDraft {
-        members.skip(Self.amazonsOwn)
-        try self.readTags(&members, tags)
-        var draft = MessageDraft()
-        draft.from = try members.address(from, .reverse) ?? ""
-        draft.returnPath = try members.address(returnPath, .reverse)
-        draft.replyTo = try members.addresses("ReplyToAddresses")
-        try members.object("Destination") { destination throws(SESError) in
-            draft.to = try destination.addresses("ToAddresses")
-            draft.cc = try destination.addresses("CcAddresses")
-            draft.bcc = try destination.addresses("BccAddresses")
-        }
+        self.tags = try members.tags(tags)
+        var draft = try members.senders(from: from, returnPath: returnPath)
+        try draft.readDestination(&members)
         return draft
-    }
-
-    private mutating func readTags(_ members: inout Members, _ name: String) throws(SESError) {
-        let tags = try members.objects(name) { tag throws(SESError) in
-            (try tag.requiredText("Name"), try tag.requiredText("Value"))
-        }
-        for (name, value) in tags { try self.addTag(name, value) }
-    }
-
-    private mutating func addTag(_ name: String, _ value: String) throws(SESError) {
-        do { try self.tags.add(name: name, value: value) } catch { throw SESError(error) }
     }
 
     private static func list(_ contactList: String, _ topic: String?) throws(SESError) -> String {
@@ -158,7 +140,7 @@ package struct SESMessage: Sendable {
 }
 
 extension SESError {
-    fileprivate init(_ fault: DraftFault) {
+    init(_ fault: DraftFault) {
         switch fault {
         case .invalid(let reason): self = .invalid(reason)
         case .tooLarge(let limit): self = .invalid("the message has more than \(limit) bytes")

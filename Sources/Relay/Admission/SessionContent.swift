@@ -154,7 +154,9 @@ extension AdmissionSession {
             ? .added(time) : .given(self.service.log.logLevel <= .info ? client.messageID : nil)
         var pending = PendingMessage(message.envelope, trace, bytes: message.bytes, messageID)
         (pending.repairs, pending.holdReason) = (message.repairs, holdReason)
-        if holdReason != nil { sink.filtered = Filtered(queueID: nil, holdReason: holdReason) }
+        if holdReason != nil || self.reservedID != nil {
+            sink.filtered = Filtered(queueID: self.reservedID.take(), holdReason: holdReason)
+        }
         self.submit(sink, pending, head: trace.head(of: message, added: message.added, at: time))
     }
 

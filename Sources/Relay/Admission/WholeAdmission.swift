@@ -95,6 +95,7 @@ final class WholeAdmission {
                 self.message.envelope, self.reader, firstPiece: self.firstPiece,
                 of: self.principal, rules.policy)
         }
+        self.session?.reservedID = self.message.reservedID
         self.session?.startFilters()
         self.watchDisk()
         self.run(.sender)

@@ -23,6 +23,8 @@ package struct WholeMessage: Sendable {
     package var skipsSuppressed = false
     /// Its name in the drop folder. All refusals of a file are logged, since no client hears them.
     package var file: String?
+    /// The content already contains this id from `reserveID`, so the message should get it.
+    package var reservedID: QueueID?
 
     package init(_ envelope: Envelope, content: ByteBuffer) {
         self.envelope = envelope
@@ -49,6 +51,14 @@ package struct AdmissionOutcome: Equatable, Sendable {
 }
 
 extension AdmissionService {
+    /// See `MessageIntake.reserve`.
+    package func reserveID() async -> QueueID? {
+        let loop = self.loops.next()
+        return await withCheckedContinuation { continuation in
+            loop.execute { self.intake.reserve(on: loop) { continuation.resume(returning: $0) } }
+        }
+    }
+
     /// Returns once the message is durably accepted, or refused.
     package func admit(_ message: WholeMessage, of principal: Principal) async -> AdmissionOutcome {
         let loop = self.loops.next()

@@ -200,7 +200,9 @@ final class FakeNode: AdminNode, StatusServing, MessageServing, QueueServing, Si
         return keys[id]
     }
 
-    func inject(_ batch: [Injection], of principal: Principal) async throws -> [InjectionResult] {
+    func inject(_ batch: [Injection], of principal: Principal, expandingFor call: Call?)
+        async throws -> [InjectionResult]
+    {
         try batch.map { try self.inject($0, of: principal) }
     }
 

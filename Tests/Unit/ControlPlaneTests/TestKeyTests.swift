@@ -11,7 +11,7 @@ extension AdminServerTests {
         "showStats", "listWebhooks", "showWebhook", "testWebhook", "listWebhookAttempts",
         "listQueue", "showMessage", "summarizeQueue", "showOwnAccount", "listSuppressions",
         "listDomains", "showDomain", "showDNSPlan", "verifyDomain", "showCaller", "listKeys",
-        "sesQuery",
+        "sesQuery", "sesSendBulkEmail",
         "sesSendEmail", "sesGetAccount", "sesListSuppressedDestinations",
         "sesGetSuppressedDestination", "sesListEmailIdentities", "sesGetEmailIdentity",
         "getMessage",

@@ -8,6 +8,7 @@ package struct InjectionRequest: Document {
     package var to: Addresses?
     package var cc: Addresses?
     package var bcc: Addresses?
+    package var each: [RecipientValues]?
     package var replyTo: Addresses?
     package var returnPath: String?
     package var message: String?
@@ -35,6 +36,10 @@ package struct InjectionRequest: Document {
             "to", &self.to, "The recipients; with parts, they all appear in the `To` field.")
         visitor.visitIfPresent("cc", &self.cc, "Further recipients, for the `Cc` field.")
         visitor.visitIfPresent("bcc", &self.bcc, "Further recipients, whom no field names.")
+        visitor.visitIfPresent(
+            "each", &self.each,
+            "Up to 1,000 recipients, who each get a separate message with their own values. "
+                + "Excludes `to`, `cc`, `bcc` and `message`.")
         visitor.visitIfPresent("reply_to", &self.replyTo, "For the `Reply-To` field.")
         visitor.visitIfPresent(
             "return_path", &self.returnPath, "The address for bounces, instead of `from`.")
@@ -60,6 +65,33 @@ package struct InjectionRequest: Document {
             "send_at", &self.sendAt, "RFC 3339, with a zone. A time in the past means now.")
         visitor.visitIfPresent(
             "expires_in", &self.expiresIn, "Ends the attempts early: `1s` to `30d`, such as `15m`.")
+    }
+
+    /// An empty `each` counts as absent, like other empty members.
+    package var hasEntries: Bool { self.each?.isEmpty == false }
+
+    /// This is described as an object of strings, although numbers are accepted too.
+    package struct Values: JSONValue, Equatable, Sendable {
+        package let all: [JSON.Member]
+
+        package init(json: JSON, from source: DocumentSource) throws(DocumentFault) {
+            self.all = try Members(json: json, from: source).all
+        }
+
+        package var json: JSON { .object(self.all) }
+        package static var schema: Schema { Schema(.texts) }
+    }
+
+    package struct RecipientValues: Document {
+        package var to = ""
+        package var values: Values?
+
+        package init() {}
+
+        package mutating func visitMembers(_ visitor: inout MemberVisitor) {
+            visitor.visitRequired("to", &self.to, "One address, with or without a name.")
+            visitor.visitIfPresent("values", &self.values, "The text for each `{{NAME}}`.")
+        }
     }
 
     /// An object whose names the client chooses.
@@ -196,7 +228,7 @@ extension Array where Element: Document {
 
 /// `posthouse.accepted/1`.
 package struct AcceptedDocument: Document {
-    /// One for each recipient, all with the same id.
+    /// One for each recipient, all with the same id unless the request has `each`.
     package var messages: [Entry] = []
 
     package init() {}
@@ -222,13 +254,26 @@ package struct AcceptedDocument: Document {
         package var id = ""
         package var to = ""
         package var status = "accepted"
+        package var error: String?
+        package var reason: String?
 
         package init() {}
 
+        package init(to: String, refusal: APIError) {
+            self.to = to
+            self.status = "refused"
+            self.error = refusal.code.name
+            self.reason = refusal.reason
+        }
+
         package mutating func visitMembers(_ visitor: inout MemberVisitor) {
-            visitor.visit("id", &self.id)
+            visitor.visit("id", &self.id, "The queue id. It is empty for a refused recipient.")
             visitor.visit("to", &self.to)
-            visitor.visit("status", &self.status, "`accepted`, or `suppressed` if it is skipped.")
+            visitor.visit(
+                "status", &self.status,
+                "`accepted`, or `suppressed` if it is skipped. With `each`, also `refused`.")
+            visitor.visitIfPresent("error", &self.error, "The [error code](#errors) of a refusal.")
+            visitor.visitIfPresent("reason", &self.reason)
         }
     }
 }

@@ -22,7 +22,7 @@ extension API {
         isForAccounts: true, testKeys: .allowed,
         summary: "Queues one message for all its recipients, or nothing.",
         query: EnvelopeQuery.self, headers: Self.messageHeaders, request: MessageUpload.self,
-        answer: AcceptedDocument.self, statuses: [202], errors: Self.messageErrors,
+        answer: AcceptedDocument.self, statuses: [202, 207], errors: Self.messageErrors,
         details: """
             [Send over HTTP](../Guides/Sending.md#send-over-http) has examples. A request has \
             one of three forms:
@@ -60,6 +60,10 @@ extension API {
                 {"schema":"posthouse.accepted/1","messages":[{"id":"3-1F","to":"jo@example.org",\
             "status":"accepted"}]}
 
+            With [`each`](../Guides/Sending.md#values-for-each-recipient), every recipient gets a \
+            separate message with its own `id`. The status 207 then means that some recipients \
+            are refused, and that the others are queued.
+
             More than `relay.max_recipients` recipients or `relay.max_received` `Received` fields \
             get 400. A body above its limit gets 413 by its `Content-Length`, before it is read. \
             A client that sends `Expect: 100-continue` gets `100 Continue` at once, or the \
@@ -79,6 +83,8 @@ extension API {
         details: """
             Each message is a JSON request of [`/v1/messages`](#post-v1messages). The body may \
             also be the bare list. All messages together may have `relay.max_message` bytes.
+
+            Every entry of a message's `each` counts as one message, and has its own result.
 
             202 says that all are queued. 207 says that some are refused; the others are queued. \
             If all are refused for now, the request gets 429 or 503, as its first message would.

@@ -111,6 +111,15 @@ extension Call {
         try self.count(bytes, of: bytes, copies: BodyForm.raw.rawValue, isLast: true)
     }
 
+    package var isConnected: Bool { self.port.clients.isOpen(self.context.channel) }
+
+    /// Different names for the request's account and for its platform, if it has one. All
+    /// operators have the same name.
+    package var sharingOwners: [String] {
+        let account = "account \(self.account ?? "")"
+        return self.platformOfShare.map { [account, "platform \($0)"] } ?? [account]
+    }
+
     var uploadConnection: UploadMemory.Connection {
         .init(id: ObjectIdentifier(self.context.channel), clients: self.port.clients)
     }

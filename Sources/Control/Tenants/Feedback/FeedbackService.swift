@@ -37,6 +37,8 @@ package final class FeedbackService: Sendable {
 
     /// - Returns: false if the account is gone. Its name may be another's by now.
     package func unsubscribe(_ reader: Addressee, isDev: Bool = false) async throws -> Bool {
+        // The link in a test key's mail has no address.
+        guard !reader.address.isEmpty else { return true }
         let copy = SentCopy(reader, reference: 0)
         let standing: @Sendable (borrowing MailQueue, QueueTime) -> (Bool, Bool) = { queue, _ in
             (queue.isOwn(copy), queue.hasOptedOut(copy))

@@ -69,6 +69,8 @@ package final class ReportTokens: Sendable {
 
     package var settings: Settings.Feedback { self.state.withLock { $0.settings.feedback } }
 
+    var linkStart: String? { self.state.withLock { $0.settings.linkStart } }
+
     /// Nil until the cluster has its secret.
     package var key: FeedbackKey? { self.state.withLock { $0.key } }
 

@@ -10,6 +10,7 @@ import API
 import Admission
 package import Cluster
 import Directories
+package import HTTPServer
 package import MailPolicy
 import MailQueue
 import Primitives
@@ -18,8 +19,10 @@ import Tables
 
 extension MessageService {
     /// Returns once each message is durably accepted, or refused.
+    ///
+    /// - Parameter call: the request, which is needed if a message has to be composed.
     package func inject(
-        _ batch: [Injection], of principal: Principal
+        _ batch: [Injection], of principal: Principal, expandingFor call: Call? = nil
     ) async throws(NodeError) -> [InjectionResult] {
         let account = principal.keyAccount.flatMap { self.accounts.row($0) }?.id ?? .noAccount
         // A batch may take long, and each of its messages looks the account up by its name.
@@ -43,7 +46,7 @@ extension MessageService {
         if !ordered.isEmpty {
             var batch = batch
             for index in ordered { batch[index].hashesOrder = true }
-            return try await self.inject(batch, of: principal)
+            return try await self.inject(batch, of: principal, expandingFor: call)
         }
         var results = [InjectionResult?](repeating: nil, count: batch.count)
         if batch.contains(where: { $0.level > FeatureLevel.released }) {
@@ -53,8 +56,7 @@ extension MessageService {
                 results[index] = .notFinalized(level: batch[index].level)
             }
         }
-        let open = batch.indices.filter { results[$0] == nil }
-        guard !open.isEmpty else { return results.compactMap(\.self) }
+        guard results.contains(where: { $0 == nil }) else { return results.compactMap(\.self) }
         do {
             // See MessageService.
             if !state.hasQuorum, self.obstacle == nil { try await self.node.awaitQuorum() }
@@ -66,6 +68,17 @@ extension MessageService {
             guard known.count == batch.count else { throw error }
             return known
         }
+        guard let call else { return try await self.admit(batch, keys, results, of: principal) }
+        return try await TemplateExpansion(self, call, principal).run(batch, keys, results)
+    }
+
+    /// Admits the messages that have no result yet.
+    func admit(
+        _ batch: [Injection], _ keys: [IdempotencyKey?], _ known: consuming [InjectionResult?],
+        of principal: Principal
+    ) async throws(NodeError) -> [InjectionResult] {
+        var results = consume known
+        let open = batch.indices.filter { results[$0] == nil }
         let messages = open.map { batch[$0].message(with: keys[$0]) }
         let outcomes = await self.admission.admit(messages, of: principal)
         var doubtful = [IdempotencyKey?](repeating: nil, count: batch.count)
@@ -109,7 +122,7 @@ extension MessageService {
         }
     }
 
-    private func lookUp(_ keys: [IdempotencyKey?]) async throws(NodeError) -> [InjectionResult?] {
+    func lookUp(_ keys: [IdempotencyKey?]) async throws(NodeError) -> [InjectionResult?] {
         guard keys.contains(where: { $0 != nil }) else { return keys.map { _ in nil } }
         let answers = await self.node.peek { queue, now in
             keys.map { $0.map { queue.answer(to: $0, at: now) } }

@@ -1,5 +1,6 @@
 // Injection.swift - a message over HTTP, with what its request says about it.
 
+package import API
 package import Admission
 package import MailPolicy
 import MailQueue
@@ -34,6 +35,10 @@ package struct Injection: Equatable, Sendable {
     package var skipsSuppressed = false
     /// The facts of the message that this one sends again.
     var original: Facts<MessageFact>?
+    /// The content is empty until this entry composes it.
+    var entry: TemplateEntry?
+    /// See `WholeMessage.reservedID`.
+    var reservedID: QueueID?
 
     package var key: String?
     /// The account whose key it is; nil for an operator's.
@@ -59,6 +64,8 @@ package struct Injection: Equatable, Sendable {
         self.init(sender: sender, recipients: recipients, content: content)
         self.hasStatedReturnPath = draft.returnPath != nil
     }
+
+    var expectedBytes: Int { self.entry?.bytes ?? self.content.readableBytes }
 
     private var hasOptions: Bool {
         self.hasStatedReturnPath || !self.tags.isEmpty || self.list != nil || self.sendAt != nil
@@ -91,6 +98,7 @@ package struct Injection: Equatable, Sendable {
         if let original { envelope.facts.copy(MessageFact.inResends, from: original) }
         var message = WholeMessage(envelope, content: self.content)
         message.skipsSuppressed = self.skipsSuppressed
+        message.reservedID = self.reservedID
         return message
     }
 
@@ -116,7 +124,7 @@ package struct Injection: Equatable, Sendable {
     }
 
     /// Without options it is what earlier releases compute, so a key outlasts an upgrade.
-    private var hash: UInt64 {
+    var hash: UInt64 {
         var envelope = ByteWriter()
         if self.hasOptions {
             envelope.varint(0)  // no message has 0 recipients
@@ -143,6 +151,8 @@ package enum InjectionResult: Equatable, Sendable {
     case accepted(QueueID, skipped: [Int] = [])
     /// An earlier request with this key has queued the message.
     case repeated(QueueID, skipped: [Int] = [])
+    /// The message of a template was refused before it reached admission.
+    case failed(APIError)
     case keyReused
     /// The batch lacks the message that its key has queued at this index.
     case batchChanged(index: Int)

@@ -72,7 +72,9 @@ extension Injection {
                 throw error.apiError
             }
         }
-        guard request.to != nil || !self.recipients.isEmpty else { throw .invalid("to is missing") }
+        guard request.to != nil || !self.recipients.isEmpty || request.hasEntries else {
+            throw .invalid("to is missing")
+        }
         if let meta = request.meta { try self.set(meta: meta.json) }
         try self.set(
             tags: (request.tags?.all ?? []).map { ($0.name, $0.value?.text ?? "") },
@@ -159,7 +161,7 @@ extension Injection {
 }
 
 extension MessageDraft {
-    fileprivate init(_ request: InjectionRequest) throws(APIError) {
+    init(_ request: InjectionRequest) throws(APIError) {
         func stated(_ text: String?) -> String? { text?.isEmpty == false ? text : nil }
         self.init()
         (self.from, self.returnPath) = (request.from ?? "", stated(request.returnPath))

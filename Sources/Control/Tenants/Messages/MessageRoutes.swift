@@ -20,7 +20,8 @@ import SMTP
 
 /// What these routes need of `MessageService`. They take `any`, so that tests need no node.
 package protocol MessageServing: AnyObject, Sendable {
-    func inject(_ batch: [Injection], of principal: Principal) async throws -> [InjectionResult]
+    func inject(_ batch: [Injection], of principal: Principal, expandingFor call: Call?)
+        async throws -> [InjectionResult]
 }
 
 extension RouteList<any MessageServing> {
@@ -45,11 +46,12 @@ extension MessageServing {
         }
         var mail: Injection
         if type == "application/json" {
-            mail = try Injection(
-                InjectionRequest(request: await call.messageJSON()), limit: call.rules.messageBytes)
+            let request = try InjectionRequest(request: await call.messageJSON())
             guard query == EnvelopeQuery() else {
                 throw APIError.invalid("a JSON request takes no query")
             }
+            if request.hasEntries { return try await self.injectEntries(call, request) }
+            mail = try Injection(request, limit: call.rules.messageBytes)
         } else {
             mail = try Injection(
                 query: query, content: await call.body(limit: call.rules.messageBytes, as: .raw))
@@ -92,7 +94,9 @@ extension MessageServing {
         }
         // Reading a large message takes time.
         try call.checkKey()
-        let results = try await self.inject(batch, of: await call.principal)
+        let expands = batch.contains { $0.entry != nil }
+        let results = try await self.inject(
+            batch, of: await call.principal, expandingFor: expands ? call : nil)
         return zip(results, batch).map { result, mail in
             Result { () throws(APIError) in try Receipt(result, of: mail) }
         }
@@ -128,7 +132,7 @@ extension Call {
     }
 
     /// Adds what the request's header says.
-    fileprivate func complete(_ mail: inout Injection) throws(APIError) {
+    func complete(_ mail: inout Injection) throws(APIError) {
         if let text = self.headers[named: "Posthouse-Meta"] {
             guard mail.meta == nil else { throw .invalid("meta appears twice") }
             try mail.set(meta: try Injection.json(ByteBuffer(string: text), "Posthouse-Meta"))
@@ -150,6 +154,7 @@ struct Receipt: Sendable {
             (self.id, self.skipped, self.isReplayed) = (id, skipped, false)
         case .repeated(let id, let skipped):
             (self.id, self.skipped, self.isReplayed) = (id, skipped, true)
+        case .failed(let error): throw error
         case .keyReused:
             throw APIError(.keyReused, "this Idempotency-Key has queued another message")
         case .batchChanged(let index):

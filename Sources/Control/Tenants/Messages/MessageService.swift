@@ -18,17 +18,22 @@ package final class MessageService: MessageServing {
     let accounts: ManagedAccounts
     let keys: APIKeyDirectory
     let history: HistoryService
+    let tokens: ReportTokens
+    /// See `TemplateExpansion`.
+    let turns = KeyedLock()
     let idempotencyKeysMax: Int
 
     package init(
         _ node: NodeAccess, _ settings: Settings, admission: AdmissionService,
-        accounts: ManagedAccounts, keys: APIKeyDirectory, history: HistoryService
+        accounts: ManagedAccounts, keys: APIKeyDirectory, history: HistoryService,
+        tokens: ReportTokens
     ) {
         self.node = node
         self.admission = admission
         self.accounts = accounts
         self.keys = keys
         self.history = history
+        self.tokens = tokens
         self.idempotencyKeysMax = settings.admin.maxIdempotencyKeys
     }
 

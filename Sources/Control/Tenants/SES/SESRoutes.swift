@@ -32,6 +32,10 @@ extension RouteList<SESService> {
                     try SESMessage(v2: &members, limit: call.rules.messageBytes)
                 })
         }
+        self.add(v2: .post, "outbound-bulk-emails", "SendBulkEmail", .send, testKeys: .allowed) {
+            service, call in
+            try await service.sendBulk(call)
+        }
         self.add(v2: .get, "account", "GetAccount", .send, testKeys: .allowed) { service, call in
             try await service.showAccount(call)
         }

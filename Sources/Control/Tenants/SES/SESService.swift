@@ -56,15 +56,7 @@ package final class SESService: Sendable {
         (mail.tags, mail.list) = (message.tags, message.list?.lowercased())
         mail.sesList = message.list
         if message.isRaw { try mail.normalizeLineEnds() }
-        // PHP's SDK uses the second name.
-        let id =
-            call.headers[named: "amz-sdk-invocation-id"]
-            ?? call.headers[named: "aws-sdk-invocation-id"]
-        if let id, !id.isEmpty {
-            mail.key =
-                "\(id) \(call.caller.keyID) \(call.signedBodyHash) \(call.request.uri.string)"
-            mail.keyLifetime = IdempotencyKey.invocationLifetime
-        }
+        call.addInvocationKey(to: &mail)
         do {
             return ["MessageId": .text(try await self.submit(call, mail))]
         } catch let error as APIError where error.code == .senderNotAllowed {
@@ -103,5 +95,17 @@ package final class SESService: Sendable {
         // The key already covers the request, so this value only records the form of the id.
         mail.requestHash = cluster == nil ? 0 : 1
         return try await self.messages.submit(call, mail).id.outwardText(in: cluster)
+    }
+}
+
+extension Call {
+    func addInvocationKey(to mail: inout Injection) {
+        // PHP's SDK uses the second name.
+        let id =
+            self.headers[named: "amz-sdk-invocation-id"]
+            ?? self.headers[named: "aws-sdk-invocation-id"]
+        guard let id, !id.isEmpty else { return }
+        mail.key = "\(id) \(self.caller.keyID) \(self.signedBodyHash) \(self.request.uri.string)"
+        mail.keyLifetime = IdempotencyKey.invocationLifetime
     }
 }

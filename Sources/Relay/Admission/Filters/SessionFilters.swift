@@ -157,7 +157,7 @@ extension AdmissionSession {
         _ trace: ClientTrace
     ) {
         guard !message.header.isTooLarge else { return self.refuse(.headerTooLarge) }
-        self.service.intake.reserve(on: self.loop) { queueID in
+        self.reserveID { queueID in
             guard self.filtered === message else {
                 if let queueID { self.service.intake.release(queueID) }
                 return
@@ -182,6 +182,13 @@ extension AdmissionSession {
                 }
             }
         }
+    }
+
+    private func reserveID(_ answer: @escaping (QueueID?) -> Void) {
+        guard let reserved = self.reservedID.take() else {
+            return self.service.intake.reserve(on: self.loop, answer: answer)
+        }
+        self.loop.assumeIsolated().execute { answer(reserved) }
     }
 
     private func pass(

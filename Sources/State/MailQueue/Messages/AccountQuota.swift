@@ -59,6 +59,24 @@ package enum AccountQuota {
         return AccountLoad(
             messages: account.messagesMax ?? usual.messages, bytes: account.bytesMax ?? usual.bytes)
     }
+
+    /// When a group of messages fits into a quota.
+    package enum Fit: Sendable { case now, later, never }
+
+    /// Whether one more message fits, if its stream has `own` and its account has `used`.
+    fileprivate static func admits(
+        _ stream: MailStream?, own: AccountLoad, used: @autoclosure () -> AccountLoad,
+        quota: AccountLoad, limit: AccountLoad
+    ) -> Bool {
+        let kept = quota.part(Self.transactionalParts)
+        return switch stream {
+        // Bulk can be beyond its limit: by its last message's bytes, or by a lowered quota.
+        case .transactional: own.isBelow(kept) || used().isBelow(quota)
+        case .bulk: (own.messages == 0 || own.isBelow(quota - kept)) && used().isBelow(quota)
+        case .test: own.isBelow(quota) && own.isBelow(limit.part(Self.usualParts))
+        case nil: own.isBelow(quota)
+        }
+    }
 }
 
 extension MailQueue {
@@ -98,23 +116,41 @@ extension MailQueue {
         guard let account = self.managedAccount(facts.account) else { return .accountGone }
         let limit = AccountLoad(queueLimitIn: facts)
         let quota = AccountQuota.of(account, inQueueOf: limit)
-        let kept = quota.part(AccountQuota.transactionalParts)
         let own = self.load(inStreamOf: facts)
-        let fits =
-            switch self.level >= FeatureLevel.streams ? facts.queuedStream : nil {
-            // Bulk can be beyond its limit: by its last message's bytes, or by a lowered quota.
-            case .transactional:
-                own.isBelow(kept) || self.usedQuota(ofAccount: account.name).isBelow(quota)
-            case .bulk:
-                (own.messages == 0 || own.isBelow(quota - kept))
-                    && self.usedQuota(ofAccount: account.name).isBelow(quota)
-            case .test: own.isBelow(quota) && own.isBelow(limit.part(AccountQuota.usualParts))
-            case nil: own.isBelow(quota)
-            }
+        let fits = AccountQuota.admits(
+            self.level >= FeatureLevel.streams ? facts.queuedStream : nil, own: own,
+            used: self.usedQuota(ofAccount: account.name), quota: quota, limit: limit)
         guard fits else { return .accountQuota }
         // From this level on, nodes divide the whole queue by `MailShares`.
         if self.level >= FeatureLevel.owners { return nil }
         return self.hasSharedRoom(for: own, inQueueOf: limit) ? nil : .accountQuota
+    }
+
+    /// Predicts whether one account's quota takes all of these messages if none is delivered.
+    package func quotaFit(
+        of messages: [(facts: Facts<MessageFact>, bytes: Int)]
+    ) -> AccountQuota.Fit {
+        var fit = AccountQuota.Fit.now
+        var streams: [MailStream?: AccountLoad] = [:]
+        var all = AccountLoad()
+        for (facts, bytes) in messages where facts.has(.managedAccount) {
+            guard let account = self.managedAccount(facts.account) else { continue }
+            let limit = AccountLoad(queueLimitIn: facts)
+            let quota = AccountQuota.of(account, inQueueOf: limit)
+            let stream = self.level >= FeatureLevel.streams ? facts.queuedStream : nil
+            let added = streams[stream] ?? AccountLoad()
+            guard AccountQuota.admits(stream, own: added, used: all, quota: quota, limit: limit)
+            else { return .never }
+            let own = added + self.load(inStreamOf: facts)
+            let used = all + self.usedQuota(ofAccount: account.name)
+            if !AccountQuota.admits(stream, own: own, used: used, quota: quota, limit: limit) {
+                fit = .later
+            }
+            let load = AccountLoad(messages: 1, bytes: UInt64(bytes))
+            streams[stream] = added + load
+            all = all + load
+        }
+        return fit
     }
 
     /// If an account's own domain takes no mail, its reports would pile up without this limit.

@@ -40,6 +40,10 @@ def requests(account: str) -> list[tuple[str, str, str, str]]:
     suppressed = {"EmailAddress": address, "Reason": "COMPLAINT"}
     second: list[tuple[str, str, str, object]] = [
         ("SendEmail", "POST", "outbound-emails", mail | {"FromEmailAddress": f"app@{domain}"}),
+        ("SendBulkEmail", "POST", "outbound-bulk-emails", {
+            "FromEmailAddress": f"app@{domain}",
+            "DefaultContent": {"Template": {"TemplateContent": {"Text": "Hi."}}},
+            "BulkEmailEntries": [{"Destination": mail["Destination"]}]}),
         ("GetAccount", "GET", "account", None),
         ("ListSuppressedDestinations", "GET", entries, None),
         ("ListSuppressedDestinations", "GET", f"{entries}?TenantName={account}", None),

@@ -1,0 +1,161 @@
+// MessageTemplate.swift - the content that all entries of one `each` or `SendBulkEmail` share.
+//
+// A template lives only as long as its request. It counts its placeholders once, so that an entry's
+// size and its missing values are known without composing the entry's message.
+//
+// See       TemplateEntry; TemplateExpansion, which explains the mechanism.
+
+import API
+import NIOCore
+import Primitives
+import SMTP
+
+final class MessageTemplate: Sendable {
+    enum Limit {
+        /// The number of different names in one template.
+        static let names = 200
+    }
+
+    /// The node supplies this value unless the request does.
+    static let linkName = "unsubscribe_url"
+
+    /// How often one name appears in each kind of text.
+    struct Uses: Sendable {
+        var inText = 0
+        var inHTML = 0
+        var inHeader = 0
+        var elsewhere = 0
+    }
+
+    let draft: MessageDraft
+    /// This has the options of every message, but neither recipients nor content.
+    let options: Injection
+    /// The size of a message before any value is added.
+    let bytes: Int
+    /// The size limit of one message.
+    let limit: Int
+    let hash: UInt64
+    /// The names are in the order of their first use.
+    let names: [String]
+    let uses: [String: Uses]
+
+    /// - Parameter mail: has been composed from `draft`, with the placeholders still in it.
+    init(_ draft: MessageDraft, composed mail: Injection, limit: Int) throws(APIError) {
+        guard mail.recipients.isEmpty else {
+            throw .invalid("each excludes to, cc, bcc and a Bcc field")
+        }
+        // These fields have a syntax of their own, in which a value would not remain text.
+        for (name, value) in draft.headers
+        where ["posthouse-", "x-ses-"].contains(where: { name.lowercased().hasPrefix($0) }) {
+            guard value.firstRange(of: "{{") == nil else {
+                throw .invalid("the header field \(name) cannot contain a placeholder")
+            }
+        }
+        var names: [String] = []
+        var uses: [String: Uses] = [:]
+        var textBytes = 0
+        var options = mail
+        options.content = ByteBuffer()
+        _ = try Self.mapTexts(draft, &options) { text, place throws(APIError) in
+            textBytes += text.utf8.count
+            try Placeholders.scan(text) { _, name in
+                guard let name, names.count <= Limit.names else { return }
+                if uses[name] == nil { names.append(name) }
+                switch place {
+                case .text: uses[name, default: Uses()].inText += 1
+                case .html: uses[name, default: Uses()].inHTML += 1
+                case .header: uses[name, default: Uses()].inHeader += 1
+                case .json, .other: uses[name, default: Uses()].elsewhere += 1
+                }
+            }
+            return text
+        }
+        guard names.count <= Limit.names else {
+            throw .invalid("the message has more than \(Limit.names) different placeholders")
+        }
+        self.draft = draft
+        self.options = options
+        // Text that composing leaves out, such as HTML of only blanks, costs time too.
+        self.bytes = max(mail.content.readableBytes, textBytes)
+        self.limit = limit
+        self.hash = mail.hash
+        self.names = names
+        self.uses = uses
+    }
+
+    /// Returns the values that the template uses. A null counts as a missing value.
+    func values(_ members: [JSON.Member]) throws(APIError) -> [String: PlaceholderValue] {
+        var values: [String: PlaceholderValue] = [:]
+        for member in members where self.uses[member.name] != nil {
+            switch member.value {
+            case .null: break
+            case .text(let text): values[member.name] = PlaceholderValue(text)
+            case .flag, .integer, .real, .number:
+                let text = String(decoding: member.value.bytes, as: UTF8.self)
+                values[member.name] = PlaceholderValue(text)
+            case .list, .object:
+                throw .invalid("the value for {{\(member.name)}} must be a string or a number")
+            }
+        }
+        return values
+    }
+
+    /// Passes every text that may contain placeholders through `change`.
+    static func mapTexts(
+        _ draft: MessageDraft, _ mail: inout Injection,
+        _ change: (String, Placeholders.Place) throws(APIError) -> String
+    ) throws(APIError) -> MessageDraft {
+        var result = draft
+        result.from = try change(draft.from, .other)
+        if let text = draft.returnPath { result.returnPath = try change(text, .other) }
+        if let text = draft.subject { result.subject = try change(text, .header) }
+        if let text = draft.text { result.text = try change(text, .text) }
+        if let text = draft.html { result.html = try change(text, .html) }
+        for (index, text) in draft.replyTo.enumerated() {
+            result.replyTo[index] = try change(text, .other)
+        }
+        for (index, field) in draft.headers.enumerated() {
+            result.headers[index].value = try change(field.value, .header)
+        }
+        for (index, file) in draft.attachments.enumerated() {
+            guard let name = file.filename else { continue }
+            result.attachments[index].filename = try change(name, .other)
+        }
+        if let text = mail.meta {
+            try mail.set(meta: Injection.json(ByteBuffer(string: change(text, .json)), "meta"))
+        }
+        var tags: [(name: String, value: String)] = []
+        for (name, value) in mail.tags.all { tags.append((name, try change(value, .other))) }
+        try mail.replace(tags: tags)
+        return result
+    }
+}
+
+extension Injection {
+    mutating func replace(tags: [(name: String, value: String)]) throws(APIError) {
+        guard !tags.elementsEqual(self.tags.all, by: { $0 == $1 }) else { return }
+        self.tags = MessageTags()
+        try self.set(tags: tags, list: nil, sendAt: nil, expiresIn: nil)
+    }
+
+    /// Returns one message without content for each entry of `each`.
+    ///
+    /// - Parameter request: the request from which `self` was made.
+    func entries(
+        of request: InjectionRequest, limit: Int
+    ) throws(APIError) -> [Result<Injection, APIError>] {
+        guard request.message?.isEmpty != false else {
+            throw .invalid("each excludes \"message\"; use subject, text and html")
+        }
+        let template = try MessageTemplate(MessageDraft(request), composed: self, limit: limit)
+        return (request.each ?? []).map { entry in
+            var own = MessageDraft()
+            own.to = [entry.to]
+            do throws(APIError) {
+                return .success(try TemplateEntry(template, own, entry.values?.all ?? []).injection)
+            } catch {
+                return .failure(error)
+            }
+        }
+    }
+}
