@@ -115,11 +115,15 @@ package final class ManagedAccounts: AccountDirectory {
 extension Account {
     fileprivate convenience init(_ row: ManagedAccount, _ domains: TableWatch<SigningDomain>) {
         self.init(managed: row.id, hasRate: row.rate != nil, options: row.options) {
-            [name = row.name] in
-            switch domains.rows.map(VerifiedDomains.init)?.standing(of: $0, for: name) {
-            case .verified: .verified
-            case .unverified(let domain): .unverified(domain)
-            case .unclaimed, nil: .unclaimed
+            [name = row.name, platform = row.platform, senders = row.senders] domain in
+            guard let known = domains.rows.map(VerifiedDomains.init) else { return .unclaimed }
+            let own = known.standing(of: domain, for: name)
+            if case .verified = own { return .verified }
+            switch (own, known.sharedStanding(of: domain, platform: platform, senders: senders)) {
+            case (_, .verified): return .shared(senders)
+            case (_, .unverified(let name)): return .sharedUnverified(name)
+            case (.unverified(let name), .unclaimed): return .unverified(name)
+            case (_, .unclaimed): return .unclaimed
             }
         }
     }

@@ -27,9 +27,10 @@ package final class FeedbackRules: Sendable {
     ///
     /// - Parameter author: the domain of From.
     package func returnDomain(of account: AccountID, author: String) -> String? {
+        let row = account.isManaged ? self.accounts[RowKey(account.name)] : nil
         let replaces =
             account.isManaged
-            ? self.accounts[RowKey(account.name)]?.replacesSender
+            ? row?.replacesSender
             : self.settings.accounts[account.name]?.replacesSender
         guard replaces ?? true else { return nil }
         let organization = PublicSuffixes.organization(of: author) ?? author
@@ -40,6 +41,12 @@ package final class FeedbackRules: Sendable {
             if self.domains[SigningDomain.key(String(name), account: owner)]?.returnRecord == .fits
             {
                 return FeedbackOptions.ownDomainPrefix + name
+            }
+            if let row, !row.senders.entries.isEmpty, row.senders.uses(String(name)) {
+                let key = SigningDomain.key(String(name), account: Platform.owner(row.platform))
+                if self.domains[key]?.returnRecord == .fits {
+                    return FeedbackOptions.ownDomainPrefix + name
+                }
             }
             name = name.drop { $0 != "." }.dropFirst()
         }

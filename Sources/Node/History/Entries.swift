@@ -155,18 +155,10 @@ struct RecordReader {
 
     var detailSpans: DetailSpans { DetailSpans(self.bytes, self.message) }
 
-    /// Where the name of the message's account lies.
-    func account() throws(CodecError) -> Range<Int> { self.detailSpans.account }
-
     /// The index in the envelope; see `EventDetails`.
     func recipient() throws(CodecError) -> Int {
         var reader = ByteReader(self.bytes, range: self.details)
         return try reader.count(atMost: Enqueue.recipientsMax)
-    }
-
-    func isOf(_ accounts: Set<String>) throws(CodecError) -> Bool {
-        let span = try self.account()
-        return !span.isEmpty && accounts.contains(self.text(span))
     }
 
     /// The event's bytes, with those of its message.

@@ -3,7 +3,7 @@
 // Order     filters are matched against what is shown, so no search can find what is hidden.
 // See       Docs/Internals/Access.md.
 
-import MailQueue
+package import MailQueue
 package import Primitives
 import SMTP
 
@@ -12,7 +12,8 @@ extension Event {
     package func shown(to account: AccountID) -> Event? {
         let (roles, index) = (self.message.roles, self.details.recipient)
         let original = self.original.isEmpty ? nil : self.original
-        guard account.isManaged, self.message.account == account,
+        guard account.isManaged || Platform.name(ofOwner: account.name) != nil,
+            self.message.account == account,
             let address = roles.address(at: index, queued: self.address, original: original)
         else { return nil }
         var shown = self
@@ -39,6 +40,11 @@ extension Event {
             shown.details.verdict = verdict
         }
         return shown
+    }
+
+    /// A platform sees each event as the event's account sees it.
+    package func shown(within scope: AccountScope) -> Event? {
+        scope.includes(self.message.account) ? self.shown(to: self.message.account) : nil
     }
 
     /// The event as a reader who wants those of `account` sees it; nil if it is another's.

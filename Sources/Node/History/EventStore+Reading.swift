@@ -79,7 +79,7 @@ extension EventStore {
             page.isAtEnd = page.next.index >= self.end
             let passed = IndexRange(after: max(position.index, self.floor), last: page.next.index)
             let names: Set<String>? = filter.account.map { [$0.name] } ?? filter.accounts
-            if let gap = self.thinning.gap(in: passed, of: names) { page.gaps.append(gap) }
+            if let gap = self.thinnedGap(in: passed, of: names) { page.gaps.append(gap) }
             return page
         }
     }
@@ -127,7 +127,7 @@ extension EventStore {
                 filter.kinds.isEmpty
                     || filter.kinds.contains(where: { $0.rawValue == records.kind }),
                 keys?.contains(where: records.has) != false,
-                try filter.accounts.map({ try records.isOf($0) }) != false,
+                filter.hasAccount(of: records),
                 let event = try records.event(of: self.cluster), filter.matches(event)
             else { continue }
             page.events.append(event)
@@ -145,14 +145,15 @@ extension EventStore {
     /// - Parameter since: messages without an event from this time on are left out.
     package func trace(
         _ texts: [String], since: WallTime?, limit: Int, account: AccountID? = nil,
-        isConfined: Bool = false, recipient: Int? = nil, local: LocalAddresses? = nil
+        recipient: Int? = nil, local: LocalAddresses? = nil,
+        scope: AccountScope? = nil
     ) throws(HistoryFault) -> Trace {
         let ids = texts.compactMap { QueueID(text: $0) }
         let keys = texts.flatMap { SearchAddress($0, local: local).keys }
         func search(_ ids: [QueueID]) -> Search {
             var search = Search(keys, ids: ids, since: since?.milliseconds ?? 1, limit: limit)
             search.account = account
-            search.isConfined = isConfined
+            search.scope = scope
             search.recipient = recipient
             return search
         }
@@ -161,7 +162,7 @@ extension EventStore {
         if trace.messages.isEmpty, !ids.isEmpty {
             trace = try self.trace(search([]))
         }
-        var names: Set<String>? = account.map { [$0.name] }
+        var names: Set<String>? = (account?.name ?? scope?.owner).map { [$0] }
         var start = since
         // A queue id names one message, which only its own account's later losses can affect.
         if ids.count == 1, trace.messages.count == 1, let event = trace.messages[0].first,

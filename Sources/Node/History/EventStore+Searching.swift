@@ -63,9 +63,19 @@ extension EventStore {
     /// The range in which these accounts have lost events early, if it reaches to `since`.
     func thinnedGaps(since: WallTime?, of accounts: Set<String>?) -> [Gap] {
         let all = IndexRange(after: self.floor, last: self.end)
-        guard let gap = self.thinning.gap(in: all, of: accounts) else { return [] }
+        guard let gap = self.thinnedGap(in: all, of: accounts) else { return [] }
         if let since, let until = gap.until, until < since { return [] }
         return [gap]
+    }
+
+    /// - Parameter owners: `platform:NAME` stands for all accounts of that platform.
+    func thinnedGap(in range: IndexRange, of owners: Set<String>?) -> Gap? {
+        var names = owners
+        for (name, loss) in self.thinning.losses where loss.index > range.after {
+            let owner = Platform.owner(self.platformOfAccount(name))
+            if owners?.contains(owner) == true { names?.insert(name) }
+        }
+        return self.thinning.gap(in: range, of: names)
     }
 
     private var clusters: [ClusterID] {

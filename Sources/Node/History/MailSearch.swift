@@ -108,6 +108,8 @@ package struct MailSearch: Sendable {
     func mayMatch(_ records: RecordReader) -> Bool {
         guard self.kinds >> UInt64(records.kind) & 1 == 1 else { return false }
         let texts = SearchedTexts(records, for: self.filter)
+        // This comes first, so that the time of a search cannot depend on foreign subjects.
+        guard self.filter.scope?.includes(texts.account) != false else { return false }
         guard self.prefilter.passes(records, texts) else { return false }
         return self.text?.matches(texts, whole: self.cursor.phase != .start) { records.has($0) }
             != false

@@ -84,6 +84,8 @@ package struct EventFilter: Hashable, Sendable {
     package var since: WallTime?
     /// Events of other accounts are not even decoded.
     package var accounts: Set<String>?
+    /// With a scope, `platform:NAME` in `accounts` stands for all accounts of that platform.
+    package var scope: AccountScope?
     package var webhook: WebhookFilter?
 
     package init() {}
@@ -110,6 +112,27 @@ package struct EventFilter: Hashable, Sendable {
         self.isConfined = isConfined
     }
 
+    /// Lets only the events match that the scope's holder may see.
+    package mutating func confine(to scope: AccountScope) {
+        switch scope.holder {
+        case .operators: break
+        case .account(let id): self.select(id, isConfined: true)
+        case .platform(let name):
+            self.select(nil, isConfined: true)
+            self.scope = scope
+            self.accounts = [Platform.owner(name)]
+        }
+    }
+
+    /// Tests `accounts` without decoding the event.
+    func hasAccount(of records: RecordReader) -> Bool {
+        guard let accounts else { return true }
+        let name = String(decoding: records.bytes[records.detailSpans.account], as: UTF8.self)
+        guard !name.isEmpty else { return false }
+        if accounts.contains(name) { return true }
+        return self.scope?.platformOwner(ofAccount: name).map { accounts.contains($0) } ?? false
+    }
+
     package mutating func select(subject words: String) {
         self.subjectWords = SearchWord.all(in: words)
     }
@@ -119,6 +142,7 @@ package struct EventFilter: Hashable, Sendable {
         var event = event
         event.message.subject = event.subject(for: self.subjects)
         event.message.authorName = event.authorName(for: self.subjects)
+        if self.isConfined, let scope { return event.shown(within: scope) }
         guard let account else { return event }
         return event.selected(for: account, isConfined: self.isConfined)
     }

@@ -11,7 +11,8 @@ struct Search {
     let since: Int64
     /// Only this account's events; see `Event.selected`.
     var account: AccountID?
-    var isConfined = false
+    /// This is set if an account or a platform asks.
+    var scope: AccountScope?
     /// Only the events of the recipient with this index.
     var recipient: Int?
     private let asked: Set<UInt64>
@@ -77,10 +78,14 @@ struct Search {
 
     /// Whether the event is the account's, and has what is asked for among the parts that it sees.
     private func isShown(_ records: RecordReader, of cluster: ClusterID) throws -> Bool {
-        guard let account else { return true }
         var records = records
+        if let scope {
+            let event = try records.event(of: cluster)?.shown(within: scope)
+            return self.asked.contains { event?.has($0) == true }
+        }
+        guard let account else { return true }
         let whole = try records.event(of: cluster)
-        guard let event = whole?.selected(for: account, isConfined: self.isConfined) else {
+        guard let event = whole?.selected(for: account, isConfined: false) else {
             return false
         }
         return self.asked.contains(where: event.has)

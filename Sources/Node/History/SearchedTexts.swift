@@ -77,11 +77,18 @@ struct SearchedTexts {
         self.details = records.detailSpans
         guard !self.details.subject.isEmpty || !self.details.authorName.isEmpty else { return }
         if !filter.subjects.includes(isTest: self.details.isTest)
-            || filter.isConfined && filter.account?.createdIndex != self.details.managedAccount
+            || filter.isConfined && filter.scope == nil
+                && filter.account?.createdIndex != self.details.managedAccount
         {
             self.details.subject = 0..<0
             self.details.authorName = 0..<0
         }
+    }
+
+    var account: AccountID {
+        AccountID(
+            name: String(decoding: self.bytes[self.details.account], as: UTF8.self),
+            createdIndex: self.details.managedAccount)
     }
 
     /// - Parameter event: as the reader sees it.

@@ -188,6 +188,8 @@ package enum FeatureLevel {
     package static let streams: UInt8 = 5
     /// Accounts have `AccountOptions`, and may belong to a platform.
     package static let accountOptions: UInt8 = 5
+    /// A platform can own webhooks and domains, and its accounts can have `AllowedSenders`.
+    package static let platformRows: UInt8 = 6
     /// A second node confirms a failure, and a node that fails alone is set aside.
     package static let outliers: UInt8 = 5
     /// The cluster keeps charges, and mail that only waits for one loses no attempt.

@@ -56,6 +56,7 @@ package struct AccountRequest: Document {
     package var keepContent: String?
     package var keepContentBytes: Int?
     package var usesDefaultHistory: Bool?
+    package var senders: [String]?
     package var platform: String?
 
     package init() {}
@@ -107,6 +108,10 @@ package struct AccountRequest: Document {
         visitor.visitIfPresent(
             "default_history", &self.usesDefaultHistory,
             "True returns those three to their defaults, unless the request states them.")
+        visitor.visitIfPresent(
+            "senders", &self.senders,
+            "The addresses at its platform's domains from which the account may send, such as "
+                + "`shop@example.com` or `*@shop.example.com`. The list replaces the previous one.")
         visitor.visitIfPresent(
             "platform", &self.platform, "The platform that it belongs to. Empty: none.")
     }
@@ -177,6 +182,7 @@ package struct AccountDocument: Document {
     package var keepContent: String?
     package var keepContentBytes: UInt64?
     package var platform: String?
+    package var senders: [String] = []
     package var hasFixedLimits = false
     package var pause: Pause?
     package var results = Results()
@@ -207,6 +213,7 @@ package struct AccountDocument: Document {
         visitor.visit("keep_content", &self.keepContent, "Null: as `history.keep_content`.")
         visitor.visit("keep_content_bytes", &self.keepContentBytes, "Null: no limit of its own.")
         visitor.visit("platform", &self.platform, "Null: it belongs to none.")
+        visitor.visit("senders", &self.senders, "Its addresses at its platform's domains.")
         visitor.visit(
             "fixed_limits", &self.hasFixedLimits,
             "An operator has set its limits, so its platform cannot change them.")

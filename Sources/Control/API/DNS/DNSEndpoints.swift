@@ -3,7 +3,7 @@
 extension API {
     package static let dnsPlan = HTTPEndpoint(
         .get, "/v1/dns", name: "showDNSPlan", topic: "Domains", permission: .readAccount,
-        isForAccounts: true, testKeys: .allowed,
+        isForAccounts: true, spansAccounts: true, testKeys: .allowed,
         summary: "Compares the DNS with what the mail needs: the records to keep, add or change.",
         query: DNSPlanQuery.self, answer: DNSPlanDocument.self,
         errors: [.noSuchDomain, .noSuchAccount, .tooManyDomainRequests] + .ofReading,

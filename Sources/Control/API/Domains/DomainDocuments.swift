@@ -19,7 +19,8 @@ package struct DomainOwnerQuery: Document {
     package mutating func visitMembers(_ visitor: inout MemberVisitor) {
         visitor.visitIfPresent(
             "account", &self.account,
-            "A managed account. If left out, the key's account, or the operator.")
+            "A managed account, or `platform:NAME`. If left out, the key's account or platform, "
+                + "or the operator.")
     }
 }
 

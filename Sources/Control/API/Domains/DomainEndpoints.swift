@@ -3,7 +3,7 @@
 extension API {
     package static let listDomains = HTTPEndpoint(
         .get, "/v1/domains", name: "listDomains", topic: "Domains", permission: .readAccount,
-        isForAccounts: true, testKeys: .allowed,
+        isForAccounts: true, spansAccounts: true, testKeys: .allowed,
         summary: "Lists the domains that have DKIM keys, in the cluster or in files.",
         query: DomainQuery.self, answer: DomainsDocument.self,
         errors: [.noSuchAccount] + .ofReading,
@@ -11,7 +11,7 @@ extension API {
 
     package static let addDomain = HTTPEndpoint(
         .post, "/v1/domains", name: "addDomain", topic: "Domains", permission: .operateAccount,
-        isForAccounts: true, testKeys: .noDomainChanges,
+        isForAccounts: true, spansAccounts: true, testKeys: .noDomainChanges,
         summary: "Gives a domain a DKIM key, and returns the records to publish.",
         query: DomainOwnerQuery.self, request: AddDomainRequest.self, answer: DomainDocument.self,
         errors: [.fromFile, .noSuchAccount, .tooManyDomains, .tooManyDomainRequests] + .ofChanging,
@@ -20,7 +20,7 @@ extension API {
 
     package static let showDomain = HTTPEndpoint(
         .get, "/v1/domains/{domain}", name: "showDomain", topic: "Domains",
-        permission: .readAccount, isForAccounts: true, testKeys: .allowed,
+        permission: .readAccount, isForAccounts: true, spansAccounts: true, testKeys: .allowed,
         summary: "Shows a domain, and what the DNS has now.",
         parameters: DomainPath.self, query: DomainOwnerQuery.self, answer: DomainDocument.self,
         errors: [.noSuchDomain, .noSuchAccount] + .ofReading,
@@ -29,7 +29,7 @@ extension API {
 
     package static let verifyDomain = HTTPEndpoint(
         .post, "/v1/domains/{domain}/verify", name: "verifyDomain", topic: "Domains",
-        permission: .operateAccount, isForAccounts: true, testKeys: .allowed,
+        permission: .operateAccount, isForAccounts: true, spansAccounts: true, testKeys: .allowed,
         summary: "Looks up a domain's records now.",
         parameters: DomainPath.self, query: DomainOwnerQuery.self, answer: DomainDocument.self,
         errors: [.noSuchDomain, .noSuchAccount, .tooManyDomainRequests] + .ofReading,
@@ -37,7 +37,8 @@ extension API {
 
     package static let rotateDomain = HTTPEndpoint(
         .post, "/v1/domains/{domain}/rotate", name: "rotateDomain", topic: "Domains",
-        permission: .operateAccount, isForAccounts: true, testKeys: .noDomainChanges,
+        permission: .operateAccount, isForAccounts: true, spansAccounts: true,
+        testKeys: .noDomainChanges,
         summary: "Makes a new key, which signs once its record is seen.",
         parameters: DomainPath.self, query: DomainOwnerQuery.self, request: DomainKeyRequest.self,
         answer: DomainDocument.self,
@@ -46,7 +47,8 @@ extension API {
 
     package static let removeDomain = HTTPEndpoint(
         .delete, "/v1/domains/{domain}", name: "removeDomain", topic: "Domains",
-        permission: .operateAccount, isForAccounts: true, testKeys: .noDomainChanges,
+        permission: .operateAccount, isForAccounts: true, spansAccounts: true,
+        testKeys: .noDomainChanges,
         summary: "Deletes a domain's keys.",
         parameters: DomainPath.self, query: DomainOwnerQuery.self, answer: DomainDocument.self,
         errors: [.noSuchDomain, .fromFile, .noSuchAccount] + .ofChanging,

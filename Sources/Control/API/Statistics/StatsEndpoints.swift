@@ -5,7 +5,8 @@ import Primitives
 extension API {
     package static let showStats = HTTPEndpoint(
         .get, "/v1/stats", name: "showStats", topic: "Statistics", permission: .readAccount,
-        isForAccounts: true, testKeys: .allowed, summary: "Counts events, by sender, site or time.",
+        isForAccounts: true, spansAccounts: true, testKeys: .allowed,
+        summary: "Counts events, by sender, site or time.",
         query: StatsQuery.self, answer: StatsAnswer.self,
         errors: [.noSuchAccount, .conflict] + .ofReading,
         details: "[The guide](../Guides/Monitoring.md#statistics) explains the numbers. An "

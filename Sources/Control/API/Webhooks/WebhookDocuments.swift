@@ -76,7 +76,10 @@ package struct NewWebhookRequest: Document {
     package init() {}
 
     package mutating func visitMembers(_ visitor: inout MemberVisitor) {
-        visitor.visitIfPresent("account", &self.account, "Operators must give it.")
+        visitor.visitIfPresent(
+            "account", &self.account,
+            "Operators must give it. If a platform leaves it out, the webhook gets the events "
+                + "of all the platform's accounts.")
         visitor.visitRequired("url", &self.url, "Where events are posted.")
         self.options.visitOptions(&visitor)
     }
@@ -148,7 +151,7 @@ package struct WebhookDocument: Document {
     package mutating func visitMembers(_ visitor: inout MemberVisitor) {
         visitor.visitSchema("posthouse.webhook/1")
         visitor.visit("id", &self.id)
-        visitor.visit("account", &self.account)
+        visitor.visit("account", &self.account, "`platform:NAME` for a platform's own webhook.")
         visitor.visit("url", &self.url)
         visitor.visit("description", &self.description)
         visitor.visit("events", &self.kinds)

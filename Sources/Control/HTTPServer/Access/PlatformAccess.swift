@@ -33,6 +33,11 @@ extension Call {
     /// The platform's name if the caller is a platform that has named none of its accounts.
     package var wholePlatform: String? { self.account.flatMap { Platform.name(ofOwner: $0) } }
 
+    /// Whether the caller is a platform, and this is one of its active accounts.
+    package func isPlatform(of account: String) -> Bool {
+        self.caller.platformAccess.flatMap { self.grant(of: account, $0) } != nil
+    }
+
     private static var noSuchAccount: APIError {
         APIError(.noSuchAccount, "this key has no account of that name")
     }

@@ -95,7 +95,12 @@ extension QueueServing {
     package func queuedMail(_ call: Call, _ id: QueueID) async throws -> QueuedMail {
         var view = try await self.view(id)
         if call.account != nil {
-            let filter = try call.confined(QueueFilter(id: id))
+            var filter = try call.confined(QueueFilter(id: id))
+            if call.wholePlatform != nil {
+                let account = view.account ?? ""
+                guard call.isPlatform(of: account) else { throw NodeError.noSuchMessage }
+                filter.confine(to: account, keyID: call.caller.keyID)
+            }
             let found = try await self.list(filter, limit: 1, from: QueueCursor())
             guard let own = found.messages.first else { throw NodeError.noSuchMessage }
             view = own

@@ -16,7 +16,10 @@ extension RouteList<AccountService> {
             return list
         }
         routes.add(API.createAccount) { service, call, input in
-            try await call.change("account created", input.body.limits.facts(of: input.body.name)) {
+            try await call.checkSenders(in: input.body.limits)
+            return try await call.change(
+                "account created", input.body.limits.facts(of: input.body.name)
+            ) {
                 try await service.createAccount(input.body, of: $0, audit: $1)
             }
         }
@@ -30,6 +33,7 @@ extension RouteList<AccountService> {
             if input.body.platform != nil, await !call.has(.administer) {
                 throw APIError(.forbidden, "platform: to assign an account needs the role admin")
             }
+            try await call.checkSenders(in: input.body)
             // Like `[history]`, these decide how much personal data the cluster holds.
             if input.body.changesWhatIsKept, !call.isConfined, await !call.has(.administer) {
                 throw APIError(.forbidden, "only the role admin decides what content is kept")
@@ -93,6 +97,12 @@ extension RouteList<AccountService> {
 }
 
 extension Call {
+    /// Like vouching for a domain, `senders` lets an account write in somebody else's name.
+    fileprivate func checkSenders(in request: AccountRequest) async throws(APIError) {
+        guard request.senders != nil, !self.isConfined, await !self.has(.administer) else { return }
+        throw APIError(.forbidden, "only the platform and the role admin can set senders")
+    }
+
     /// Neither an account nor a platform learns the names of operators.
     fileprivate func shown(_ account: AccountDocument) -> AccountDocument {
         var account = account

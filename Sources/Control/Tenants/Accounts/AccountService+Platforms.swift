@@ -20,7 +20,7 @@ extension AccountService {
     /// What a platform may state. A new option is the operator's until it is listed here.
     private static let platformMembers: Set = [
         "rate", "pool", "priority", "max_queued_messages", "max_queued_bytes", "default_quota",
-        "forward_bounces", "reports", "suppressed", "complaints", "subjects",
+        "forward_bounces", "reports", "suppressed", "complaints", "subjects", "senders",
     ]
     private static let batchAccounts = 250
 
@@ -97,6 +97,38 @@ extension AccountService {
         if let limit = account.firstLimit(differingFrom: fitted) { throw Self.excess(of: limit) }
     }
 
+    /// Replaces the account's addresses at its platform's domains, unless `texts` is nil.
+    func allow(_ texts: [String]?, for account: inout ManagedAccount) async throws {
+        guard let texts else { return }
+        guard texts.isEmpty || !account.platform.isEmpty else {
+            throw APIError.invalid("senders is only for an account that belongs to a platform")
+        }
+        let excess = APIError.invalid(
+            "senders takes at most \(AllowedSenders.entriesMax) entries, with "
+                + "\(AllowedSenders.bytesMax) bytes in total")
+        guard texts.count <= AllowedSenders.entriesMax else { throw excess }
+        let rows = try await self.node.read { $0.tables.rows(SigningDomain.self, at: $1) }
+        let owner = Platform.owner(account.platform)
+        var entries: [String] = []
+        for text in texts {
+            guard text.utf8.count <= AllowedSenders.bytesMax else { throw excess }
+            guard let entry = AllowedSenders.entry(text) else {
+                throw APIError.invalid(
+                    "senders takes NAME@DOMAIN, PREFIX*@DOMAIN or *@DOMAIN, not "
+                        + String(text.prefix(100)).debugDescription)
+            }
+            let domain = Recipient(address: entry).domain
+            guard VerifiedDomains(rows).standing(of: domain, for: owner) != .unclaimed else {
+                throw APIError.invalid(
+                    "senders: the platform has not added \(domain) or a parent domain; "
+                        + "run posthouse domain add DOMAIN --account \(owner)")
+            }
+            if !entries.contains(entry) { entries.append(entry) }
+        }
+        account.senders = AllowedSenders(entries)
+        guard account.senders.text.utf8.count <= AllowedSenders.bytesMax else { throw excess }
+    }
+
     private static func excess(of limit: String) -> APIError {
         APIError(.forbidden, "\(limit) is beyond the platform's limits; see GET /v1/platforms")
     }
@@ -107,6 +139,7 @@ extension AccountService {
     ) async throws {
         account.platform = name ?? old.platform
         let isMoved = account.platform != old.platform
+        if isMoved { account.senders = AllowedSenders() }
         let base = isMoved ? ManagedAccount(name: old.name, createdAt: old.createdAt) : old
         let isFixed =
             account.firstLimit(differingFrom: base) != nil || name == nil && old.hasFixedLimits
@@ -215,6 +248,31 @@ extension AccountService {
         }
         platform.pools = pools
         return platform
+    }
+}
+
+extension NodeAccess {
+    /// Returns the start of a batch that adds a webhook or a domain of an account or a platform.
+    /// The batch fails if the account is deleted meanwhile, so no later account inherits the row.
+    ///
+    /// - Returns: nil if no such owner exists.
+    func batch(forRowsOf owner: String) async throws(NodeError) -> TableBatch? {
+        var batch = TableBatch()
+        if Platform.name(ofOwner: owner) != nil {
+            let level = try await self.read { queue, _ in queue.level }
+            guard level >= FeatureLevel.platformRows else { throw .notFinalized }
+            return try await self.platform(owning: owner) == nil ? nil : batch
+        }
+        let found = try await self.tables.row(ManagedAccount.self, RowKey(owner))
+        guard let found, found.row.life == .active else { return nil }
+        batch.require(found)
+        return batch
+    }
+
+    /// Returns nil unless `owner` is the `platform:NAME` of an existing platform.
+    func platform(owning owner: String) async throws(NodeError) -> Platform? {
+        guard let name = Platform.name(ofOwner: owner) else { return nil }
+        return try await self.readLastKnown { $0.tables.rows(Platform.self, at: $1)[RowKey(name)] }
     }
 }
 

@@ -137,6 +137,7 @@ package final class AccountService: Sendable {
             account.isMadeByPlatform = true
         }
         try await self.apply(request.limits, to: &account, within: platform?.row)
+        try await self.allow(request.limits.senders, for: &account)
         guard !self.accounts.configuredNames.contains(name) else { throw self.absence(of: name) }
         var former = try await self.current(account: name)
         let level = try await self.level(forStoring: account)
@@ -185,6 +186,7 @@ package final class AccountService: Sendable {
     ) async throws -> AccountDocument {
         try await self.edit(name, of: platform, audit) { account, platform in
             try await self.apply(request, to: &account, within: platform)
+            try await self.allow(request.senders, for: &account)
         }
     }
 
@@ -310,6 +312,7 @@ extension AccountDocument {
         self.suppressesBadMailboxes = row.suppressesBadMailboxes
         (self.replacesSender, self.forwardsBounces) = (row.replacesSender, row.forwardsBounces)
         self.hasFixedLimits = row.hasFixedLimits
+        self.senders = row.senders.entries
         row.options.describe(in: &self)
         self.platform = row.platform.isEmpty ? nil : row.platform
         self.pause = row.pause.map {

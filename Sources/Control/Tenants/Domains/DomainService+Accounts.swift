@@ -1,4 +1,4 @@
-// DomainService+Accounts.swift - only a managed account has domains, and room.
+// DomainService+Accounts.swift - only a managed account or a platform has domains, and room.
 //
 // See       DKIM/DomainQuota.swift; Docs/Internals/Secrets.md#dkim.
 
@@ -11,6 +11,7 @@ import Tables
 extension DomainService {
     func checkAccount(_ account: String?) async throws {
         guard let account else { return }
+        if try await self.node.platform(owning: account) != nil { return }
         let row = try await self.node.readLastKnown { queue, now in
             queue.tables.rows(ManagedAccount.self, at: now)[RowKey(account)]
         }
@@ -20,12 +21,16 @@ extension DomainService {
     /// A batch that holds only while the account is as it is now. Otherwise: 1 A key is being made.
     /// 2 The account is deleted with its rows. 3 The row is stored. 4 A new account inherits it.
     func batch(for account: String?) async throws -> TableBatch {
-        var batch = TableBatch()
-        guard let account else { return batch }
-        let found = try await self.node.tables.row(ManagedAccount.self, RowKey(account))
-        guard let found, found.row.life == .active else { throw Self.noSuchAccount(account) }
-        batch.require(found)
+        guard let account else { return TableBatch() }
+        guard let batch = try await self.node.batch(forRowsOf: account) else {
+            throw Self.noSuchAccount(account)
+        }
         return batch
+    }
+
+    /// Returns the pools that a platform's accounts may use, or nil if the owner is an account.
+    package func pools(ofPlatform owner: String) async throws -> [String]? {
+        try await self.node.platform(owning: owner)?.pools
     }
 
     /// An account's requests at one node take turns, so only other nodes can add a row meanwhile.

@@ -7,13 +7,13 @@ package import MailQueue
 import Primitives
 
 extension HistoryService {
-    /// Nil if the account may not see the event.
-    package func document(of event: Event, for account: ManagedAccount) -> EventDocument? {
-        guard var shown = event.shown(to: account.id) else { return nil }
+    /// Nil if the account or the platform may not see the event.
+    package func document(of event: Event, for scope: AccountScope) -> EventDocument? {
+        guard var shown = event.shown(within: scope) else { return nil }
         let by = shown.details.by
         // `NAME (key ID)`.
         let id = by.split(separator: " ").last.map { String($0.dropLast()) } ?? ""
-        if self.keys[id]?.account != account.name {
+        if self.keys[id]?.account != event.message.account.name {
             if !by.isEmpty { shown.details.by = "operator" }
             if !by.isEmpty || event.kind == .held { shown.details.reason = "" }
         }

@@ -31,17 +31,16 @@ extension RouteList<HistoryService> {
 }
 
 extension HistoryService {
-    /// Whose events are wanted, and the account's row if the account itself asks.
+    /// The one account whose events are wanted, and the caller's scope unless an operator asks.
     func reader(_ call: Call, asking name: String?) throws -> (
-        account: AccountID?, own: ManagedAccount?
+        account: AccountID?, own: AccountScope?
     ) {
         guard let name = try call.account(named: name)?.lowercased() else { return (nil, nil) }
         try checkLength("account", name)
         guard call.isConfined else { return (self.accounts.id(named: name), nil) }
-        guard let row = self.accounts.row(name) else {
-            throw APIError(.unauthorized, "the key's account is deleted")
-        }
-        return (row.id, row)
+        let scope = try call.scope(in: self.accounts)
+        guard case .account(let id) = scope.holder else { return (nil, scope) }
+        return (id, scope)
     }
 
     func filter(_ request: FilterRequest, for call: Call) async throws(APIError) -> EventFilter {
@@ -62,7 +61,7 @@ extension HistoryService {
 
     /// With the subjects that the caller may read.
     func documents(
-        of events: [Event], for own: ManagedAccount?, _ call: Call
+        of events: [Event], for own: AccountScope?, _ call: Call
     ) async -> [EventDocument] {
         let documents = self.documents(of: events, for: own, subjects: await call.subjectAccess)
         await call.auditSubjects(if: documents.contains(where: \.hasContent))
@@ -70,7 +69,7 @@ extension HistoryService {
     }
 
     func documents(
-        of events: [Event], for own: ManagedAccount?, subjects: SubjectAccess = .noMail
+        of events: [Event], for own: AccountScope?, subjects: SubjectAccess = .noMail
     ) -> [EventDocument] {
         events.compactMap { event in
             var document: EventDocument? =
@@ -87,7 +86,7 @@ extension HistoryService {
         try query.narrow(&filter)
         if filter.kinds.isEmpty { filter.kinds = EventKind.allCases.filter { !$0.isOptIn } }
         let (account, own) = try self.reader(call, asking: query.filter.account)
-        filter.select(account, isConfined: call.isConfined)
+        if let own { filter.confine(to: own) } else { filter.select(account, isConfined: false) }
         if query.wait != nil { try call.refuseIfCrowded() }
         var (cluster, page) = try await call.whileKeyLasts { [filter] in
             try await self.events(
@@ -105,8 +104,7 @@ extension HistoryService {
         let (cluster, trace) = try await self.trace(
             query.subject(), since: query.sinceMilliseconds.map(WallTime.init(millisecondsAgo:)),
             limit: query.limit ?? TraceQuery.usualLimit, account: account,
-            isConfined: call.isConfined,
-            recipient: query.recipient)
+            scope: own, recipient: query.recipient)
         var answer = TraceDocument()
         for events in trace.messages {
             var message = TraceDocument.Message()

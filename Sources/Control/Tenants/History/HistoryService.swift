@@ -7,7 +7,7 @@ package import API
 package import Cluster
 package import Directories
 package import History
-import MailQueue
+package import MailQueue
 import NIOCore
 import Networking
 package import Primitives
@@ -175,14 +175,14 @@ package final class HistoryService: Sendable {
     /// - Parameter text: a queue id, a Message-ID or an address.
     package func trace(
         _ text: String, since: WallTime?, limit: Int, account: AccountID? = nil,
-        isConfined: Bool = false, recipient: Int? = nil
+        scope: AccountScope? = nil, recipient: Int? = nil
     ) async throws(HistoryFailure) -> (cluster: ClusterID, trace: Trace) {
         let local = self.local
         let job: @Sendable (EventStore) throws(HistoryFault) -> Trace = {
             store throws(HistoryFault) in
             try store.trace(
-                [text], since: since, limit: limit, account: account, isConfined: isConfined,
-                recipient: recipient, local: local)
+                [text], since: since, limit: limit, account: account,
+                recipient: recipient, local: local, scope: scope)
         }
         var trace = try await self.ask(job)
         // Another node may have accepted the message a moment ago.

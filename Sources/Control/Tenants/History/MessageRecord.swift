@@ -29,7 +29,7 @@ extension HistoryService {
         var events: [EventDocument] = []
         if self.node.history != nil {
             let (cluster, trace) = try await self.trace(
-                id.text, since: nil, limit: 1, account: account, isConfined: call.isConfined)
+                id.text, since: nil, limit: 1, account: account, scope: own)
             let found = trace.messages.joined().filter { $0.id == id }
             events = await self.documents(of: found, for: own, call)
             record.resentAs = try await self.resends(of: found)

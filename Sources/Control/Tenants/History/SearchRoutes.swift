@@ -33,7 +33,7 @@ extension HistoryService {
             throw APIError.needsReadKept("a search by subject")
         }
         let (account, own) = try self.reader(call, asking: query.filter.account)
-        filter.select(account, isConfined: call.isConfined)
+        if let own { filter.confine(to: own) } else { filter.select(account, isConfined: false) }
         let until = try StatedTime.read(query.until, named: "until", at: SystemClock.wallTime())
         if let since = filter.since, let until, until < since {
             throw APIError.invalid("until is before since")
@@ -46,10 +46,12 @@ extension HistoryService {
             limit: query.limit ?? SearchQuery.usualLimit, from: cursor)
         let search = try await self.run(wanted, for: call.account)
         let (cluster, gaps, oldest) = try await self.historyExtent(
-            since: filter.since, of: account?.name)
+            since: filter.since, of: account?.name ?? own?.owner)
         var answer = SearchDocument()
         answer.rows = await self.rows(call, search.rows, of: cluster, for: own)
-        answer.hasSubjects = filter.subjects != .noMail && self.recordsSubjects(of: account)
+        // Any account of a platform may record subjects.
+        let areRecorded = call.wholePlatform != nil || self.recordsSubjects(of: account)
+        answer.hasSubjects = filter.subjects != .noMail && areRecorded
         // That a word finds nothing also tells something of the subjects.
         let hasCompared = query.subject != nil || answer.hasSubjects && query.text != nil
         await call.auditSubjects(if: hasCompared || answer.rows.contains(where: \.event.hasContent))
@@ -63,7 +65,7 @@ extension HistoryService {
     }
 
     private func rows(
-        _ call: Call, _ events: [Event], of cluster: ClusterID, for own: ManagedAccount?
+        _ call: Call, _ events: [Event], of cluster: ClusterID, for own: AccountScope?
     ) async -> [SearchDocument.Row] {
         let open = events.filter { $0.kind.isPassing && $0.cluster == cluster }
         var queued: [QueueID: [TraceDocument.Waiting]] = [:]

@@ -20,6 +20,10 @@ struct StatsScope: Sendable {
     var accounts: ResidentRows<ManagedAccount>
     /// True selects incoming mail, false selects our own mail, and nil selects both.
     var isIncoming: Bool?
+    /// This is set if a platform asks about all its accounts.
+    var platform: AccountScope?
+
+    private var isAllMail: Bool { self.account == nil && self.platform == nil }
 
     /// Strangers guess addresses, so incoming mail must not enter the rates of our own mail.
     private static let ofRates: [Measure] = [
@@ -35,10 +39,10 @@ struct StatsScope: Sendable {
 
     var dimension: Dimension {
         switch self.by {
-        case nil: self.account == nil ? .total : .account
+        case nil: self.isAllMail ? .total : .account
         case .account: .account
         case .domain: .accountAndDomain
-        case .site: self.account == nil ? .site : .accountAndSite
+        case .site: self.isAllMail ? .site : .accountAndSite
         case .source: .source
         case .stream: .accountAndStream
         case .list: .accountAndList
@@ -53,7 +57,9 @@ struct StatsScope: Sendable {
         guard self.isIncoming.map({ $0 == bucket.isIncoming }) ?? true else { return nil }
         let owner = bucket.owner
         guard self.account == nil || self.account == owner.name else { return nil }
-        if self.account != nil || self.by == .account {
+        if let platform {
+            guard platform.includes(owner) else { return nil }
+        } else if self.account != nil || self.by == .account {
             let row = self.accounts[RowKey(owner.name)].flatMap { $0.life == .active ? $0 : nil }
             if row.map({ $0.id != owner }) ?? self.isConfined {
                 return self.account == nil ? "\(owner.name) (former)" : nil

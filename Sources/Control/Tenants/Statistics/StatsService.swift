@@ -21,7 +21,7 @@ package final class StatsService: Sendable {
         self.accounts = accounts
     }
 
-    /// - Parameter isConfined: the account of the query asks itself.
+    /// - Parameter isConfined: the account or the platform of the query asks itself.
     package func statistics(_ query: StatsQuery, isConfined: Bool) async throws -> StatsDocument {
         let request = try StatsRequest(query, at: SystemClock.wallTime())
         let (account, order) = (query.account?.lowercased(), try StatsOrder(query.sort))
@@ -36,14 +36,20 @@ package final class StatsService: Sendable {
             (queue.level, queue.statisticsView, queue.tables.rows(ManagedAccount.self, at: now))
         }
         guard level >= FeatureLevel.statistics else { throw NodeError.notFinalized }
-        let scope = StatsScope(
+        var scope = StatsScope(
             account: account, isConfined: isConfined, by: request.by, accounts: accounts,
             isIncoming: query.isIncoming)
+        if let name = account.flatMap({ Platform.name(ofOwner: $0) }), isConfined {
+            scope.account = nil
+            scope.platform = AccountScope(.platform(name)) { accounts[RowKey($0)] }
+        }
         var reader = StatsReader(self.node.tables, view, request, scope)
         try await reader.readTotals()
-        if let account, reader.groups.isEmpty { try await self.accounts.require(account) }
+        if let account = scope.account, reader.groups.isEmpty {
+            try await self.accounts.require(account)
+        }
         var answer = StatsDocument()
-        (answer.account, answer.by, answer.step) = (account, query.by, query.step)
+        (answer.account, answer.by, answer.step) = (scope.account, query.by, query.step)
         (answer.since, answer.until) = (request.since.rfc3339, request.until.rfc3339)
         answer.total = StatsRow(reader.groups.reduce(into: Tally()) { $0 += $1.tally })
         if reader.incoming.volume > 0 { answer.incoming = StatsRow(reader.incoming) }

@@ -75,6 +75,9 @@ struct AccountWebhookStore: WebhookStore {
     {
         var filter = EventFilter()
         filter.accounts = accounts
+        if accounts.contains(where: { Platform.name(ofOwner: $0) != nil }) {
+            filter.scope = self.transport.allAccounts
+        }
         let page = await self.transport.page(after: head, filter, limit: Self.pageEvents)
         guard let known = self.lastView, let view = await self.view(),
             view.state.leadingTerm == known.state.leadingTerm
@@ -92,6 +95,7 @@ struct AccountWebhookStore: WebhookStore {
         }
         // The page lacks the events of an account that has just made its first webhook.
         if update.changed.allSatisfy({ accounts.contains($0.account) }) { update.page = page }
+        update.scope = filter.scope
         update.hasMore = page?.isAtEnd == false
         update.isFinished = view.isEmpty
         return update

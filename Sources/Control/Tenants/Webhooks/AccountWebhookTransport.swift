@@ -1,4 +1,4 @@
-// AccountWebhookTransport.swift - reads and posts the events that an account may see.
+// AccountWebhookTransport.swift - reads and posts the events that an account or a platform may see.
 
 import API
 import Cluster
@@ -20,6 +20,8 @@ actor AccountWebhookTransport: WebhookTransport {
 
     nonisolated var erasureVersion: Int { self.service.node.history?.erasureVersion ?? 0 }
 
+    nonisolated var allAccounts: AccountScope { self.service.accounts.scope(of: .operators) }
+
     /// Nil if the history fails, or has a gap here that a peer may still fill.
     nonisolated func page(after position: EventPosition, _ filter: EventFilter, limit: Int) async
         -> EventPage?
@@ -40,6 +42,9 @@ actor AccountWebhookTransport: WebhookTransport {
         var filter = EventFilter()
         filter.select(self.service.accounts.id(named: hook.account), isConfined: false)
         filter.accounts = [hook.account]
+        if let name = Platform.name(ofOwner: hook.account) {
+            filter.confine(to: self.service.accounts.scope(of: .platform(name)))
+        }
         filter.webhook = hook.selection
         let read = Task { [filter, earlier = self.lastRead] in
             _ = await earlier?.value
@@ -53,12 +58,13 @@ actor AccountWebhookTransport: WebhookTransport {
         -> WebhookOutcome
     {
         // The pass may not have seen yet that the webhook went with its account.
-        guard let account = self.service.accounts.row(hook.account), hook.belongs(to: account)
+        guard let scope = self.service.accounts.scope(ofOwner: hook.account),
+            hook.belongs(to: scope)
         else { return .postponed }
         var frame = page
         frame.events = []
         var body = EventsDocument(frame, of: cluster)
-        body.events = page.events.compactMap { self.service.history.document(of: $0, for: account) }
+        body.events = page.events.compactMap { self.service.history.document(of: $0, for: scope) }
         guard
             let request = WebhookRequest(
                 body, of: page.events, as: hook.format, skipping: hook.skipped)

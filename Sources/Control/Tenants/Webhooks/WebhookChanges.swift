@@ -34,8 +34,7 @@ extension WebhookService {
         guard self.node.history != nil else { throw HistoryFailure.off }
         try await self.node.readBarrier()
         for _ in 0..<Self.webhookRacesMax {
-            let account = try await self.node.tables.row(ManagedAccount.self, RowKey(name))
-            guard let account, account.row.life == .active else {
+            guard var batch = try await self.node.batch(forRowsOf: name) else {
                 throw APIError(.noSuchAccount, "the cluster keeps no account of that name")
             }
             let taken = try await self.node.read { $0.tables.rows(AccountWebhook.self, at: $1) }
@@ -53,10 +52,7 @@ extension WebhookService {
             )
             try await fill(&hook)
             try await self.requireLevel(for: hook)
-            var batch = TableBatch()
             batch.put(hook, if: .absent)
-            // So that it cannot fall to a later account of the name.
-            batch.require(account)
             if try await self.commitUnlessConflict(batch, audit) { return hook }
         }
         throw APIError(.conflict, "too many other changes came first; try again")
@@ -127,15 +123,15 @@ extension WebhookService {
     package func replayStart(of hook: AccountWebhook, since time: WallTime) async throws
         -> EventPosition
     {
-        guard let account = self.accounts.row(hook.account) else {
+        guard let scope = self.accounts.scope(ofOwner: hook.account) else {
             throw APIError(.noSuchWebhook, "no webhook has this id")
         }
         var filter = EventFilter()
-        filter.select(account.id, isConfined: true)
+        filter.confine(to: scope)
         filter.since = time
         let created = EventCursor(
             cluster: await self.node.state().cluster,
-            position: EventPosition(index: account.createdIndex))
+            position: EventPosition(index: self.accounts.id(named: hook.account).storedIndex))
         let page = try await self.history.events(.after(created), filter, limit: 1, wait: .zero)
             .page
         let saved = try await self.progress(of: [hook])[0].position

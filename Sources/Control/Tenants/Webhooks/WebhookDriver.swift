@@ -68,7 +68,7 @@ where Store.Hook == Transport.Hook {
             // Nothing that is saved can know of a new epoch yet.
             for hook in update.changed { self.engine?.use(hook, at: hook.start) }
             if let page = update.page, version == self.forgetErasedEvents() {
-                self.engine?.take(page)
+                self.engine?.take(page, scope: update.scope)
             }
             self.engine?.advance(to: SystemClock.bootTime())
             self.startJobs(update.cluster)

@@ -119,17 +119,29 @@ struct WebhookEngine<Hook: WebhookSubscription> {
 
     // MARK: Events and time.
 
-    /// - Parameter page: what follows `head`, with all events of `accounts`.
-    mutating func take(_ page: EventPage) {
+    /// The webhooks of an account, and those of its platform.
+    private func hooks(ofAccount name: String, _ scope: AccountScope?) -> [RowKey] {
+        let own = self.keys[name] ?? []
+        guard let platform = scope?.platformOwner(ofAccount: name) else { return own }
+        return own + (self.keys[platform] ?? [])
+    }
+
+    private func hooks(affectedBy gap: Gap, _ scope: AccountScope?) -> [RowKey] {
+        guard let names = gap.accounts else { return self.keys.values.joined().sorted() }
+        return Set(names.flatMap { self.hooks(ofAccount: $0, scope) }).sorted()
+    }
+
+    /// - Parameters:
+    ///   - page: what follows `head`, with all events of `accounts`.
+    ///   - scope: tells the platform of each account.
+    mutating func take(_ page: EventPage, scope: AccountScope? = nil) {
         let head = self.head
         for item in WebhookItem.all(of: page) {
             let keys: [RowKey] =
                 switch item.content {
-                case .gap(let gap):
-                    self.keys.filter { gap.accounts?.contains($0.key.lowercased()) != false }
-                        .values.joined().sorted()
+                case .gap(let gap): self.hooks(affectedBy: gap, scope)
                 case .event(let event):
-                    (self.keys[event.message.account.name] ?? []).filter {
+                    self.hooks(ofAccount: event.message.account.name, scope).filter {
                         self.streams[$0]?.hook.selection.matches(event) == true
                     }
                 }

@@ -162,13 +162,15 @@ extension WebhookService {
     {
         let account = try call.account(named: query.account)?.lowercased()
         await self.readBarrierIfClustered()
-        if let account { try await self.accounts.require(account) }
+        if let account, try await self.node.platform(owning: account) == nil {
+            try await self.accounts.require(account)
+        }
         let after = try query.after.map { text throws(APIError) in
-            let parts = text.split(separator: ":")
-            guard parts.count == 2, let slot = UInt8(parts[1]) else {
+            guard let end = text.lastIndex(of: ":"), let slot = UInt8(text[end...].dropFirst())
+            else {
                 throw .invalid("after takes the `next` of a page")
             }
-            return AccountWebhook.key(account ?? String(parts[0]), slot: Int(slot))
+            return AccountWebhook.key(account ?? String(text[..<end]), slot: Int(slot))
         }
         let page = try await self.node.tables.page(
             AccountWebhook.self, prefix: account.map { RowKey($0) } ?? RowKey(), after: after,

@@ -41,6 +41,8 @@ struct WebhookUpdate<Hook: WebhookSubscription>: Sendable {
     var removed: [RowKey] = []
     /// The next page of the shared pass.
     var page: EventPage?
+    /// This tells the accounts' platforms. It is nil if no platform has a webhook.
+    var scope: AccountScope?
     /// More events wait, so the next poll follows at once.
     var hasMore = false
     /// No webhook and no saved row is left.

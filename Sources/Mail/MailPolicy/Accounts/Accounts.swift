@@ -5,6 +5,7 @@
 // Never     permits relaying.
 // See       AuthorCheck (the header's authors), UserLimit; Docs/Guides/Accounts.md.
 
+package import MailQueue
 package import Primitives
 package import SMTP
 package import Settings
@@ -80,6 +81,10 @@ package final class Account: Sendable {
         case verified
         /// It has added this domain or parent, which is not verified.
         case unverified(String)
+        /// Its platform has verified the domain, and allows it these addresses.
+        case shared(AllowedSenders)
+        /// Its platform shares this domain or parent, which is not verified.
+        case sharedUnverified(String)
         case unclaimed
     }
 
@@ -168,13 +173,19 @@ package final class Account: Sendable {
     /// - Parameter sender: as the grammar gives it, and rewritten.
     package func refusal(ofSender sender: String) -> Reply? {
         guard self.isRestricted, !sender.isEmpty else { return nil }
-        return self.refusal(ofDomain: Recipient(address: sender).domain, in: "Sender")
+        let domain = Recipient(address: sender).domain
+        return self.refusal(ofDomain: domain, in: "Sender") {
+            [String(decoding: sender.utf8.dropLast(domain.utf8.count + 1), as: UTF8.self)]
+        }
     }
 
     /// - Parameters:
     ///   - domain: in lower case and A-labels.
     ///   - field: where the client has named it.
-    func refusal(ofDomain domain: Substring, in field: String) -> Reply? {
+    ///   - localParts: those at the domain. They are needed only for a platform's domain.
+    func refusal(
+        ofDomain domain: Substring, in field: String, localParts: () -> [String]
+    ) -> Reply? {
         var what: String { "\(field) domain \(domain.prefix(Self.shownMax)) is not" }
         guard let verified else {
             return self.domains.contain(domain) ? nil : self.refusal("\(what) allowed")
@@ -184,10 +195,34 @@ package final class Account: Sendable {
         case .verified: return nil
         case .unverified(let name):
             step = "publish the DKIM record of \(name.prefix(Self.shownMax)); see GET /v1/domains"
+        case .shared(let senders):
+            guard let local = localParts().first(where: { !senders.permits($0, at: domain) })
+            else { return nil }
+            return self.refusal(ofLocal: local, in: field, senders)
+        case .sharedUnverified(let name):
+            step = "its platform must publish the DKIM record of \(name.prefix(Self.shownMax))"
         case .unclaimed: step = "add it with POST /v1/domains, and publish its DKIM record"
         }
         return Reply(
             550, EnhancedCode(5, 7, 1), "\(what) verified for account \(self.name): \(step)")
+    }
+
+    private func refusal(ofLocal local: String, in field: String, _ senders: AllowedSenders)
+        -> Reply
+    {
+        guard !local.isEmpty else {
+            return self.refusal(
+                "\(field) can be read as another address; write NAME <ADDRESS>, "
+                    + "without an @ in the name")
+        }
+        // A reply must be ASCII.
+        let named = senders.entries.prefix(Self.namedMax).map { entry in
+            String(entry.prefix(Self.shownMax).map { $0.isASCII ? $0 : "?" })
+        }
+        let more = senders.entries.count > Self.namedMax ? ", ..." : ""
+        return self.refusal(
+            "\(field) address is not allowed for account \(self.name): its platform allows "
+                + named.joined(separator: ", ") + more)
     }
 
     func refusal(_ what: String) -> Reply {

@@ -131,9 +131,14 @@ package struct AuthorCheck: Sendable {
     {
         do {
             let domains = try AuthorField.domains(in: value)
+            // The field is read again only once for each domain of a platform.
+            var checked: Set<String> = []
             for domain in domains {
-                guard let refusal = self.account.refusal(ofDomain: domain[...], in: fieldName)
-                else { continue }
+                let found = self.account.refusal(ofDomain: domain[...], in: fieldName) {
+                    checked.insert(domain).inserted
+                        ? AuthorField.localParts(at: domain, in: value) : []
+                }
+                guard let refusal = found else { continue }
                 // The advice to verify the domain would be wrong for one that a name mentions.
                 guard self.account.isManaged,
                     try !AuthorField.domains(in: value, withMentions: false).contains(domain)

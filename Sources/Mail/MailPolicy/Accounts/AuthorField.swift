@@ -39,6 +39,8 @@ struct AuthorField {
     private let folds: Set<Int>
     private var entry = Entry()
     private var domains: [String] = []
+    /// The addresses that all programs read alike. They are collected only if this is not nil.
+    private var addresses: [(text: Bytes, domain: String)]?
     /// Rule 2 holds so far.
     private var isSimple: Bool
 
@@ -47,14 +49,41 @@ struct AuthorField {
     /// - Parameter withMentions: false leaves out what counts only by rule 3.
     static func domains(in value: [UInt8], withMentions: Bool = true) throws(Fault) -> [String] {
         let (text, folds) = try Self.unfolded(value)
-        var field = AuthorField(
-            rest: text[...], folds: folds,
-            isSimple: Self.encodesOnlyLetters(text) && !text.contains { "\\[".utf8.contains($0) })
-        while !field.rest.isEmpty { try field.readNext() }
-        try field.endEntry()
+        let field = try Self.read(text, folds, keepsAddresses: false)
         guard !field.domains.isEmpty else { throw .noAddress }
         guard withMentions, !field.isSimple else { return field.domains }
         return field.domains + (try MentionedDomains.all(in: text))
+    }
+
+    /// Returns the local parts of the addresses at one of `domains(in:)`. An empty text stands for
+    /// a mention by rule 3, whose local part depends on the program that reads it.
+    static func localParts(at domain: String, in value: [UInt8]) -> [String] {
+        do {
+            let (text, folds) = try Self.unfolded(value)
+            let field = try Self.read(text, folds, keepsAddresses: true)
+            var parts: [String] = []
+            var others = text
+            for address in field.addresses ?? [] where address.domain == domain {
+                let local = address.text.prefix { $0 != UInt8(ascii: "@") }
+                parts.append(String(decoding: local, as: UTF8.self))
+                others[local.endIndex] = UInt8(ascii: ".")
+            }
+            let mentions = field.isSimple ? [] : try MentionedDomains.all(in: others)
+            return parts.isEmpty || mentions.contains(domain) ? parts + [""] : parts
+        } catch {
+            return [""]
+        }
+    }
+
+    private static func read(_ text: [UInt8], _ folds: Set<Int>, keepsAddresses: Bool)
+        throws(Fault) -> AuthorField
+    {
+        var field = AuthorField(
+            rest: text[...], folds: folds, addresses: keepsAddresses ? [] : nil,
+            isSimple: Self.encodesOnlyLetters(text) && !text.contains { "\\[".utf8.contains($0) })
+        while !field.rest.isEmpty { try field.readNext() }
+        try field.endEntry()
+        return field
     }
 
     /// Whether the field has the same structure before and after its encoded words are decoded.
@@ -166,6 +195,7 @@ struct AuthorField {
     private mutating func endEntry() throws(Fault) {
         var (words, address) = (self.entry.words, self.entry.address)
         self.entry = Entry()
+        let isCertain = address != nil || words.count == 1
         if address == nil {
             guard let last = words.popLast() else { return }
             guard last.hasAt else { throw words.contains(where: \.hasAt) ? .trailing : .noAddress }
@@ -174,10 +204,16 @@ struct AuthorField {
             address = last.text
         } else if words.count == 1, words[0].hasAt {
             // `a@shop.example <a@shop.example>`: some programs read the first as the address.
-            self.domains.append(try Self.domain(of: words.removeLast().text))
+            try self.add(words.removeLast().text, isCertain: true)
         }
         guard !words.contains(where: \.hasAt) else { throw .unquoted }
-        if let address { self.domains.append(try Self.domain(of: address)) }
+        if let address { try self.add(address, isCertain: isCertain) }
+    }
+
+    private mutating func add(_ address: Bytes, isCertain: Bool) throws(Fault) {
+        let domain = try Self.domain(of: address)
+        self.domains.append(domain)
+        if isCertain { self.addresses?.append((address, domain)) }
     }
 
     private static func domain(of address: Bytes) throws(Fault) -> String {

@@ -35,6 +35,7 @@ final class NodeSigningKeys: @unchecked Sendable {
     /// What `holder` knows.
     private var told: [KeyList] = []
     private var toldDigests: (domains: UInt64, adoptions: UInt64) = (0, 0)
+    private var toldAccounts: UInt64 = 0
     /// Those that no other node has, and those of domains that the cluster keeps too.
     private(set) var notable: (sole: [NodeDKIMKeys], winning: [NodeDKIMKeys]) = ([], [])
     /// One key for each set of nodes that have a key file in common.
@@ -66,12 +67,15 @@ final class NodeSigningKeys: @unchecked Sendable {
             domains: self.context.machine.queue.tables.digest(of: SigningDomain.table),
             adoptions: self.context.machine.queue.tables.digest(of: AdoptedObject.table)
         )
+        let accounts = self.context.machine.queue.tables.digest(of: ManagedAccount.table)
         // First, since a list loses the keys that were adopted.
-        if digests != self.toldDigests {
+        if digests != self.toldDigests || accounts != self.toldAccounts {
             holder.use(
                 StoredKeys(self.context.machine.queue.tables),
                 hasNewAdoptions: digests.adoptions != self.toldDigests.adoptions)
-            (self.toldDigests, self.review.isDue) = (digests, true)
+            if digests != self.toldDigests { self.review.isDue = true }
+            self.toldDigests = digests
+            self.toldAccounts = accounts
         }
         guard lists != self.told else { return }
         holder.use(lists, ownName: self.context.identity.node)

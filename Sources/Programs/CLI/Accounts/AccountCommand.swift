@@ -69,6 +69,8 @@ struct AccountLimitOptions: ParsableArguments {
     @Option(help: "The maximum size of retained content, such as 1GB.") var keepContentBytes:
         String?
     @Option(help: "The platform that owns the account. Use '' for none.") var platform: String?
+    @Option(help: "Its sender addresses at its platform's domains, with commas; '' for none.")
+    var senders: String?
 
     func validate() throws {
         if let text = self.maxQueuedBytes, Quantity.bytes(text) == nil, Int(text) == nil {
@@ -95,6 +97,7 @@ struct AccountLimitOptions: ParsableArguments {
         request.keepContent = self.keepContent
         request.keepContentBytes = self.keepContentBytes.flatMap { Quantity.bytes($0) ?? Int($0) }
         request.platform = self.platform
+        request.senders = self.senders?.split { $0 == "," || $0.isWhitespace }.map { String($0) }
         return request
     }
 }
@@ -112,8 +115,10 @@ struct AccountCreate: APICommand {
         let answer = try api.callAndShow(API.createAccount, body: request) { $0.description }
         guard api.output == .table else { return }
         let name = Human.safe(answer.name)
+        let key = "posthouse key create \(name) --account \(name) --role send"
+        guard answer.senders.isEmpty else { return api.terminal.tell("Next: \(key)") }
         api.terminal.tell("Next: posthouse domain add DOMAIN --account \(name)")
-        api.terminal.tell("      posthouse key create \(name) --account \(name) --role send")
+        api.terminal.tell("      \(key)")
     }
 }
 
@@ -268,6 +273,7 @@ extension AccountDocument {
         if let time = self.keepContent { lines.append("Content   kept: \(time)") }
         if let most = self.keepContentBytes { lines.append("Content   up to \(Human.bytes(most))") }
         if let platform = self.platform { lines.append("Platform  \(platform)") }
+        lines += self.senders.map { "Sender    \($0)" }
         lines += self.results.lines
         if let pause = self.pause {
             let reason = pause.reason.isEmpty ? "" : ": \(pause.reason)"

@@ -3,6 +3,7 @@
 package import API
 import CommandIO
 import DKIM
+import MailQueue
 import Primitives
 
 extension APISession {
@@ -24,8 +25,10 @@ extension APISession {
         let meanwhile =
             answer.value.hasLostKey ? "the old key is lost, so mail waits" : "the old key signs"
         let account = answer.value.account.map { Human.safe($0) }
+        let isShared = account.flatMap { Platform.name(ofOwner: $0) } != nil
+        let senders = account.map { isShared ? "accounts with --senders" : "account \($0)" }
         let effect =
-            account.map { "account \($0) may send from \(domain)" }
+            senders.map { "\($0) may send from \(domain)" }
             ?? "all nodes sign the mail of \(domain)"
         let outlook =
             !next.isEmpty

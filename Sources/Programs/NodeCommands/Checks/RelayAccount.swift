@@ -6,6 +6,7 @@ import API
 import CLI
 import CommandIO
 import MailPolicy
+import MailQueue
 import Primitives
 
 struct RelayAccount {
@@ -23,7 +24,13 @@ struct RelayAccount {
         path.name = name
         self.document = try node.call(API.showAccount, path).value
         query.owner.account = self.document.name
-        self.domains = try node.domains(query)
+        var domains = try node.domains(query)
+        if let platform = self.document.platform, !self.document.senders.isEmpty {
+            let senders = AllowedSenders(self.document.senders)
+            query.owner.account = Platform.owner(platform)
+            domains += try node.domains(query).filter { senders.uses($0.domain) }
+        }
+        self.domains = domains
         self.key = try Self.key(key, of: self.document.name, from: node)
     }
 
@@ -43,17 +50,25 @@ struct RelayAccount {
     /// The nearest verified one of the domain and its parents; else the nearest that it has added.
     func claim(of domain: Substring) -> DomainDocument? {
         self.domains.filter { $0.domain == domain || domain.hasSuffix(".\($0.domain)") }
-            .max {
-                ($0.isVerified ? 1 : 0, $0.domain.count) < ($1.isVerified ? 1 : 0, $1.domain.count)
-            }
+            .max { self.rank(of: $0) < self.rank(of: $1) }
+    }
+
+    /// The account's own verified domain comes before its platform's.
+    private func rank(of domain: DomainDocument) -> (Int, Int) {
+        let isOwn = domain.account == self.document.name
+        return (domain.isVerified ? (isOwn ? 2 : 1) : 0, domain.domain.count)
     }
 
     /// As admission knows it. The API does not tell the index, and a trial needs none, since it
     /// queues nothing. No stored account has the index 0.
     var account: Account {
         Account(managed: .managed(self.document.name, createdIndex: 0), hasRate: false) { domain in
-            self.claim(of: domain).map { $0.isVerified ? .verified : .unverified($0.domain) }
-                ?? .unclaimed
+            guard let found = self.claim(of: domain) else { return .unclaimed }
+            if found.account == self.document.name {
+                return found.isVerified ? .verified : .unverified(found.domain)
+            }
+            return found.isVerified
+                ? .shared(AllowedSenders(self.document.senders)) : .sharedUnverified(found.domain)
         }
     }
 

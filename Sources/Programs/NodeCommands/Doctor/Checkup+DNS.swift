@@ -27,7 +27,11 @@ extension Checkup {
             senders.accounts = try await self.accounts(with: name)
         }
         var sending = SendingNodes(senders)
-        sending.pools = account.map { Self.pools(from: self.sites.pool(of: $0), settings) }
+        if let account {
+            let shared = try await self.domains.pools(ofPlatform: account)
+            let pools = shared ?? [self.sites.pool(of: account)]
+            sending.pools = pools.flatMap { Self.pools(from: $0, settings) }
+        }
         let hasFiles = known.domains.contains { !$0.files.isEmpty }
         let files = hasFiles ? await BlockingWork.run { KeyFiles(settings.dkim.keys) } : KeyFiles()
         let planners = names.map {

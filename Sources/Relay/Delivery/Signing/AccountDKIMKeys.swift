@@ -20,7 +20,14 @@ extension DKIMKeyStore {
             throw .forbidden("the message cannot be signed: \(why)")
         }
         let domains = self.stored.map { VerifiedDomains($0.domains) }
-        switch domains?.standing(of: domain[...], for: account) ?? .unclaimed {
+        let own = domains?.standing(of: domain[...], for: account) ?? .unclaimed
+        if case .verified(let row) = own { return row.accountSigners }
+        let managed = self.stored?.account(named: account)
+        let shared =
+            managed.flatMap {
+                domains?.sharedStanding(of: domain[...], platform: $0.platform, senders: $0.senders)
+            } ?? own
+        switch shared == .unclaimed ? own : shared {
         case .verified(let row): return row.accountSigners
         case .unverified(let name):
             throw .noKey("the domain \(name) is not verified any more; publish its DKIM record")

@@ -30,7 +30,7 @@ final class DKIMKeyStore: Sendable {
         var chooser = DKIMKeyChooser()
         /// This node's keys as the log should have them.
         var ownList: [UInt8] = []
-        /// Nil until the cluster keeps a domain or an adoption record.
+        /// Nil until the cluster keeps a domain, an account or an adoption record.
         var stored: StoredKeys?
         var fileKeys = FileKeys()
         /// Ends when the log's newest lists are in force; nil: they are.
@@ -355,7 +355,8 @@ final class DKIMKeyStore: Sendable {
         -> (row: SigningDomain, key: SigningDomain.Key)?
     {
         let (name, stored) = (key.name.domain, self.stored)
-        for owner in account.map({ [$0, ""] }) ?? [""] {
+        let platform = account.flatMap { stored?.account(named: $0)?.platform } ?? ""
+        for owner in account.map({ [$0, Platform.owner(platform), ""] }) ?? [""] {
             guard let row = stored?[name, account: owner],
                 let entry = row.keys.first(where: { $0.known(in: name) == key })
             else { continue }

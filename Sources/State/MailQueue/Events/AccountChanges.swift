@@ -61,7 +61,8 @@ extension MailQueue {
     }
 
     private mutating func recordState(of domain: SigningDomain) {
-        let owner = self.managedAccount(named: domain.account)?.id ?? .noAccount
+        var owner = self.managedAccount(named: domain.account)?.id ?? .noAccount
+        if Platform.name(ofOwner: domain.account) != nil { owner = .configured(domain.account) }
         var subject = SentCopy(about: owner, sender: "@" + domain.name)
         var details = EventDetails(reason: domain.isVerified ? "" : "unverified")
         if let end = domain.endOfGrace {

@@ -85,7 +85,8 @@ extension MailQueue {
         -> ResourceOwner
     {
         let row = self.tables.row(ManagedAccount.self, RowKey(account), at: self.time)
-        return ResourceOwner(account: account, platform: row?.platform ?? "", stream: stream)
+        let platform = row?.platform ?? Platform.name(ofOwner: account) ?? ""
+        return ResourceOwner(account: account, platform: platform, stream: stream)
     }
 
     /// Visits every account in every table, so call this only during a shortage.

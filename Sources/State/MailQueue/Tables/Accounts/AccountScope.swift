@@ -48,6 +48,11 @@ package struct AccountScope: Hashable, Sendable {
         }
     }
 
+    /// Returns `platform:NAME` if the account with this name belongs to a platform now.
+    package func platformOwner(ofAccount name: String) -> String? {
+        self.row(name).flatMap { $0.platform.isEmpty ? nil : Platform.owner($0.platform) }
+    }
+
     package static func == (a: Self, b: Self) -> Bool { a.holder == b.holder }
 
     package func hash(into hasher: inout Hasher) { hasher.combine(self.holder) }

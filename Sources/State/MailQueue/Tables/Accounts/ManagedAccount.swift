@@ -75,6 +75,7 @@ package struct ManagedAccount: Equatable, Sendable {
     package var hasFixedLimits = false
     /// A platform has chosen its name, so it is no successor of an `[[account]]` of that name.
     package var isMadeByPlatform = false
+    package var senders = AllowedSenders()
     package private(set) var expiry: QueueTime?
 
     package init(name: String, createdAt: WallTime) {
@@ -83,7 +84,8 @@ package struct ManagedAccount: Equatable, Sendable {
 
     /// The feature level from which every node stores all that this row has.
     package var level: UInt8 {
-        self.options == AccountOptions() && self.platform.isEmpty && !self.keepsSuppressions
+        if !self.senders.entries.isEmpty { return FeatureLevel.platformRows }
+        return self.options == AccountOptions() && self.platform.isEmpty && !self.keepsSuppressions
             ? FeatureLevel.managedAccounts : FeatureLevel.accountOptions
     }
 
@@ -110,6 +112,7 @@ extension ManagedAccount: TableRow {
         case reportsAsEvents = 30, skipsSuppressed, complaintsStopAll, keepsSubjects, keepContent
         case keepContentBytes, platform
         case hasFixedLimits = 40, pauseIsByPlatform, keepsSuppressions, isMadeByPlatform
+        case senders = 44
     }
 
     package var key: RowKey { RowKey(self.name) }
@@ -158,6 +161,7 @@ extension ManagedAccount: TableRow {
         }
         facts[number: .keepContentBytes] = options.keepContentBytes
         facts[text: .platform] = self.platform.isEmpty ? nil : self.platform
+        facts[text: .senders] = self.senders.entries.isEmpty ? nil : self.senders.text
         facts.encode(into: &writer)
     }
 
@@ -191,6 +195,10 @@ extension ManagedAccount: TableRow {
         self.options.keepContent = number(.keepContent).map { .milliseconds($0) }
         self.options.keepContentBytes = facts[number: .keepContentBytes]
         self.platform = texts[3]
+        if let text = facts[text: .senders] {
+            self.senders = AllowedSenders(
+                text.utf8.split(separator: 0x20).compactMap { String($0) })
+        }
         self.hasFixedLimits = facts.has(.hasFixedLimits)
         self.isMadeByPlatform = facts.has(.isMadeByPlatform)
         self.pause?.isByPlatform = facts.has(.pauseIsByPlatform)

@@ -53,7 +53,7 @@ package struct SigningDomain: Equatable, Sendable {
         }
     }
 
-    /// Whose mail the keys sign. Empty: the operator's keys.
+    /// Whose mail the keys sign. Empty: the operator's keys. See also `Platform.owner`.
     package var account: String
     /// In lower case and A-labels.
     package var name: String
@@ -159,12 +159,14 @@ extension SigningDomain: SealedRow {
 /// The domains and the adoption records as of one entry. Any thread may read it.
 package struct StoredKeys: Sendable {
     package let domains: ResidentRows<SigningDomain>
+    private let accounts: ResidentRows<ManagedAccount>
     /// The operator has no domain.
     package let isEmpty: Bool
     private let adoptions: ResidentRows<AdoptedObject>
 
     package init(_ tables: borrowing TableSet) {
         self.domains = tables.rows(SigningDomain.self, at: .zero)
+        self.accounts = tables.rows(ManagedAccount.self, at: .zero)
         self.isEmpty = self.domains.first(1).first?.account != ""
         self.adoptions = tables.rows(AdoptedObject.self, at: .zero)
     }
@@ -173,6 +175,8 @@ package struct StoredKeys: Sendable {
     package subscript(domain: String, account account: String = "") -> SigningDomain? {
         self.domains[SigningDomain.key(domain, account: account)]
     }
+
+    package func account(named name: String) -> ManagedAccount? { self.accounts[RowKey(name)] }
 
     package func isAdopted(_ name: String) -> Bool {
         self.adoptions[AdoptedObject.key(.domain, name)] != nil

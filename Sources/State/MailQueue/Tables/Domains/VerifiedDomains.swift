@@ -1,6 +1,7 @@
 // VerifiedDomains.swift - from which domains a managed account may send.
 //
-// Rule      admission and the signer both ask here, and only the account's own rows are read.
+// Rule      admission and the signer both ask here. The account's own rows come first, and then
+//           those of its platform that its `AllowedSenders` use.
 // See       DKIM/Rotation.swift (when a key counts); Docs/Internals/Secrets.md#dkim.
 
 package import Primitives
@@ -30,6 +31,18 @@ package struct VerifiedDomains: Sendable {
             rest = rest[rest.utf8.index(after: dot)...]
         }
         return standing
+    }
+
+    /// Like `standing`, for the domains that the account's platform shares with the account.
+    package func sharedStanding(of domain: Substring, platform: String, senders: AllowedSenders)
+        -> Standing
+    {
+        let standing = self.standing(of: domain, for: Platform.owner(platform))
+        switch standing {
+        case .verified(let row): return senders.uses(row.name) ? standing : .unclaimed
+        case .unverified(let name): return senders.uses(name) ? standing : .unclaimed
+        case .unclaimed: return standing
+        }
     }
 }
 

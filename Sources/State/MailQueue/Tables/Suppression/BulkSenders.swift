@@ -66,6 +66,13 @@ extension MailQueue {
         guard !row.accounts.contains(account), row.accounts.count < BulkSenders.accountsMax else {
             return
         }
+        // A customer that borrows a domain must not suppress the operator's mail from that domain.
+        if let managed = self.managedAccount(account), !managed.senders.entries.isEmpty {
+            let domains = VerifiedDomains(self.tables.rows(SigningDomain.self, at: self.time))
+            guard case .verified = domains.standing(of: domain[...], for: managed.name) else {
+                return
+            }
+        }
         row.accounts.append(account)
         self.tables.put(row)
     }

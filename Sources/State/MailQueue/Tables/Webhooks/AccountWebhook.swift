@@ -61,6 +61,7 @@ package struct AccountWebhook: Hashable, Sendable {
         case gone
     }
 
+    /// The name of an account, or a platform's `Platform.owner`.
     package let account: String
     package let slot: Int
     package let id: String
@@ -95,8 +96,9 @@ package struct AccountWebhook: Hashable, Sendable {
     }
 
     /// False for a later account of its account's name.
-    package func belongs(to account: ManagedAccount) -> Bool {
-        account.name == self.account && account.createdIndex < self.epoch
+    package func belongs(to scope: AccountScope) -> Bool {
+        if case .account(let id) = scope.holder, id.storedIndex >= self.epoch { return false }
+        return scope.owner == self.account
     }
 
     /// Where the events of this epoch begin.
