@@ -48,12 +48,26 @@ export const session = {
   token: storedToken(),
   /** The account for which a platform's key acts in this tab. */
   account: sessionStorage.getItem("account"),
+  /** The account of the open message, while a platform sees all its accounts. */
+  messageAccount: "",
   /**
    * Called when the node no longer takes the token.
    * @type {(refusal: Refusal) => void}
    */
   onEnd: () => {},
 };
+
+/** What a platform chooses in place of an account's name to see all its accounts. */
+export const ALL_ACCOUNTS = "*";
+
+export const isWholePlatform = () => session.caller.role === "platform" && session.account === ALL_ACCOUNTS;
+
+/** @param {string} account for which a platform acts from now on; empty: none */
+export function actFor(account) {
+  if (account) sessionStorage.setItem("account", account);
+  else sessionStorage.removeItem("account");
+  location.reload();
+}
 
 /** Whether a proxy signs the requests in: it names the person, or adds a key or the admin token. */
 export const isSignedInByProxy = () =>
@@ -131,8 +145,9 @@ export async function request(method, target, options = {}) {
   // A header carries bytes, and the token may be any UTF-8.
   const bytes = String.fromCharCode(...new TextEncoder().encode(token ?? ""));
   if (token) headers.Authorization = `Bearer ${bytes}`;
-  if (session.caller.role === "platform" && session.account) {
-    headers["Posthouse-Account"] = encodeURIComponent(session.account);
+  const account = isWholePlatform() ? session.messageAccount : session.account;
+  if (session.caller.role === "platform" && account) {
+    headers["Posthouse-Account"] = encodeURIComponent(account);
   }
   const ending = new AbortController();
   const end = () => ending.abort();

@@ -36,6 +36,7 @@ function home() {
 async function route() {
   if (!menu.isConnected) return;
   const isFirst = !current;
+  session.messageAccount = "";
   current?.ending.abort();
   if (session.token === storedToken()) storeToken(session.token);
   if (!new View(location.hash).section) history.replaceState(null, "", url(home()));
@@ -76,14 +77,7 @@ function signOut() {
   actFor("");
 }
 
-/** @param {string} account for which a platform acts from now on; empty: none */
-function actFor(account) {
-  if (account) sessionStorage.setItem("account", account);
-  else sessionStorage.removeItem("account");
-  location.reload();
-}
-
-/** A platform sees the console of one of its accounts at a time. */
+/** A platform sees the console of one of its accounts, or of all of them together. */
 async function showAccountChoice(refusal = "") {
   const { accounts } = await request("GET", "/v1/accounts");
   document.title = "Choose an account · Posthouse";
@@ -93,7 +87,8 @@ async function showAccountChoice(refusal = "") {
         field("Account", "account", { list: "accounts", required: true, wide: true }),
         h("button.main", "Open")),
       h("datalist", { id: "accounts" }, accounts.map((/** @type {any} */ { name }) => h("option", name))),
-      h("div.row", button("Sign out", signOut, "small")))), toasts);
+      h("div.row", button("All accounts", () => actFor(ALL_ACCOUNTS), "small"),
+        button("Sign out", signOut, "small")))), toasts);
   document.querySelector("input")?.focus();
 }
 
@@ -174,7 +169,8 @@ async function enter() {
     if (session.caller.role === "platform") {
       storeToken(session.token);
       if (!session.account) return await showAccountChoice();
-      session.caller = await request("GET", "/v1/whoami");
+      if (isWholePlatform()) session.caller.account = `platform:${session.caller.name.toLowerCase()}`;
+      else session.caller = await request("GET", "/v1/whoami");
     }
   } catch (error) {
     const { status, message } = /** @type {Refusal} */ (error);

@@ -1,6 +1,6 @@
 // One message: what became of a recipient and why, its timeline, and the verbs while it waits.
 
-import { may, path, session } from "../core/api.js";
+import { isWholePlatform, may, path, session } from "../core/api.js";
 import { fill, h, update } from "../core/dom.js";
 import { bytes, count, sentence, shellWord, time } from "../core/format.js";
 import { card, copyButton, copyable, empty, facts, heading, link, notice, stateBadge } from "../core/parts.js";
@@ -60,7 +60,8 @@ function factsCard(about) {
     ["Accepted", about.accepted_at && time(about.accepted_at)],
     ["Scheduled for", about.send_at && time(about.send_at)], ["Expires", about.expires_at && time(about.expires_at)],
     ["Size", about.size && bytes(about.size)],
-    ["Account", !session.caller.account && about.account && link(url(["senders", "account", about.account]), about.account)],
+    ["Account", (!session.caller.account || isWholePlatform()) && about.account
+      && link(url(["senders", "account", about.account]), about.account)],
     ["Stream", about.stream === "bulk" && "bulk"],
     ["List", about.list && search({ list: about.list }, about.list)], ["Tags", tags.length > 0 && tags.map(tag => h("div", search({ tag }, tag)))],
     ["Meta", about.meta && h("code", JSON.stringify(about.meta))],
@@ -117,6 +118,12 @@ export async function showMessage(view, id) {
   const recipients = () => view.get("/v1/search", { id, limit: RECIPIENTS_MAX })
     .then(found => found.rows, orElse([], 400, 409));
   let rows = await recipients();
+  if (isWholePlatform() && rows.length > 0) {
+    // The content and the buttons need the message's account, unless that has been deleted.
+    const account = await view.get(path`/v1/accounts/${rows[0].event.account}`).catch(orElse(null, 404));
+    session.messageAccount = account?.name ?? "";
+  }
+  const mayRead = may("read_content") && (!isWholePlatform() || Boolean(session.messageAccount));
   const named = view.query.to && rows.length > 0 ? (await view.get("/v1/search", { id, to: view.query.to })).rows : [];
   // Who opens a message wants to know about the recipient that it has not reached.
   const chosen = named[0] ?? [...rows].reverse().find(row => row.event.event !== "delivered") ?? rows.at(-1);
@@ -132,7 +139,7 @@ export async function showMessage(view, id) {
     if (!isFirst && way?.about.recipients > 1) rows = await recipients();
     [mayChange, isFirst] = [Boolean(way?.waiting), false];
     if (!way) {
-      const kept = may("read_content") && await contentAlone(view, id);
+      const kept = mayRead && await contentAlone(view, id);
       if (kept) {
         fill(head, heading(id, { above: ABOVE, below: "The history has no events of this message." }), kept);
         return [left, right, content].forEach(part => fill(part));
@@ -155,7 +162,7 @@ export async function showMessage(view, id) {
     resendsNotice(way.resends));
     const steps = card({ title: "Timeline", id: "timeline" }, timeline(events, waiting));
     update(right, recipientsCard(rows, about, waiting), factsCard(about));
-    if (may("read_content") && about.event !== "refused" && (!waiting || !content.hasChildNodes())) {
+    if (mayRead && about.event !== "refused" && (!waiting || !content.hasChildNodes())) {
       fill(content, contentCard(view, about, Boolean(waiting)));
     }
     // `why` and the transcripts ask all nodes, and may be slow.

@@ -37,6 +37,7 @@ const columns = rows => [
   { title: "Outcome", kind: "tight",
     cell: (/** @type {any} */ row) => stateBadge(row.waiting?.state ?? row.event.event) },
   { title: "Time", kind: "tight", cell: (/** @type {any} */ { event }) => time(event.time) },
+  ...isWholePlatform() ? [{ title: "Account", cell: (/** @type {any} */ { event }) => event.account }] : [],
   mailColumn(rows, row => row.event),
   { title: "Reply or reason", kind: "text", cell: (/** @type {any} */ { event, waiting }) => {
     const text = waiting?.state === "held" && event.reason || words(event) || waiting?.last_reply;

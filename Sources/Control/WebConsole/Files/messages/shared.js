@@ -1,6 +1,6 @@
 // What the pages of Messages have in common.
 
-import { session } from "../core/api.js";
+import { isWholePlatform, session } from "../core/api.js";
 import { h } from "../core/dom.js";
 import { timeText } from "../core/format.js";
 import { button, field, heading, notice, tabs } from "../core/parts.js";
@@ -24,7 +24,7 @@ export function top(current, query) {
   const common = pick(query, SELECTOR);
   const hasInbox = Boolean(session.caller.dev) || current === "Inbox";
   return [heading("Messages"), tabs([hasInbox && ["Inbox", url(["messages", "inbox"])], ["History", url(["messages"], common)],
-    ["Queue", url(["messages", "queue"], common)]], current)];
+    !isWholePlatform() && ["Queue", url(["messages", "queue"], common)]], current)];
 }
 
 /** @type {[string, string][]} */
@@ -61,7 +61,7 @@ export function rareFields(filter) {
 export const commonFields = filter => [
   field("From", "from", { value: filter.from, placeholder: "@example.com" }),
   field("To domain", "domain", { value: filter.domain, placeholder: "example.org" }),
-  !session.caller.account && field("Account", "account", { value: filter.account }),
+  (!session.caller.account || isWholePlatform()) && field("Account", "account", { value: filter.account }),
   field("Tag", "tag", { value: filter.tag, placeholder: "name=value" }),
   field("Stream", "stream", { value: filter.stream, options: including(STREAMS, filter.stream) }),
   field("Mailing list", "list", { value: filter.list })];

@@ -45,6 +45,7 @@ export const accountBadges = account => h("span.row",
  * @param {(owner: Owner, account: any) => Child} [actions] the operator's buttons
  */
 export async function showAccount(owner, actions) {
+  if (owner.isPlatform) return showPlatform(owner);
   const { view, account: name = "" } = owner;
   const read = () => view.get(session.caller.account ? "/v1/account" : path`/v1/accounts/${name}`);
   let first;
@@ -61,13 +62,26 @@ export async function showAccount(owner, actions) {
   const mail = mailCards(owner);
   fill(view.root, top, alarm, setup, shares, mail.cards, limits);
   let known = first;
-  await Promise.all([mail.shown, watchSetup(owner, setup), view.every(PAUSE_MS, async () => {
+  await Promise.all([mail.shown, watchSetup(owner, setup, !first.senders.length), view.every(PAUSE_MS, async () => {
     const account = known ?? await read();
     known = undefined;
     update(top, owner.top({ beside: accountBadges(account), actions: actions?.(owner, account) }));
     update(alarm, alarmNotice(account));
     update(shares, h("div.senders-three", shareCards(account.results), queueCard(account)));
     update(limits, limitsCard(account));
+  })]);
+}
+
+/** @param {Owner} owner */
+function showPlatform(owner) {
+  const { view } = owner;
+  // An operator compares accounts in the list of all accounts.
+  if (!session.caller.account) return location.replace(owner.url("domains"));
+  const [mail, setup, accounts] = [mailCards(owner), h("div.stack"), h("div")];
+  fill(view.root, owner.top(), setup, mail.cards, accounts);
+  return Promise.all([mail.shown, watchSetup(owner, setup, false), view.every(SLOW_MS, async () => {
+    const stats = await view.get("/v1/stats", { by: "account", sort: "bad_mailboxes", since: WEEK, limit: PAGE_ROWS });
+    update(accounts, stats.total.answered > 0 && originCard("By account", "Account", stats));
   })]);
 }
 
@@ -111,8 +125,9 @@ function alarmNotice({ name, pause, results, queued_messages: queued }) {
  * What keeps an application from sending, or from hearing of its mail.
  * @param {Owner} owner
  * @param {HTMLElement} place
+ * @param {boolean} needsDomain
  */
-function watchSetup(owner, place) {
+function watchSetup(owner, place, needsDomain) {
   const { view, account } = owner;
   return view.every(SLOW_MS, async () => {
     const [{ domains }, { webhooks }] = await Promise.all(["/v1/domains", "/v1/webhooks"]
@@ -126,7 +141,7 @@ function watchSetup(owner, place) {
     const webhookLine = ({ id, url: target, state, failure }) => ["failing", "gone"].includes(state) &&
       ["The webhook ", link(owner.url("webhooks", id), target), ` is ${state}: ${failure ?? "410"}`];
     const lines = [
-      !domains.length && ["This account can send only test mail until it has ",
+      needsDomain && !domains.length && ["This account can send only test mail until it has ",
         link(owner.url("domains"), "a verified domain"), "."],
       ...[domains.map(domainLine), webhooks.map(webhookLine)]
         .flatMap(all => all.filter(Boolean).slice(0, WARNINGS_SHOWN))].filter(Boolean);
@@ -166,6 +181,7 @@ const limitsCard = account => card({ id: "limits", title: "Limits" }, facts([
   ["Rate", account.rate ? `${account.rate} recipients` : "no limit"],
   ["Quota", `${counted(account.max_queued_messages, "message")} and ${bytes(account.max_queued_bytes)} in the queue`],
   ["Priority", account.priority],
+  ["Platform's addresses", account.senders.length > 0 && account.senders.join(", ")],
   ["Reports", account.reports === "events" ? "events only" : "events and mail"],
   ["Suppressed, over SMTP", account.suppressed === "skip" ? "are skipped" : "are refused"],
   ["Complaints stop", account.complaints === "all" ? "bulk and unmarked mail" : "bulk mail"],

@@ -56,7 +56,8 @@ export function showDomains(owner) {
     field("Domain", "domain", { type: "search", wide: true }), h("button", "Show"))];
   finder.hidden = true;
   fill(view.root, owner.top(), card({ title: "Domains",
-    hint: account ? "The account can send from a verified domain and its subdomains."
+    hint: owner.isPlatform ? "Each account can send from the addresses that its option senders lists."
+      : account ? "The account can send from a verified domain and its subdomains."
       : "They sign the mail that has no account. Each account has its own.",
     actions: owner.mayChange && button("Add a domain", () => add(owner), "main") }, finder, list));
   return view.every(SLOW_MS, async () => {

@@ -26,6 +26,8 @@ export class Owner {
     this.view = view;
     this.account = account;
     this.page = page;
+    /** A platform owns only domains and webhooks. */
+    this.isPlatform = Boolean(account?.startsWith("platform:"));
     /** Ends a command, so that it concerns this owner. */
     this.option = account && !session.caller.account ? ` --account ${shellWord(account)}` : "";
     /** The node lets a test key change nothing but test keys. */
@@ -54,7 +56,8 @@ export class Owner {
       page === "keys" ? "API keys" : page === "users" ? "SMTP users"
         : page ? page[0].toUpperCase() + page.slice(1) : this.account ? "Results" : "Accounts";
     /** @type {Record<string, boolean | undefined>} */
-    const isShown = { "": seesAccounts(), keys: may("manage_keys"), users: this.hasUsers };
+    const isShown = { "": seesAccounts(), keys: may("manage_keys") && !this.isPlatform,
+      suppressions: !this.isPlatform, users: this.hasUsers };
     const shown = ["", ...pages].filter(page => isShown[page] ?? true);
     const bar = tabs(shown.map(page => [title(page), this.url(page)]), title(this.page));
     bar.classList.add("senders-tabs");

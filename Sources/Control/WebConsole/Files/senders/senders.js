@@ -2,7 +2,7 @@
 //
 // An account's pages have the same URLs for the operator and for the account's own key.
 
-import { session } from "../core/api.js";
+import { actFor, isWholePlatform, session } from "../core/api.js";
 import { fill } from "../core/dom.js";
 import { card, empty, heading, link } from "../core/parts.js";
 import { url } from "../core/view.js";
@@ -23,6 +23,7 @@ export async function show(view) {
   /** @param {string} title @param {string} text */
   const refuse = (title, text) =>
     fill(view.root, heading(title), card("", empty(text, link(url(["senders"]), "Go to Senders"))));
+  if (isWholePlatform() && named && named !== own) return actFor(named);
   if (own && named && named !== own) return refuse("Senders", `Your API key sees only the account ${own}. `);
   const owner = new Owner(view, named ?? own ?? undefined, page);
   switch (page) {

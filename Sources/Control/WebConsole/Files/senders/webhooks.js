@@ -32,7 +32,8 @@ export function showWebhooks(owner) {
   const { view, account } = owner;
   const list = h("div.stack");
   fill(view.root, owner.top(), card({ title: "Webhooks",
-    hint: account ? "They post the account's events to an application."
+    hint: owner.isPlatform ? "These webhooks receive the events of all the platform's accounts."
+      : account ? "They post the account's events to an application."
       : "Of all accounts. Those of the settings are not listed.",
     actions: account && owner.mayChange && button("Add a webhook", () => create(owner), "main") }, list));
   return view.every(SLOW_MS, async () => {
