@@ -61,27 +61,9 @@ extension ContentService {
     }
 
     fileprivate func part(_ path: PartPath, _ call: Call) async throws -> Response {
-        var pieces = try await self.read(path.id, for: call, part: path.part).pieces
-        var outline = MessageOutline(extracting: path.part)
-        var first: [UInt8] = []
-        while outline.found.extracted == nil, let piece = try await pieces.next() {
-            first = outline.take(piece, isLast: pieces.isAtEnd)
-        }
-        guard let part = outline.found.extracted else {
-            throw APIError(.noContent, "\(path.id.text) has no part \(path.part)")
-        }
-        let begun = (pieces: pieces, outline: outline, bytes: first)
-        // It reads to the end of the message, where the digest is checked.
-        let body = ResponseBody { writer in
-            var rest = begun
-            while true {
-                if !rest.bytes.isEmpty { try await writer.write(ByteBuffer(bytes: rest.bytes)) }
-                guard let piece = try await rest.pieces.next() else { break }
-                rest.bytes = rest.outline.take(piece, isLast: rest.pieces.isAtEnd)
-            }
-            try await writer.finish(nil)
-        }
-        return Response(file: part.fileName, type: "application/octet-stream", body)
+        let message = try await self.read(path.id, for: call, part: path.part).message
+        let (file, body) = try await self.download(part: path.part, of: message)
+        return Response(file: file, type: "application/octet-stream", body)
     }
 }
 

@@ -110,6 +110,8 @@ package final class ContentService: Sendable {
     let messages: MessageService
     /// By account. Reading a large message keeps a core busy.
     let turns = KeyedLock()
+    /// The most recently used index comes last.
+    let partIndexes = Mutex<[PartIndex]>([])
     let tokens: ReportTokens
     /// This waits until the mail that `sendmail` has accepted is in the queue.
     let pickup = Mutex<Pickup>(Pickup {})

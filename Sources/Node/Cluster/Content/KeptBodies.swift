@@ -33,6 +33,7 @@ extension PeerTopic {
 extension NodeAccess {
     /// Begins the periodic work on kept content. Call once, before the node starts.
     package func lookAfterKeptContent() {
+        self.servePieces()
         self.serve(.hasContent) { [storage = self.node.storage] request in
             var reader = ByteReader(request.bytes)
             var answer = ByteWriter()

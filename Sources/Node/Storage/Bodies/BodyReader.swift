@@ -28,6 +28,9 @@ package final class BodyCursor: @unchecked Sendable {
         self.isRaw = isRaw
     }
 
+    /// Makes `readMore` begin with this piece. Call it in the answer of `openBody`.
+    package func skip(toPiece number: Int) { self.nextChunk = number }
+
     /// Number of blocks in the whole body.
     package var blockCount: Int { Int(self.header.blockCount) }
 

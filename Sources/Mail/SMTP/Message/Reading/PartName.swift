@@ -3,6 +3,9 @@
 // Standard  RFC 2231 §3, §4; RFC 2183 §2.3 (no directories). Many programs write encoded words.
 
 enum PartName {
+    /// Most file systems allow no longer name.
+    private static let fileBytesMax = 255
+
     /// Nil if the field lacks the parameter, or if that is empty.
     static func parameter(_ name: String, of field: [UInt8]) -> String? {
         var plain: [UInt8]?
@@ -36,23 +39,34 @@ enum PartName {
         return charset.map { Charset.text(bytes, from: $0) } ?? HeaderText.decoded(bytes)
     }
 
-    /// Without folders, leading dots, and characters that hide or reorder others.
+    /// Cuts out the middle, since the start tells files apart and the end has the extension.
+    static func shortened(_ text: String, toBytes limit: Int) -> String {
+        guard text.utf8.count > limit else { return text }
+        let bytes = Array(text.utf8)
+        let half = (limit - "…".utf8.count) / 2
+        let cut = bytes[...half].lastIndex { $0 & 0xC0 != 0x80 } ?? 0
+        let end = bytes.suffix(half).drop { $0 & 0xC0 == 0x80 }
+        return String(decoding: bytes[..<cut], as: UTF8.self) + "…"
+            + String(decoding: end, as: UTF8.self)
+    }
+
+    /// Removes leading dots, and replaces slashes and characters that hide or reorder others.
     static func file(_ name: String?, number: Int, _ type: String) -> String {
-        let last = Array((name ?? "").unicodeScalars).split { $0 == "/" || $0 == "\\" }.last ?? []
         var safe = String.UnicodeScalarView()
-        // The end has the extension. Most file systems take 255 bytes.
-        for scalar in last.suffix(last.allSatisfy(\.isASCII) ? 240 : 60)
-        where !safe.isEmpty || !".- ".unicodeScalars.contains(scalar) {
+        for scalar in (name ?? "").unicodeScalars
+        where !safe.isEmpty || !".- /\\".unicodeScalars.contains(scalar) {
             let category = scalar.properties.generalCategory
+            // Persian words and emoji need the joiners.
             let isUnsafe =
-                category == .control || category == .format
-                || "<>:\"|?*".unicodeScalars.contains(scalar)
+                category == .control || category == .format && !scalar.properties.isJoinControl
+                || "<>:\"|?*/\\".unicodeScalars.contains(scalar)
             safe.append(isUnsafe ? "_" : scalar)
         }
+        guard safe.isEmpty else { return Self.shortened(String(safe), toBytes: Self.fileBytesMax) }
         let endings = [
             "text/plain": ".txt", "text/html": ".html", "text/calendar": ".ics",
             "message/rfc822": ".eml", "image/png": ".png", "image/jpeg": ".jpg",
         ]
-        return safe.isEmpty ? "part-\(number)\(endings[type] ?? "")" : String(safe)
+        return "part-\(number)\(endings[type] ?? "")"
     }
 }

@@ -11,11 +11,16 @@ struct TransferDecoder: Sendable {
 
     private let encoding: MIMEReader.Encoding
     private var held: [UInt8] = []
+    private let isUUEncoded: Bool
 
-    init(_ encoding: MIMEReader.Encoding) { self.encoding = encoding }
+    init(_ encoding: MIMEReader.Encoding, isUUEncoded: Bool = false) {
+        self.encoding = encoding
+        self.isUUEncoded = isUUEncoded
+    }
 
     /// Returns some of what came before this segment, which may be the last.
     mutating func take(_ segment: LineCutter.Segment) -> [UInt8] {
+        if self.isUUEncoded { return Self.uudecode(segment.text) }
         defer { self.held += segment.bytes }
         guard self.held.count >= Self.heldBytes else { return [] }
         var end = self.held.count
@@ -38,6 +43,21 @@ struct TransferDecoder: Sendable {
             if self.encoding == .quotedPrintable, rest.last == Self.sign { rest = rest.dropLast() }
         }
         return self.decode(rest)
+    }
+
+    /// Each character has six bits, and the first one counts the line's bytes. The lines `begin`
+    /// and `end` start outside that alphabet. Trailing spaces may have been lost.
+    private static func uudecode(_ line: ArraySlice<UInt8>) -> [UInt8] {
+        guard let first = line.first, (0x21..<0x60).contains(first) else { return [] }
+        func digit(_ place: Int) -> Int {
+            Int(((line.dropFirst(place).first ?? 0x20) &- 0x20) & 63)
+        }
+        return (0..<digit(0)).map { index -> UInt8 in
+            let place: Int = 1 + index * 4 / 3
+            let bits: Int = digit(place) * 64 + digit(place + 1)
+            let spare: Int = 4 - index % 3 * 2
+            return UInt8(truncatingIfNeeded: bits >> spare)
+        }
     }
 
     private static func isOfBase64(_ byte: UInt8) -> Bool {
