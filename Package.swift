@@ -435,7 +435,6 @@ let package = Package(
         tool("Lint/tidy", ["TidyRules"]),
         tool("Simulation/simulate", ["Primitives", "Raft", "RaftSimulator"]),
         tool("Simulation/simulate-node", ["Primitives", "NodeSimulator"]),
-        tool("Simulation/planted", []),
         tool("Simulation/explore", ["Primitives", "Raft", "Explorer"]),
         tool("Simulation/fuzz", ["Primitives", "Raft", "PeerFuzz"]),
     ]

@@ -26,7 +26,43 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     group.addoption("--long", action="store_true", help="also run the long tests")
     group.addoption("--measure", action="store_true",
                     help="run only the measurements of cost and speed, one at a time")
+    group.addoption("--progress", metavar="FILE", type=Path,
+                    help="omit the tests that this file lists, and add those that pass; "
+                         "write --progress=FILE")
     group.addoption("--conftest-in", help="see .pytest.ini")
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    if config.option.progress:
+        config.pluginmanager.register(Progress(config))
+
+
+class Progress:
+    """Records the tests that pass, so that an interrupted run can continue."""
+
+    def __init__(self, config: pytest.Config) -> None:
+        self.path = config.option.progress.resolve()
+        # A worker of xdist sends its reports to the main process, which records them.
+        self.records = not hasattr(config, "workerinput")
+        self.earlier = set(self.path.read_text().splitlines()) if self.path.exists() else set()
+        self.unsuccessful: set[str] = set()
+
+    def pytest_report_header(self) -> str:
+        return f"omitted: {len(self.earlier)} tests that have passed earlier"
+
+    def pytest_collection_modifyitems(self, items: list[pytest.Item]) -> None:
+        items[:] = [item for item in items if item.nodeid not in self.earlier]
+
+    def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
+        if not report.passed:
+            self.unsuccessful.add(report.nodeid)
+        if self.records and report.when == "teardown" and report.nodeid not in self.unsuccessful:
+            with self.path.open("a") as file:
+                file.write(f"{report.nodeid}\n")
+
+    def pytest_sessionfinish(self, session: pytest.Session) -> None:
+        if self.earlier and session.exitstatus == pytest.ExitCode.NO_TESTS_COLLECTED:
+            session.exitstatus = pytest.ExitCode.OK
 
 
 def program(config: pytest.Config) -> str:

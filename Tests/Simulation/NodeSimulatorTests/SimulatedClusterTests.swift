@@ -96,11 +96,6 @@ struct SimulatedClusterTests {
         #expect(failure?.description == "simulate-node ended with 1")
     }
 
-    @Test func `every planted bug still fits the sources`() throws {
-        let lines = try Tool("planted").lines(["--root", Repository.root.path, "--list"])
-        #expect(lines.last == "\(lines.count - 1) bugs, 0 failed")
-    }
-
     @Test func `without faults everything comes once`() throws {
         let lines = try self.tool.lines(["--seeds", "3..3", "--seconds", "10", "--faults", "none"])
         #expect(lines.count == 1)

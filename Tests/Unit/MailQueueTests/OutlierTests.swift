@@ -210,4 +210,25 @@ import Testing
         #expect(before == .bound([1]) && after == .among([0, 2]))
         #expect(self.rig.state(message) == .deferred)
     }
+
+    @Test func `a failed probe blames no node while another node has just failed`() {
+        var record = PathRecord()
+        record.fail(0, self.closed, sender: nil, at: .zero)
+        record.reach(1, .accepted, seconds: 0, at: .zero)
+        record.fail(2, self.closed, sender: nil, at: .zero)
+        record.failProbe(0, self.closed, at: .zero)
+        #expect(record[0]?.standing == .outdone)
+        record.reach(2, .accepted, seconds: 0, at: .zero)
+        record.failProbe(0, self.closed, at: .zero)
+        #expect(record[0]?.standing == .setAside)
+    }
+
+    @Test func `only a probe clears a node that loses large packets`() {
+        var record = PathRecord()
+        record.fail(0, PathFailure(.transfer, ""), sender: nil, at: .zero)
+        record.reach(0, .accepted, seconds: 0, at: .zero)
+        #expect(record[0] != nil)
+        record.reach(0, .probe, seconds: 0, at: .zero)
+        #expect(record[0] == nil)
+    }
 }

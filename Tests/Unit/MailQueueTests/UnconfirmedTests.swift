@@ -201,4 +201,13 @@ struct UnconfirmedTests {
         #expect(due == [[], [scene.message]])
         #expect(scene.tell(.check(.absent), by: scene.sessions[1]) == .done)
     }
+
+    @Test func `another session's acknowledgement of the same number confirms nothing`() {
+        let scene = Scene()
+        scene.rig.send(scene.sessions[2], .giveBack(deliveries: [], reports: []))
+        let origin = scene.rig.origin(scene.sessions[2], acknowledged: [1...1])
+        scene.rig.apply(Command(origin, .giveBack(deliveries: [], reports: [])))
+        #expect(scene.message.sequence == 1)
+        #expect(scene.isHeldBack)
+    }
 }

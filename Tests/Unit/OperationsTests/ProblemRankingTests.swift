@@ -117,4 +117,20 @@ import Testing
             PaceSnapshot(settings: PaceSettings(Settings())), loads, hour: [])
         #expect(ranked.map(\.name) == ["yahoo", "google", "typo.example"])
     }
+
+    @Test(arguments: [["b"], ["b", "c"]])
+    func `a zone is down only if none of its nodes is reached`(lost: [String]) {
+        var ranking = self.ranking()
+        var zone = ClusterDocument.Zone()
+        zone.nodes = ["b", "c"]
+        ranking.status.zones = [zone]
+        ranking.status.report.nodes = zone.nodes.map { name in
+            ClusterReport.Node(
+                name: name, role: "voter", state: lost.contains(name) ? .unreachable : .ready,
+                isLeader: false, lag: 0, applied: 0, leases: 0, sessionsIn: 0, sessionsOut: 0,
+                diskFreeRatio: 1, seenMilliseconds: 0)
+        }
+        let expected: [String] = lost == zone.nodes ? ["zone_down"] : []
+        #expect(ranking.document.problems.map(\.label) == expected)
+    }
 }

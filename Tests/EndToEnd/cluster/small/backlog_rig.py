@@ -43,6 +43,9 @@ class BacklogRig(Rig):
         # Long parameters and replies fill the memory with less work.
         self.parameters, self.busy = "", BUSY
         self.deferred: set[str] = set()
+        self.last_recipient = ""
+        # These are the errors after which `send_lists` has tried again.
+        self.interruptions: list[str] = []
         self.ended = threading.Event()
         self.callback(self.ended.set)
         self._peaks: collections.Counter[Daemon] = collections.Counter()
@@ -89,11 +92,16 @@ class BacklogRig(Rig):
         """Without end. Tries again during an election, which a busy machine may cause."""
         def session() -> Iterator[Reply]:
             self.check_nodes_run()
-            with contextlib.suppress(ConnectionError), Client(node.port) as client:
-                while (reply := self._offer(client, length, name)).code == 250:
-                    yield reply
-                if reply.code >= 500 or FULL in str(reply):
-                    yield reply
+            try:
+                with Client(node.port) as client:
+                    while (reply := self._offer(client, length, name)).code == 250:
+                        yield reply
+                    if reply.code >= 500 or FULL in str(reply):
+                        yield reply
+                    else:
+                        self.interruptions.append(str(reply))
+            except ConnectionError as error:
+                self.interruptions.append(repr(error))
 
         def answered_session() -> Iterator[Reply] | None:
             first = next(replies := session(), None)
@@ -106,9 +114,10 @@ class BacklogRig(Rig):
         if (reply := client.envelope([])).code != 250:
             return reply
         number = next(self.numbers)
-        client.send_lines(*(
-            f"RCPT TO:<{name}.{number}.{n}@students.school{n % 300}.example.org>"
-            + self.parameters for n in range(length)))
+        recipients = [f"{name}.{number}.{n}@students.school{n % 300}.example.org"
+                      for n in range(length)]
+        self.last_recipient = recipients[-1]
+        client.send_lines(*(f"RCPT TO:<{to}>{self.parameters}" for to in recipients))
         refusals = [reply for _ in range(length) if (reply := client.read("RCPT")).code != 250]
         return refusals[0] if refusals else client.content(MESSAGE)
 

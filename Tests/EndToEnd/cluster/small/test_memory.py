@@ -1,5 +1,6 @@
 """The queue stays within the memory of the smallest node."""
 
+import re
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -19,6 +20,18 @@ def said(node: Node, label: str) -> str:
     status = node.get("/v1/cluster")
     return " ".join(f"{one['sentence']}: {one['remedy']}"
                     for one in status["reasons"] + status["notes"] if one["label"] == label)
+
+
+def refuses_calmly(rig: BacklogRig, nodes: list[Node]) -> bool:
+    """Returns whether the full nodes refuse mail with nothing but 452, and keep their leader.
+
+    A busy machine can spoil one such round, but a fault of the program would spoil every round.
+    """
+    rig.interruptions.clear()
+    terms = [node.metric("term") for node in nodes]
+    codes = {rig.send_list(node, 100).code for node in nodes * 10}
+    rig.equal("the replies of full nodes", codes, {452})
+    return not rig.interruptions and terms == [node.metric("term") for node in nodes]
 
 
 def test_the_smallest_member_decides(rig: BacklogRig) -> None:
@@ -50,6 +63,7 @@ def test_the_smallest_member_decides(rig: BacklogRig) -> None:
         text = wait_for("the reason with the new limit",
                         lambda: "84 MiB" in (told := said(b, "memory_full")) and told)
         rig.check("node and remedy", "of c (84 MiB)" in text and "node.memory" in text, text)
+        wait_for("refusals without an election", lambda: refuses_calmly(rig, [a, b]))
         rows = "".join(f"gone{n}@example.org\n" for n in range(500))
         wait_for("the import's refusal",
                  lambda: "memory of c" in b.run("suppress", "import", "-", content=rows).stderr)
@@ -94,7 +108,8 @@ def test_shared_replies_are_true(rig: BacklogRig) -> None:
     rig.wait_until_deferred(2000)
     last = rig.send_list(rig.relay, 1, name="last").queue_id
     event = rig.relay.wait_for_event(id=last, event="deferred")
-    rig.check("the whole reply in the event", "<last." in str(event), event)
+    whole = re.escape(f"<{rig.last_recipient}> {rig.busy} 1") + "[0-9a-f]{24}"
+    rig.check("the whole reply in the event", re.search(whole, str(event)), event)
     rig.relay.stop()
     rig.relay.start()
     shown = str(rig.relay.ask(f"queue show {last}"))
@@ -135,6 +150,22 @@ def test_no_node_outgrows_its_memory(rig: BacklogRig, verb: str, length: int) ->
     rig.wait_until_empty()
     rig.note_peaks(verb)
     wait_for("room", lambda: rig.send_list(rig.relay, 1).code == 250)
+
+
+@pytest.mark.measurement
+def test_nodes_answer_in_time_while_memory_fills(rig: BacklogRig) -> None:
+    """Only on a calm machine does an election or a temporary error prove a fault."""
+    rig.parameters = LONG_ORCPT
+    rig.cluster()
+    rig.cap(150)
+    rig.start()
+    term = rig.leader().metric("term")
+    with ThreadPoolExecutor(6) as pool:
+        taken = sum(pool.map(rig.fill, rig.relays * 2, [50] * 6))
+    rig.wait_until_deferred(taken * 50)
+    rig.note_peaks(f"{taken} deferred messages")
+    rig.equal("temporary errors and lost connections", rig.interruptions, [])
+    rig.equal("the terms", {node.metric("term") for node in rig.relays}, {term})
 
 
 @pytest.mark.measurement

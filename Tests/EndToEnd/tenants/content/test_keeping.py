@@ -47,7 +47,9 @@ def test_account_of_the_settings(rig: ContentRig) -> None:
     first = rig.keep(b"Subject: Filed\r\n\r\nHi\r\n")
     rig.equal("its subject", node.get(f"/v1/messages/{first}")["subject"], "Filed")
     # The account has only mail that comes by SMTP.
-    node.wait_for_event(id=node.inject(DISCARDED).id)
+    to = rig.recipient()
+    node.wait_for_event(id=node.inject(to).id, event="delivered")
+    rig.arrived(to)
     rig.wait_until_empty()
     rig.equal("only its content", listed(node), [first])
     *_, last = [node.send(DISCARDED) for _ in range(50)]

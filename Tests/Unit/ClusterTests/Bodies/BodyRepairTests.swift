@@ -127,7 +127,8 @@ struct BodyRepairTests {
             let own = try await rig.on(bad) { $0.context.ownID(ofBody: queueID) }
             return own != queueID
         }
-        // A node that does not yet see the returned one makes a copy too.
+        // Nodes agree on who repairs only while they see the same members. Just after a restart,
+        // two nodes may rightly make a copy each. The other tests here demand exactly two copies.
         _ = try await self.waitForCopies(rig, queueID, of: content, by: bad, count: 2...3)
         #expect(try await rig.read(queueID, bad) == .success(content))
         try await rig.end()

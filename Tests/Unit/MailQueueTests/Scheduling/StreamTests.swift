@@ -154,4 +154,23 @@ extension Rig {
         for queueID in mail { self.rig.settle(session, queueID, .deferred) }
         #expect(mail.map { self.rig.reports($0).count } == [0, 1, 1])
     }
+
+    @Test func `a sender does not share its turn with the next user of its ended stream's row`()
+        throws
+    {
+        let session = self.rig.open("a")
+        self.rig.enqueue(1, .bulk, session)
+        let code = self.rig.enqueue(1, nil, session)[0]
+        self.rig.settle(session, code, .delivered)
+        self.rig.enqueue(1, nil, session, of: "other")
+        try self.rig.expectSound()
+    }
+
+    @Test(arguments: StreamMark.allCases)
+    func `a message's own stream takes precedence over its sender's`(own: StreamMark) {
+        var facts = Facts<MessageFact>()
+        facts.streamMark = own
+        facts.classify(stated: own == .bulk ? .transactional : .bulk, header: ListFields())
+        #expect(facts.streamMark == own)
+    }
 }

@@ -171,4 +171,19 @@ struct QueueErasureTests {
     func `addresses are found in text`(text: String, expected: String) {
         #expect(AddressScanner.replacing(in: text) { _ in "X" } == expected)
     }
+
+    @Test func `an address leaves a checkpoint that already has the message`() throws {
+        let a = self.rig.open("a")
+        let id = self.rig.enqueue(a, to: [Self.dana, "b@other.example"])
+        self.rig.settle(a, id, .delivered)
+        try self.rig.restoreQueue()
+        _ = try self.erase(id)
+        try self.rig.restoreQueue()
+        let addresses = self.rig.queue.envelope(id)?.recipients.map(\.address)
+        #expect(addresses == [Person.placeholder, "b@other.example"])
+    }
+
+    @Test func `an address is masked in upper case too`() {
+        #expect(Person("a@b", account: nil).masked(text: "To A@B or A%40b") == "To xxx or xxxxx")
+    }
 }

@@ -41,4 +41,9 @@ struct MajorityClockTests {
         self.compare(900, 0, 0, at: 4)
         #expect(self.seconds == 0)
     }
+
+    @Test mutating func `a voter that reaches nobody is no majority`() {
+        self.compare(900, nil, nil)
+        #expect(self.seconds == nil && !self.clock.isConfirmed)
+    }
 }
