@@ -307,7 +307,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "Mail from {{ $labels.job }} to the site {{ $labels.site }} is paused."
+          summary: "Mail from {{ $labels.job }} to the provider {{ $labels.site }} is paused."
           runbook: Docs/Reference/Alerts.md#posthousesitepaused
       - alert: PosthouseSiteRefuses
         expr: |
@@ -392,7 +392,7 @@ groups:
         for: 30m
         labels: {severity: warning}
         annotations:
-          summary: "Mail from {{ $labels.job }} to the site {{ $labels.site }} piles up."
+          summary: "Mail from {{ $labels.job }} to the provider {{ $labels.site }} piles up."
           runbook: Docs/Reference/Alerts.md#posthousesitebacklog
       # The cluster's own rates hide one provider among many.
       - alert: PosthouseSiteDefers
@@ -403,7 +403,7 @@ groups:
         for: 30m
         labels: {severity: warning}
         annotations:
-          summary: "The site {{ $labels.site }} defers most mail from {{ $labels.job }}."
+          summary: "The provider {{ $labels.site }} defers most mail from {{ $labels.job }}."
           runbook: Docs/Reference/Alerts.md#posthousesitedefers
       # Only the leader counts: a node that is cut off reaches none of the other zones.
       - alert: PosthouseZoneDown

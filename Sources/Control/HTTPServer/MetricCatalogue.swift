@@ -31,7 +31,7 @@ package enum MetricCatalogue {
     private static let groups: [Entry] = [
         entry(
             "site_blocks", .gauge, "Source addresses and sender domains that a provider blocks.",
-            labels: "site: a built-in one, a [[site]], or other", alert: "> 0"),
+            labels: "site: a built-in one, a [[provider]], or other", alert: "> 0"),
         entry(
             "site_recipient_rate", .gauge,
             "Recipients per second in the whole cluster, over the last one to two minutes.",
@@ -120,7 +120,8 @@ package enum MetricCatalogue {
         entry(
             "refusals_total", .counter,
             "Replies of 4xx and 5xx that this node got from next hops.",
-            labels: "class: see `posthouse site test`", alert: "any increase of reputation_block"),
+            labels: "class: see `posthouse provider test`",
+            alert: "any increase of reputation_block"),
         entry(
             "connections_total", .counter, "Connections from clients.", labels: "direction: in"),
         entry(
@@ -237,7 +238,7 @@ package enum MetricCatalogue {
             alert: "due > 1,000 and growing for 10 min"),
         entry(
             "site_messages", .gauge, "Deliveries that wait for a provider, without held ones.",
-            labels: "site: a built-in one, a [[site]], or other", alert: "growing for 30 min"),
+            labels: "site: a built-in one, a [[provider]], or other", alert: "growing for 30 min"),
         entry(
             "site_pauses", .gauge,
             "Source addresses and sender domains that a provider has paused.",

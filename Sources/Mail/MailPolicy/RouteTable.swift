@@ -419,7 +419,7 @@ package struct RouteTable: Sendable {
         return "\(name);site=\(site.name)"
     }
 
-    /// For each next host, the key of mail whose domain no `[[site]]` names.
+    /// For each next host, the key of mail whose domain no `[[provider]]` names.
     package var groups: [String] {
         let shared = self.hops.indices.flatMap { self.shares[$0] ?? [] }.map(\.hop)
         return (shared + self.hops).flatMap { sequence(first: $0, next: \.fallback) }.filter {
@@ -428,7 +428,7 @@ package struct RouteTable: Sendable {
         .map { self.destination(by: $0, to: "") }
     }
 
-    /// The `[[site]]` of routed mail for `domain`, which is in lower case.
+    /// The `[[provider]]` of routed mail for `domain`, which is in lower case.
     package func site(of domain: String, _ route: Settings.Route) -> Site? {
         guard let sites, route.namesHost, route.scheme != .lmtp else { return nil }
         return sites.site(ofRouteHost: route.via.host.lowercased(), domain: domain)

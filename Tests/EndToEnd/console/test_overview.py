@@ -93,7 +93,7 @@ def blocked_address(rig: ConsoleRig) -> None:
     host.expected.add(recipient)
     host.script = lambda *_: None
     rig.open("overview", "operate").choose("Resume…", GRUMPY)
-    page.shows("dialog", "Resume grumpy?", "posthouse site resume grumpy")
+    page.shows("dialog", "Resume grumpy?", "posthouse provider resume grumpy")
     page.check_looks("overview-resume")
     page.press(Keys.ENTER)
     page.shows("#toasts", "Resume grumpy")

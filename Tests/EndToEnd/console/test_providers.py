@@ -134,7 +134,7 @@ def resumed(rig: ConsoleRig) -> None:
     page.shows("header", "blocked", "Resume")
     page.check_looks("provider-blocked")
     page.choose("Resume")
-    page.shows("dialog", "posthouse site resume bigmail")
+    page.shows("dialog", "posthouse provider resume bigmail")
     page.choose("Resume")
     page.shows("#toasts", "bigmail is resumed")
     page.lacks("#why", "blocks")

@@ -19,7 +19,7 @@ extension ProcessTests {
             try #require(try says(headline, "cluster", "status"))
             #expect(try client.send(MailClient.message("second")).code == 250)
             #expect(try says("2 deliveries wait: ", "queue", "retry", "--all", "--yes"))
-            #expect(try says("posthouse site resume", "queue", "retry", "--all", "--yes"))
+            #expect(try says("posthouse provider resume", "queue", "retry", "--all", "--yes"))
             #expect(try says("due 0   sending 0   deferred 2", "cluster", "status"))
             #expect(try says("due 0   leased 0   deferred 2", "why", "dest.example"))
             #expect(try relay.command("cluster", "health").status == 0)

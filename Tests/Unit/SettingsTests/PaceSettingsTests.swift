@@ -7,6 +7,13 @@ struct PaceSettingsTests {
     private static let yahoo = "[[site]]\nname = \"yahoo\"\n"
     private static let pool = "[[pool]]\nname = \"main\"\naddresses = [\"192.0.2.1\"]\n"
 
+    @Test func `nodes compare providers under the name that earlier releases use`() {
+        var settings = Settings()
+        settings.sites = [Settings.Site()]
+        settings.sites[0].name = "yahoo"
+        #expect(settings.routeSummary == "\n" + Self.yahoo)
+    }
+
     private static func rule(_ reply: String, _ reaction: String = "slower") -> String {
         "[[site.on]]\nreply = '\(reply)'\ndo = '\(reaction)'\n"
     }

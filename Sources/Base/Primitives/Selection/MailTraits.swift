@@ -50,7 +50,7 @@ package struct MailTraits: Hashable, Sendable {
     }
 
     private static let keyOpening = " (key "
-    /// A `[[site]]` divides the mail of one next host into groups.
+    /// A `[[provider]]` divides the mail of one next host into groups.
     private static let siteMark = ";site="
 
     /// Returns whether one of the mail's keys passes the test. The keys are all values by which the

@@ -129,7 +129,7 @@ extension Kind where Value == Int {
 }
 
 extension Kind where Value == String {
-    /// As events and `posthouse stats --by site` show it.
+    /// As events and `posthouse stats --by provider` show it.
     fileprivate static var siteName: Kind {
         .text(
             "provider", like: "\"yahoo\"", rule: "the name of a provider",
@@ -157,7 +157,7 @@ extension Check {
             let guess = (meant ?? nearest(given, among: known)).map { "did you mean \"\($0)\"? " }
             self.fault(
                 "brake.reporting_providers", "no provider is named \"\(given)\"",
-                "\(guess ?? "")posthouse stats --by site shows the names")
+                "\(guess ?? "")posthouse stats --by provider shows the names")
         }
     }
 }

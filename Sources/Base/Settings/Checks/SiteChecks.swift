@@ -72,7 +72,7 @@ extension Check {
             guard !isEmpty || limits.contains(where: { $0 != nil }) else { return }
             return self.fault(
                 "\(path).name",
-                "the provider \"*\" takes only [[site.on]] rules, rate and hide_extensions",
+                "the provider \"*\" takes only [[provider.on]] rules, rate and hide_extensions",
                 "set connections_per_destination or messages_per_connection in [delivery], or "
                     + "name one provider")
         }
@@ -84,7 +84,7 @@ extension Check {
         self.fault(
             "\(path).name", "the provider \(site.name) is not built in and has no mx or domains",
             nearest(site.name, among: names).map { "did you mean \"\($0)\"?" }
-                ?? "add one of them; posthouse site show lists the built-in providers")
+                ?? "add one of them; posthouse provider show lists the built-in providers")
     }
 
     private mutating func rule(_ number: Int, of rules: [Settings.ReplyRule], at list: String) {

@@ -118,7 +118,7 @@ struct Reading {
         }
     }
 
-    /// The array of tables within `parent`, such as `[[site.on]]`.
+    /// The array of tables within `parent`, such as `[[provider.on]]`.
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     private mutating func nested<T>(
         _ section: Section<T>, _ initial: T, in parent: Table, as parentPath: String,
@@ -305,7 +305,7 @@ struct Reading {
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     private static func remedy<T>(forKey name: String, in section: Section<T>) -> String {
         if section.name == "delivery", name == "rate" {
-            return "for a rate at each provider, move it to a [[site]] with name = \"*\""
+            return "for a rate at each provider, move it to a [[provider]] with name = \"*\""
         }
         let names = section.keys.map(\.name)
         if let guess = section.synonyms[name] ?? nearest(name, among: names) {

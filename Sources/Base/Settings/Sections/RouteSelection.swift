@@ -126,7 +126,7 @@ extension Check {
                 self.fault(
                     "\(path).providers", "no provider is named \(name)",
                     nearest(name, among: known).map { "did you mean \"\($0)\"?" }
-                        ?? "posthouse site show lists the providers")
+                        ?? "posthouse provider show lists the providers")
             }
             if route.selection.incoming == true, route.isByClient || !route.selection.users.isEmpty
             {

@@ -1,4 +1,4 @@
-// SiteSettings.swift - the tables `[[site]]` and `[[site.on]]`: their values and keys.
+// SiteSettings.swift - the tables `[[provider]]` and `[[provider.on]]`: their values and keys.
 //
 // See       Docs/Guides/Throttling.md#throttling; SiteChecks; the target Pace, which has the
 //           built-in sites.

@@ -28,8 +28,8 @@ package struct ConfigDocument: Document {
         visitor.visit("text", &self.text, "TOML. Files and secrets are references.")
         visitor.visitIfPresent(
             "written", &self.written,
-            "The same with the operator's comments and layout, if it has any. Only for the "
-                + "permission `administer`.")
+            "The same with the current names of renamed settings, and with the operator's "
+                + "comments and layout. Comments and layout require the permission `administer`.")
         visitor.visitIfPresent(
             "bundle", &self.bundle, "Only in an export: the text and its files, in Base64.")
     }

@@ -252,7 +252,7 @@ extension Explanation {
                 Self.reason(
                     name, "\(who) is at its limit of \(isAtRate ? "messages per hour" : name)",
                     (isAtRate ? rate : source.connections).isMax
-                        ? "wait; if the site bears more, raise \(name) in its [[site]]"
+                        ? "wait; if the site bears more, raise \(name) in its [[provider]]"
                         : "wait: the limit rises by itself while the site accepts mail"))
         }
         return reasons

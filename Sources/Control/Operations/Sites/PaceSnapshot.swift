@@ -131,7 +131,7 @@ struct PaceSnapshot: Sendable {
             "mail from \(who) to \(siteTitle(key.site)) is paused until "
                 + "\(self.text(until).prefix(19))Z after: \(said)",
             remedy: "wait: sending goes on by itself after the pause; if the cause is gone: "
-                + "posthouse site resume \(shellWord(key.site))")
+                + "posthouse provider resume \(shellWord(key.site))")
     }
 
     private func overflow(of address: String) -> String? {
@@ -176,7 +176,7 @@ struct PaceSnapshot: Sendable {
         let key = tuner.record.key
         let reply = tuner.record.reason?.summary ?? tuner.state.replies.last?.text ?? ""
         let said = reply.prefix(StatusReason.errorCharactersMax)
-        let resume = "then posthouse site resume \(shellWord(key.site))"
+        let resume = "then posthouse provider resume \(shellWord(key.site))"
         if let domain = key.senderDomain {
             return StatusReason(
                 .siteAlert, "\(siteTitle(key.site)) refuses mail from \(domain): \(said)",

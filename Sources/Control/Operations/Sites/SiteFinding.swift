@@ -69,7 +69,7 @@ extension SiteService {
                 routes.site(of: name, route) ?? directory.site(named: group), "a [[route]]")
         }
         if let site = directory.site(ofRouteHost: "", domain: name) {
-            return found(site, "the domains of a [[site]]")
+            return found(site, "the domains of a [[provider]]")
         }
         if let own, own.site != own.name || !pace.table[site: own.site].isEmpty {
             return found(directory.site(named: own.site), "its MX hosts, as delivery found them")

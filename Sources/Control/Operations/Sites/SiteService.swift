@@ -1,4 +1,4 @@
-// SiteService.swift - `posthouse why` and `site resume`, on any node for the whole cluster.
+// SiteService.swift - `posthouse why` and `provider resume`, on any node for the whole cluster.
 //
 // Takes     the applied state; the DNS and the peers as far as they answer in time (SiteSurveys).
 // Cost      one copy of the groups' counts, and a sample of deferred mail within `Sample`.

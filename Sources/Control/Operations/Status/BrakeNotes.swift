@@ -47,7 +47,7 @@ extension StatusReason {
             } else {
                 let stop = account == nil ? "queue hold --account" : "account pause"
                 let remedy =
-                    "posthouse stats --account \(name) --by site; posthouse \(stop) \(name)"
+                    "posthouse stats --account \(name) --by provider; posthouse \(stop) \(name)"
                 others.append(
                     Self(.accountReported, sentence, remedy: remedy).about(.account, name))
             }

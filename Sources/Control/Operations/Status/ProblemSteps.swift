@@ -52,7 +52,7 @@ extension ProblemsDocument.Step {
             guard !name.contains("/") else { return [] }
             let why = Self("See why mail waits", "why \(word)")
             guard step == .resumeSite else { return [why] }
-            let resume = Self("Resume \(siteTitle(name))", "site resume \(word)")
+            let resume = Self("Resume \(siteTitle(name))", "provider resume \(word)")
             return [why, resume.posting("/v1/sites/resume", ["site": .text(name)])]
         case .source:
             return [
@@ -65,7 +65,9 @@ extension ProblemsDocument.Step {
                 Self("Resume \(name)", "account resume \(word)"),
             ]
         case .account:
-            return [Self("See its results by site", "stats --account \(shellWord(name)) --by site")]
+            return [
+                Self("See its results by site", "stats --account \(shellWord(name)) --by provider")
+            ]
         case .node where step == .undrain:
             let undrain = Self("Undrain \(name)", "cluster undrain \(word)")
             return [undrain.posting("/v1/cluster/undrain", ["node": .text(name)])]

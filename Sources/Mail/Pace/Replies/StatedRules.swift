@@ -1,4 +1,4 @@
-// StatedRules.swift - applies a `[[site.on]]` rule on top of the built-in judgement.
+// StatedRules.swift - applies a `[[provider.on]]` rule on top of the built-in judgement.
 
 import SMTP
 import Settings

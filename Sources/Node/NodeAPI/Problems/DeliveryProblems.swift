@@ -36,7 +36,7 @@ extension ProblemKind {
             warning](#problems-that-a-sender-can-cause) at a provider that is neither built in \
             nor named in your settings.
             """,
-        remedy: "correct what the reply names, then `posthouse site resume SITE`")
+        remedy: "correct what the reply names, then `posthouse provider resume PROVIDER`")
 
     package static let sourceRefused = ProblemKind(
         "source_refused", .warning, .warning, about: .source,
@@ -59,7 +59,7 @@ extension ProblemKind {
             A provider rejects mail for a reason that an operator must fix. See \
             [Troubleshooting](../Guides/Troubleshooting.md#why-is-mail-slow-or-stuck).
             """,
-        remedy: "correct what the reply names, then `posthouse site resume SITE`")
+        remedy: "correct what the reply names, then `posthouse provider resume PROVIDER`")
 
     package static let sitePaused = ProblemKind(
         "site_paused", .warning, .warning, about: .site, step: .resumeSite,
@@ -69,7 +69,7 @@ extension ProblemKind {
             """,
         remedy: """
             wait: sending goes on by itself after the pause; if the cause is gone: `posthouse \
-            site resume SITE`
+            site resume PROVIDER`
             """)
 
     package static let poolPaused = ProblemKind(
@@ -175,7 +175,7 @@ extension ProblemKind {
         "site_suspended", .warning, .warning, about: .site, traits: [.onlyInProblemList],
         meaning: """
             None of a destination's hosts can be used. The problem is reported for a built-in \
-            provider, a `[[site]]` or a route, and for any other provider that has at least 100 \
+            provider, a `[[provider]]` or a route, and for any other provider that has at least 100 \
             deferred deliveries.
             """,
         remedy: "if other sites fail too, check that the nodes may connect to port 25")

@@ -39,7 +39,7 @@ extension ProblemKind {
     package static let mailStuck = ProblemKind(
         "mail_stuck", .warning, .critical, about: .cluster, traits: [.outage], settings: ["route"],
         meaning: "New mail is waiting, and is not delivered. See [Mail flow](#mail-flow).",
-        remedy: "see where it waits: `posthouse queue summary`; then `posthouse why SITE`")
+        remedy: "see where it waits: `posthouse queue summary`; then `posthouse why PROVIDER`")
 
     package static let mailFailing = ProblemKind(
         "mail_failing", .warning, .critical, about: .cluster, traits: [.outage],
@@ -62,7 +62,7 @@ extension ProblemKind {
     package static let accountFailing = ProblemKind(
         "account_failing", .warning, .warning, about: .account,
         meaning: "The mail of one account is not delivered. See [Mail flow](#mail-flow).",
-        remedy: "read the replies: `posthouse stats --account ACCOUNT --by site`")
+        remedy: "read the replies: `posthouse stats --account ACCOUNT --by provider`")
 
     package static let clientRefused = ProblemKind(
         "client_refused", .warning, .warning, about: .cluster,
@@ -111,7 +111,7 @@ extension ProblemKind {
             postmaster](../Guides/Listeners.md#the-postmaster), and are held in the queue.
             """,
         remedy: """
-            `posthouse queue list --state held-report`; read one with `posthouse queue cat ID`; \
+            `posthouse queue list --state held-report`; read one with `posthouse message cat ID`; \
             correct delivery.postmaster or its route, then `posthouse queue release --state \
             held-report`; or `posthouse queue drop --state held-report`
             """)
@@ -162,8 +162,8 @@ extension ProblemKind {
         meaning: """
             Within the last week, Posthouse received a complaint about mail to a provider that \
             is not listed in \
-            `brake.reporting_sites`. See [the \
+            `brake.reporting_providers`. See [the \
             guide](../Guides/Bounces.md#name-the-providers-that-report-complaints).
             """,
-        remedy: "if you have enrolled there, add it to brake.reporting_sites")
+        remedy: "if you have enrolled there, add it to brake.reporting_providers")
 }

@@ -143,7 +143,7 @@ extension ProblemKind {
             """,
         remedy: """
             any node may deliver any mail: give all the same [[route]] tables and reload; \
-            [[site]], [[pool]], [[account]] and delivery.cells count too
+            [[provider]], [[pool]], [[account]] and delivery.cells count too
             """)
 
     package static let usersDiffer = ProblemKind(

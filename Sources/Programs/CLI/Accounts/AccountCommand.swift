@@ -296,7 +296,7 @@ extension AccountDocument.Results {
                 + (self.resumed.map { "; counted since \($0)" } ?? ""),
             "          bad mailboxes: \(self.badMailboxes.text ?? "no mail")",
             "          complaints: "
-                + (self.complaints.text ?? "unknown; no mail to brake.reporting_sites"),
+                + (self.complaints.text ?? "unknown; no mail to brake.reporting_providers"),
         ]
         if self.spamRefusals.count > 0, let text = self.spamRefusals.text {
             lines.append("          refusals for spam: \(text)")

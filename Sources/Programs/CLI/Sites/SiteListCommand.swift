@@ -1,4 +1,4 @@
-// SiteListCommand.swift - posthouse site list: the sites that get mail now.
+// SiteListCommand.swift - posthouse provider list: the sites that get mail now.
 
 import API
 package import ArgumentParser

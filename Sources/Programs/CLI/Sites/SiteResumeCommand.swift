@@ -1,4 +1,4 @@
-// SiteResumeCommand.swift - posthouse site resume.
+// SiteResumeCommand.swift - posthouse provider resume.
 
 import API
 package import ArgumentParser

@@ -178,7 +178,7 @@ extension StatsCommand: CommandWithExamples {
     package static let examples = [
         CommandExample("Compare the accounts over a week.", "stats --by account --since 7d"),
         CommandExample(
-            "Show an account's results for each provider.", "stats --account shop --by site"),
+            "Show an account's results for each provider.", "stats --account shop --by provider"),
         CommandExample("Export daily figures for the last month.", "stats --step day -o csv"),
     ]
 }

@@ -66,7 +66,7 @@ enum Cast {
     /// - Parameter today: as 2027-03-02.
     static func settings(today: some StringProtocol) -> String {
         let sites = Provider.allCases.map {
-            "[[site]]\nname = \"\($0.rawValue)\"\nmx = [\"*.\($0.domain)\"]\n"
+            "[[provider]]\nname = \"\($0.rawValue)\"\nmx = [\"*.\($0.domain)\"]\n"
         }
         return """
             # Made by posthouse demo.
@@ -78,7 +78,7 @@ enum Cast {
             min_recipients = 100
             pause_bad_mailboxes = "10%"
             report_complaints = "0.3%"
-            reporting_sites = ["inboxly"]
+            reporting_providers = ["inboxly"]
 
             [account_webhooks]
             allow = ["127.0.0.1/32"]

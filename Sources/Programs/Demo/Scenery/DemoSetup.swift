@@ -49,7 +49,7 @@ struct DemoSetup {
     func clear() {
         let commands =
             Customer.allCases.map { ["queue", "drop", "--account", $0.rawValue, "--yes"] }
-            + Provider.allCases.map { ["site", "resume", $0.rawValue] }
+            + Provider.allCases.map { ["provider", "resume", $0.rawValue] }
             + [["queue", "retry", "--all", "--yes"]]
         for words in commands {
             _ = try? self.run(words)  // the demo then waits longer for the queue, and says so

@@ -1,4 +1,4 @@
-// Findings.swift - the results of `dkim check` and `check sender`, and their exit code.
+// Findings.swift - the results of `domain check` and `check sender`, and their exit code.
 
 import API
 import CLI

@@ -270,7 +270,8 @@ extension Finding {
                 "run posthouse doctor again; if the DNS stays silent, check /etc/resolv.conf and "
                 + "posthouse config get dns.servers"
         } else {
-            check.remedy = "run posthouse dns for the records to publish, then posthouse dkim check"
+            check.remedy =
+                "run posthouse dns for the records to publish, then posthouse domain check"
         }
         return check
     }

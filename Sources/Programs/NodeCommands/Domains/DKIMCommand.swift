@@ -80,7 +80,7 @@ struct DKIMNew: CLICommand {
         }
         KeyFileOptions.warnOfOwner(settings, terminal)
         terminal.tell("if that name already has a record, keep it and use another --selector")
-        terminal.tell("then run: posthouse dkim check \(domain)\(self.options.words)")
+        terminal.tell("then run: posthouse domain check \(domain)\(self.options.words)")
     }
 }
 

@@ -1,4 +1,4 @@
-// SiteCommand.swift - posthouse site, and its verb `test`.
+// SiteCommand.swift - posthouse provider, and its verb `test`.
 //
 // See       Docs/Guides/Throttling.md#throttling.
 
@@ -156,12 +156,12 @@ struct SiteTestCommand: CLICommand {
 
 extension SiteCommand: CommandWithExamples {
     static let examples = [
-        CommandExample("Show the current state of each provider.", "site list"),
-        CommandExample("Show the limits for a provider.", "site show gmail.com"),
+        CommandExample("Show the current state of each provider.", "provider list"),
+        CommandExample("Show the limits for a provider.", "provider show gmail.com"),
         CommandExample(
             "Show how Posthouse handles a reply.",
-            "site test '421 4.7.28 Your mail has been rate limited' --provider gmail.com"),
+            "provider test '421 4.7.28 Your mail has been rate limited' --provider gmail.com"),
         CommandExample(
-            "Resume delivery after a provider has lifted its block.", "site resume gmail.com"),
+            "Resume delivery after a provider has lifted its block.", "provider resume gmail.com"),
     ]
 }

@@ -1,4 +1,4 @@
-// SiteShowCommand.swift - posthouse site show: a site's limits and rules, and where each is from.
+// SiteShowCommand.swift - posthouse provider show: a site's limits and rules, and where each is from.
 
 import ArgumentParser
 import CLI
@@ -146,10 +146,10 @@ private struct SiteDetails {
         var table = TextTable(["FACT", "FROM", "VALUE"].map { ($0, .left) })
         table.rows = facts.filter { !$0.1.isEmpty }.map { key, value, isBuiltIn in
             let usual = isBuiltIn ? "built in" : key == "rate" ? "default" : "[delivery]"
-            return [key, self.overridden.contains(key) ? "[[site]]" : usual, value]
+            return [key, self.overridden.contains(key) ? "[[provider]]" : usual, value]
         }
         for (origin, names) in [
-            ("[[site]]", self.stated.domains), ("built in", self.provider?.domains ?? []),
+            ("[[provider]]", self.stated.domains), ("built in", self.provider?.domains ?? []),
         ] where !names.isEmpty {
             table.rows.append(["domains", origin, names.joined(separator: " ")])
         }
@@ -162,7 +162,7 @@ private struct SiteDetails {
             text += "\n" + rules.text
         }
         return text + "\nThe built-in reply rules are of \(BuiltInRules.date); try a reply with "
-            + "posthouse site test.\n"
+            + "posthouse provider test.\n"
     }
 
     var json: JSON {

@@ -218,7 +218,7 @@ struct PostfixLeftover {
             """),
         Self(.omitted, "mail that is refused for good is returned, and not kept", "soft_bounce"),
         Self(
-            .omitted, "mail may leave faster; set rate and connections in a [[site]]",
+            .omitted, "mail may leave faster; set rate and connections in a [[provider]]",
             "*_rate_delay *_destination_concurrency_limit *_destination_recipient_limit"),
         Self(
             .omitted, "the settings of the whole relay apply here too",

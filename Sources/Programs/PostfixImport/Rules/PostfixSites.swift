@@ -1,4 +1,4 @@
-// PostfixSites.swift - `[[site]]`: pauses between messages, and extensions hidden at MX hosts.
+// PostfixSites.swift - `[[provider]]`: pauses between messages, and extensions hidden at MX hosts.
 //
 // Standard  postconf(5): default_destination_rate_delay, smtp_discard_ehlo_keywords.
 
@@ -9,7 +9,7 @@ struct PostfixSites {
     private static let builtIn = SiteDirectory(Settings())
 
     private let postfix: PostfixImporter
-    /// By the key of `[[site]]` and its value, with a blank between them.
+    /// By the key of `[[provider]]` and its value, with a blank between them.
     private var pauses: [String: Duration] = [:]
     /// The pause of the transport that takes all other mail to its MX hosts.
     private var generalSeconds: Int?
@@ -28,7 +28,7 @@ struct PostfixSites {
         let line = service.parameters[name]
         self.hidden = self.postfix.main[name].extensions.filter { $0 != "AUTH" }
         if line.extensions != self.postfix.main[name].extensions {
-            self.postfix.notes.add(.omitted, line, "set hide_extensions in a [[site]]")
+            self.postfix.notes.add(.omitted, line, "set hide_extensions in a [[provider]]")
         }
     }
 
@@ -41,7 +41,7 @@ struct PostfixSites {
         else {
             return self.postfix.notes.add(
                 .omitted, line,
-                "some mail may leave faster; give its domains a [[site]] with a rate"
+                "some mail may leave faster; give its domains a [[provider]] with a rate"
             )
         }
         guard name != "*" else {
@@ -69,7 +69,7 @@ struct PostfixSites {
         var tables: [PrintedTable] = []
         for (member, pause) in self.pauses.sorted(by: { $0.key < $1.key }) {
             let words = member.split(separator: " ").map(String.init)
-            var table = PrintedTable("[[site]]")
+            var table = PrintedTable("[[provider]]")
             table.set("name", "paced-\(tables.count + 1)")
             table.set(words[0], [words[1]])
             table.lines.append("connections = 1")
@@ -77,7 +77,7 @@ struct PostfixSites {
             tables.append(table)
         }
         guard !self.hidden.isEmpty || self.generalSeconds != nil else { return tables }
-        var all = PrintedTable("[[site]]")
+        var all = PrintedTable("[[provider]]")
         all.set("name", "*")
         if let seconds = self.generalSeconds { all.set("rate", "1/\(seconds)s") }
         if !self.hidden.isEmpty { all.set("hide_extensions", self.hidden) }

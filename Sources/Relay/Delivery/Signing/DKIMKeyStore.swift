@@ -288,7 +288,8 @@ final class DKIMKeyStore: Sendable {
         case .missing: metadata["why"] = "there is no record"
         case .differs(let why): metadata["why"] = "\(why)"
         }
-        self.log.warning("a DKIM record does not fit; run posthouse dkim check", metadata: metadata)
+        self.log.warning(
+            "a DKIM record does not fit; run posthouse domain check", metadata: metadata)
     }
 
     // MARK: Signing.

@@ -1,6 +1,6 @@
 import Testing
 
-@Suite("posthouse site test, site show")
+@Suite("posthouse provider test, site show")
 struct SiteCommandTests {
     private let folder = Folder()
 

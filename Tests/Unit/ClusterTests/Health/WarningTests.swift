@@ -49,7 +49,8 @@ import Testing
         )
         let stop = DeliveryStop.unsure(site: "7.example")
         #expect(
-            facts.note(on: stop, deliveries: 1)?.remedy.hasSuffix("site resume 7.example") == true)
+            facts.note(on: stop, deliveries: 1)?.remedy.hasSuffix("provider resume 7.example")
+                == true)
         facts.now = QueueTime(milliseconds: 60_000)
         #expect(facts.notes(waiting: waiting) == [] && facts.note(on: stop, deliveries: 1) == nil)
     }

@@ -14,6 +14,9 @@ const VALUE_CHARACTERS = 2000;
 /** @type {[string, string][]} */
 export const ABOVE = [["Cluster", url(["cluster"])], ["Settings", url(["cluster", "settings"])]];
 
+/** The API reports renamed settings under their former names. @param {string} key */
+const currentName = key => key.replace(/^(brake\.reporting_)?site/, "$1provider");
+
 /** @param {number | string} version */
 const versionURL = version => url(["cluster", "settings", version]);
 
@@ -100,13 +103,13 @@ const cut = value => value.length > VALUE_CHARACTERS ? `${value.slice(0, VALUE_C
 export function changeList({ changes, opens_relaying: opens, warnings = [] }) {
   /** @param {"del" | "ins"} tag @param {any} change @param {string} value */
   const line = (tag, change, value) => h(`${tag}.${tag === "del" ? "bad" : "good"}`,
-    h("b", tag === "del" ? "−" : "+"), h("span", h("span", change.key), " = ", h("span", cut(value))),
+    h("b", tag === "del" ? "−" : "+"), h("span", h("span", currentName(change.key)), " = ", h("span", cut(value))),
     tag === "ins" && change.needs_restart && h("small.quiet", "after a restart"));
   return [
     opens.map(text => notice("warn", h("b", "This opens relaying: "), text)),
     warnings.map(text => notice("warn", text)),
     changes.length ? h("div.settings-lines", changes.map(change => change.old === change.new
-      ? h("div", h("b", "~"), h("span", `${change.key}: ${change.note}`))
+      ? h("div", h("b", "~"), h("span", `${currentName(change.key)}: ${change.note}`))
       : [change.old !== null && line("del", change, change.old), change.new !== null && line("ins", change, change.new)]))
       : empty("Nothing differs.")];
 }
@@ -150,7 +153,7 @@ export async function effectivePage(view) {
     card({ id: "values", title: isAll ? "All values" : "Values that are stated",
       actions: link(view.urlWith({ show: isAll ? null : "all" }), isAll ? "Hide the defaults" : "Show the defaults") },
     table([
-      { title: "Key", kind: "text", cell: one => h("code", one.key) },
+      { title: "Key", kind: "text", cell: one => h("code", currentName(one.key)) },
       { title: "Value", kind: "text", cell: one => h("code", cut(one.value)) },
       { title: "From", kind: "text", cell: one => h("span.quiet", one.origin) },
     ], values.filter((/** @type {any} */ one) => isAll || one.origin !== "default"))));

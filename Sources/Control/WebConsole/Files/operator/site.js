@@ -71,7 +71,7 @@ export async function showSite(view, name) {
 /** @param {string} name @param {string} title */
 async function resume(name, title) {
   const done = await dialog({
-    title: `Resume ${title}?`, verb: "Resume", command: `posthouse site resume ${operand(name)}`,
+    title: `Resume ${title}?`, verb: "Resume", command: `posthouse provider resume ${operand(name)}`,
     body: h("p", "Do this once the cause is gone, such as after a delisting. Each paused address sends ",
       "one message first, and a new refusal pauses it again. Deferred mail keeps its retry time."),
     act: () => post("/v1/sites/resume", { site: name }),
