@@ -140,6 +140,8 @@ class Shop:
         order.id = client.send_email(
             FromEmailAddress=order.sender, Destination={"ToAddresses": order.to},
             Content={"Simple": content})["MessageId"]
+        # The checks use the queue id, with which an outward id begins.
+        order.id = "-".join(order.id.split("-")[:2])
         client.close()
         self._count("by SES")
         return [order]

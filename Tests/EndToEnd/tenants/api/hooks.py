@@ -17,6 +17,37 @@ schemathesis.openapi.media_type(
     MESSAGE.map(lambda message: ENVELOPE + message) | strategies.binary())
 
 
+def allow(schema, *forms) -> None:
+    usual = schema.copy()
+    schema.clear()
+    schema["anyOf"] = [usual, *forms]
+
+
+@schemathesis.hook
+def before_load_schema(context, description) -> None:
+    """Adds the forms that the node accepts besides the described one. It must reject all others."""
+    schemas, text = description["components"]["schemas"], {"type": "string"}
+    for schema in schemas.values():
+        if schema.get("additionalProperties") is False:
+            schema["additionalProperties"] = {"type": "null"}
+    message = schemas["InjectionRequest"]["properties"]
+    for name in ("to", "cc", "bcc", "reply_to"):
+        allow(message[name], text)
+    for name in ("headers", "meta"):
+        allow(message[name], {"type": "array", "maxItems": 0})
+    allow(message["tags"]["items"], text)
+    allow(message["tags"], {"type": "object"})
+    allow(schemas["InjectionTagRequest"]["properties"]["value"], {"type": ["number", "boolean"]})
+    # The key is not a platform's, so a random account would keep requests from their handlers.
+    for item in description["paths"].values():
+        for method, operation in list(item.items()):
+            operation["parameters"] = [
+                one for one in operation.get("parameters", [])
+                if one["name"] not in ("Posthouse-Account", "Posthouse-Progress")]
+            if operation.get("x-platforms-only"):
+                del item[method]
+
+
 @schemathesis.hook
 def before_add_examples(context, examples) -> None:
     name = context.operation.definition.raw["operationId"]

@@ -39,10 +39,11 @@ def deferred(rig: Rig, app: Application, to: str) -> str:
     return sent
 
 
-def operations(address: str) -> Iterator[tuple[str, str, Table]]:
+def operations(address: str, for_platform: bool = False) -> Iterator[tuple[str, str, Table]]:
     for path, item in request(address, "/v1/openapi.json").json["paths"].items():
         for method, operation in item.items():
-            yield method.upper(), path, operation
+            if for_platform or not operation.get("x-platforms-only"):
+                yield method.upper(), path, operation
 
 
 def belongings(rig: Rig, app: Application) -> dict[str, str]:

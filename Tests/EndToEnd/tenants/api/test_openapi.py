@@ -9,7 +9,6 @@ import datetime
 import json
 import re
 import subprocess
-from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -21,6 +20,7 @@ from kit.node import TOKEN, Node, Table, form_cluster
 from kit.rig import Rig
 from kit.smtp_client import Client
 from kit.system import LOOPBACK, ROOT, Failure, free_port, run, wait_for
+from tenants.api.test_confinement import operations
 
 TOOLS = ROOT / ".build/openapi/bin"
 RUN_SECONDS = 3600
@@ -59,12 +59,6 @@ class FuzzRig(Rig):
         self.expect_mail(SENDER, *accepted)
         if any("@" not in to for to in accepted):
             self.expect_mail(self.relay.settings["delivery"]["postmaster"])
-
-
-def operations(address: str) -> Iterator[tuple[str, str, Table]]:
-    for path, item in request(address, "/v1/openapi.json").json["paths"].items():
-        for method, operation in item.items():
-            yield method.upper(), path, operation
 
 
 def test_description(rig: FuzzRig) -> None:

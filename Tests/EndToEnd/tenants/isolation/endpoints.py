@@ -26,7 +26,7 @@ class Endpoints:
         self.operations = {
             operation["operationId"]: (method.upper(), path, operation)
             for path, item in app.get("/v1/openapi.json")["paths"].items()
-            for method, operation in item.items()}
+            for method, operation in item.items() if not operation.get("x-platforms-only")}
         attachment = {"filename": "a.txt", "content": "SGku"}
         self.delivered = rig.post(app, 1, WORKING, attachments=[attachment]).id
         rig.relay.wait_for_event(id=self.delivered, event="delivered")

@@ -42,7 +42,8 @@ def test_anymail(rig: HandlerRig) -> None:
         for to, kind in (("angry", "delivered"), ("angry", "complained"), ("late", "bounced")):
             event = handled(rig, name, f"{to}@far.test", kind)
             rig.equal(f"the labels of {kind} as {name}",
-                      [event["message_id"], event["tags"], event["metadata"]], [own["id"], *labels])
+                      [event["message_id"], event["tags"], event["metadata"]],
+                      [own["outward_id"], *labels])
         rig.check("the reply", "550 5.1.1 No such user" in event["mta_response"], event)
         handled(rig, name, "late@far.test", "delivered")
         rig.equal("the number of events", len(rig.handled(name)), 8)
