@@ -244,7 +244,7 @@ extension PostfixImporter {
         if alias.row.value.subject != "append_dot_mydomain" {
             self.notes.add(
                 .stopsMail, alias.row.value,
-                "strangers' mail is not forwarded to a domain that they could choose")
+                "incoming mail is not forwarded to a domain that the sender could choose")
         }
         return false
     }

@@ -27,11 +27,11 @@ extension PostfixImporter {
         for home in self.classes where !verified && routes.namesHost(for: home.domains) {
             self.notes.add(
                 .stopsMail, home.list,
-                "strangers' mail for a name that the next host does not know is refused, not "
-                    + "bounced; verify = \"none\" in its route accepts it")
+                "incoming mail for a name that the next hop does not know is refused, not bounced; "
+                    + "verify = \"none\" in its route accepts it")
         }
         for line in lines {
-            self.notes.add(.otherRoute, line, "strangers' mail is not rewritten")
+            self.notes.add(.otherRoute, line, "incoming mail is not rewritten")
         }
     }
 

@@ -47,7 +47,7 @@ extension PostfixImporter {
             where !line.text.isEmpty && (!home.tables.isEmpty || self.hasRecipientTables(home)) {
                 self.notes.add(
                     .moreOpen, line,
-                    "the next host is asked about recipients in place of this list; to use lists, "
+                    "the next hop is asked about recipients in place of this list; to use lists, "
                         + "name those of all domains in relay.recipient_tables")
             }
             return []
@@ -55,7 +55,8 @@ extension PostfixImporter {
         if hasOnlyMachine, !self.localDomains.isEmpty {
             self.notes.add(
                 .stopsMail, self.main["mydestination"],
-                "strangers reach this machine's accounts only if relay.recipient_tables has them")
+                "incoming mail reaches this machine's accounts only if relay.recipient_tables "
+                    + "lists them")
         }
         return maps.flatMap { self.files.lookups.use(in: $0) }
     }

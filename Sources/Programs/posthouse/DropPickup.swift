@@ -194,7 +194,8 @@ actor DropPickup {
         guard let file else { return }
         let user = LocalUser(id: file.owner, name: await SocketOwner.lookUpName(ofUser: file.owner))
         var refusal: String? =
-            "not a complete file of sendmail with one name that the relay may read"
+            "the file is not a complete sendmail submission, has several hard links, or is not "
+            + "readable by the relay"
         if let message = file.message {
             let principal = Principal(sendmail: user)
             guard let verdict = try await self.verdict(on: message, id, of: principal) else {

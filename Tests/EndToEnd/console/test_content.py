@@ -74,7 +74,7 @@ def test_content(rig: KeepingRig) -> None:
     one_still_waits(rig, app)
     for role, account in (("operate", None), ("manage", "ledger")):
         rig.open(f"messages/{invoice}", role, account, account and rig.api_url)
-        page.shows("#unkept", "needs the role support")
+        page.shows("#unkept", "requires the role support")
     rig.open(f"messages/{invoice}", "support", "ledger", rig.api_url).shows("#content", "Resend")
     heading_is(rig, "Your invoice")
     page.shows("main", "Resent as")

@@ -34,7 +34,7 @@ def files(rig: ConsoleRig) -> None:
 def sign_in(rig: ConsoleRig) -> None:
     page = rig.page
     page.open(rig.url, "cluster")
-    page.shows("#door", "API key or admin token", "This node takes mail")
+    page.shows("#door", "API key or admin token", "This node is accepting mail")
     rig.equal("sections without a key", page.count("#menu"), 0)
     for token, words in (("wrong", "the admin token is missing or wrong"),
                          (rig.token("metrics"), "role metrics may not read")):

@@ -45,7 +45,7 @@ def test_messages(rig: ConsoleRig) -> None:
     stopped = app.request("/v1/messages", {"from": SENDER, "to": [FINE, ODD], "text": "Hi"}).id
     rig.relay.wait_for_event(id=stopped, event="suppressed")
     page = rig.open(f"messages/{stopped}?to={FINE}")
-    page.shows("#verdict", "suppression list", "Somebody has added it")
+    page.shows("#verdict", "suppression list", "The address was added manually")
     page.choose("Show the entry")
     page.shows("main table", FINE)
     mass_mail(rig, app)
@@ -73,7 +73,7 @@ def incident(rig: ConsoleRig) -> None:
     page.shows(ROWS, FULL, "deferred", f"mailbox full {HOSTILE_SHOWN}")
     rig.equal("the URL of a search", page.place, "messages?q=jo.f")
     page.choose(FULL)
-    page.shows("#verdict", "waits for another attempt", "The mailbox is full", HOSTILE_SHOWN)
+    page.shows("#verdict", "is waiting for another attempt", "The mailbox is full", HOSTILE_SHOWN)
     page.shows("#why", DOMAIN, "Next:")
     page.shows("#timeline", "accepted", "attempt 1", "next attempt at")
     page.use("#transcripts summary", Keys.ENTER)
@@ -127,7 +127,7 @@ def search(rig: ConsoleRig, failed: str) -> None:
     page.choose("Search further back")
     # On a busy machine, a request's 2 s may end before the history does.
     wait_for("the end", lambda: page.press(Keys.ENTER) or "older" in page.text("#searched"))
-    page.shows("#searched", "51 results", "no older ones")
+    page.shows("#searched", "51 results", "no older messages")
     page.choose("reader0@crowd.test")
     page.shows("h1", "reader0@crowd.test")
     page.driver.back()

@@ -83,7 +83,7 @@ def blocked_address(rig: ConsoleRig) -> None:
     page.shows("#changes", "grumpy", MARKUP)
     rig.check("a span in the chart", page.count("#traffic .span.warn"))
     rig.equal("a reader's buttons", page.text(f"{GRUMPY} button"), "")
-    page.choose("At a terminal", GRUMPY)
+    page.choose("Command line", GRUMPY)
     page.shows(GRUMPY, "posthouse why grumpy")
     page.check_looks("overview-blocked")
     page.choose("See the provider", GRUMPY)

@@ -95,7 +95,7 @@ def calm(rig: ConsoleRig, host: NextHost) -> None:
     page.check_looks("provider-deferring")
     page = rig.open(f"providers/{HOSTILE}", "read")
     page.shows("h1", HOSTILE_SHOWN)
-    page.shows("#stale", "is no domain, address or site")
+    page.shows("#stale", "is not a domain, address or provider")
 
 
 def blocked(rig: ConsoleRig) -> None:
@@ -104,7 +104,7 @@ def blocked(rig: ConsoleRig) -> None:
     wait_for("the block", lambda: send(rig, "bigmail.test", 4) and rig.relay.get(
         "/v1/why?domain=bigmail")["sources"][0]["state"] == "blocked", 0.5)
     page = rig.open("", "read")
-    page.shows("#flow", "A problem needs you")  # No outage: the other address delivers.
+    page.shows("#flow", "A problem needs attention")  # No outage: the other address delivers.
     page.shows("#problems li:first-child", f"bigmail blocks {LISTED_ADDRESS}")
     page.choose("See the provider", "#problems li:first-child")
     page.shows("#why", f"bigmail blocks {LISTED_ADDRESS}", "zen.spamhaus.org", "delisted")

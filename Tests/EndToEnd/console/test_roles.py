@@ -44,7 +44,7 @@ def operator_views(rig: ConsoleRig) -> Views:
         f"senders?q={NAME}": NAME, "senders/domains": "Domains", "senders/webhooks": MARKUP,
         "senders/suppressions": "Suppressions", "cluster": "Zone east",
         "senders/users": "SMTP users",
-        "cluster/settings": "Values in force", "cluster/settings/effective": "node.zone",
+        "cluster/settings": "Effective values", "cluster/settings/effective": "node.zone",
         "cluster/audit": NAME, "cluster/settings/1": "Stored by"}
 
 

@@ -116,7 +116,7 @@ def accounts(rig: ConsoleRig) -> None:
     page.use("[name=reason]", MARKUP, Keys.ENTER)
     page.shows("#alarm", "Paused by operate", MARKUP)
     rig.open("senders?state=paused", "operate").shows("#accounts", "1 account", OWN)
-    for tab, verb in (("keys", "Make an API key"), ("domains", "Add a"), ("suppressions", "Add a")):
+    for tab, verb in (("keys", "Create an API key"), ("domains", "Add a"), ("suppressions", "Add a")):
         text = rig.open(f"senders/account/{OWN}/{tab}", "read").text()
         rig.check(f"no {verb!r} for the role read", OWN in text and verb not in text, text)
     rig.open("senders/keys").shows("tbody", "yours", "operate")
@@ -169,7 +169,7 @@ def domains(rig: ConsoleRig, page: Browser) -> None:
     wait_for("the copied record to verify the domain", is_verified)
     page.shows(".card h2", "seen")
     page.choose("New DKIM key")
-    confirm(page, "Make a key")
+    confirm(page, "Create a key")
     page.shows("main", "A new DKIM key.")
     page.choose("Remove")
     confirm(page, "Remove")
@@ -179,7 +179,7 @@ def domains(rig: ConsoleRig, page: Browser) -> None:
 
 def keys(rig: ConsoleRig, page: Browser) -> None:
     page.choose("API keys")
-    page.choose("Make an API key")
+    page.choose("Create an API key")
     page.use("[name=name]", MARKUP, Keys.ENTER)
     page.shows("dialog", "shown only once")
     page.check_looks("senders-new-key")
@@ -227,9 +227,9 @@ def webhooks(rig: ConsoleRig, page: Browser) -> None:
     confirm(page, "Save")
     page.shows("#members", MARKUP, "delivered, returned")
     page.choose("New secret")
-    confirm(page, "Make a secret")
+    confirm(page, "Create a secret")
     confirm(page, "Close")
-    page.shows("#members", "old secret signs")
+    page.shows("#members", "old secret is valid")
     page.choose("Disable")
     page.shows("main .notice", "Disabled")
     page.check_looks("senders-webhook")

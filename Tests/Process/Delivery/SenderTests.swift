@@ -55,10 +55,10 @@ extension ProcessTests {
             let checked = try run(
                 try Relay.binary(), ["check", "config", "--config", relay.configuration])
             #expect(checked.status == 0)
-            let hosts = checked.errorText.split(separator: "\n").filter { $0.contains("next host") }
+            let hosts = checked.errorText.split(separator: "\n").filter { $0.contains("next hop") }
             #expect(hosts.count == 2, "\(checked.errorText)")
             #expect(hosts.first?.contains("mute.posthouse.test cannot be looked up") == true)
-            #expect(hosts.last?.contains("the next host unknown.posthouse.test has no") == true)
+            #expect(hosts.last?.contains("the next hop unknown.posthouse.test has no") == true)
         }
     }
 }

@@ -115,7 +115,7 @@ extension ProcessTests {
             for (terms, status, text) in [
                 ("mx:a.example -all", 65, "\"v=spf1 ip4:192.0.2.1 mx:a.example -all\""),
                 ("-ip4:192.0.2.0/24 +all", 65, "does not allow"), ("+all", 0, "every address"),
-                ("ip4:192.0.2.1 ipv4:192.0.2.2", 65, "malformed"), ("a a a", 65, "lead nowhere"),
+                ("ip4:192.0.2.1 ipv4:192.0.2.2", 65, "malformed"), ("a a a", 65, "do not resolve"),
                 ("include:news.a.example", 65, "more than 10"), ("exists:%{i}.x", 0, "macros"),
                 ("include:x.example", 65, "x.example has no"), ("redirect=a.example", 0, "allows"),
                 ("ptr:posthouse.example", 0, "allows"), ("Include:a.example -all", 0, "allows"),

@@ -140,7 +140,7 @@ struct ClusterCommandTests {
                 applied 12, committed 13.
                 Next: start b
                 Next: if their disks survive, start the nodes elsewhere with the same node.name
-                Next: if they are gone for good, stop this node and run posthouse cluster recover
+                Next: if they are permanently lost, stop this node and run posthouse cluster recover
 
                 """)
     }
@@ -161,7 +161,7 @@ struct ClusterCommandTests {
                    NODE  ADDRESS  ROLE   STATE     LAST SEEN  LAST ERROR
                 *  a     -        voter  starting  now        -
                 This node waits for all seeds; missing: b (not reached).
-                Next: start all nodes of cluster.seeds, with equal lists
+                Next: start all nodes of cluster.seeds, with the same list of seeds
 
                 """)
     }

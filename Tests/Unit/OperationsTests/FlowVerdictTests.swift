@@ -57,7 +57,7 @@ import Testing
         #expect(outage("a.test", .unreached).finding.remedy.contains("port 25"))
         #expect(outage("a.test", .missingDomain).finding.remedy.contains("DNS servers"))
         let own = outage("smtp:smart.test:25;user=u", .address).finding(ofAccount: "shop")
-        #expect(own.sentence.hasSuffix("; the next host is smart.test:25"))
+        #expect(own.sentence.hasSuffix("; the next hop is smart.test:25"))
         #expect(own.remedy.contains("smart.test:25") && own.remedy.contains("queue retry"))
     }
 

@@ -41,21 +41,21 @@ struct HealthReasonsTests {
         #expect(facts.health == .degraded)
         let reason = try self.only(facts.reasons)
         #expect(reason.label == .voterUnreachable && reason.node == "b")
-        #expect(reason.sentence == "voter b is not reached: connection refused")
+        #expect(reason.sentence == "voter b is unreachable: connection refused")
         #expect(
             reason.remedy
-                == "start b, or make it reachable; use an empty data directory if its disk "
-                + "is lost; if it is gone for good: posthouse cluster remove b")
+                == "start b, or make it reachable; use an empty data directory if its disk is lost; if it is permanently lost: posthouse cluster remove b"
+        )
         facts.voters[1].desired = .leaving
         #expect(try self.only(facts.reasons).remedy.contains("posthouse cluster undrain b"))
         facts.voters[1].lastError = String(repeating: "x", count: 300)
         #expect(
             try self.only(facts.reasons).sentence
-                == "voter b is not reached: " + String(repeating: "x", count: 200))
+                == "voter b is unreachable: " + String(repeating: "x", count: 200))
         facts.voters[1].name = nil
         let unnamed = try self.only(facts.reasons)
         #expect(unnamed.node == nil && unnamed.sentence.contains("unknown name"))
-        #expect(unnamed.remedy == "start the node that does not run")
+        #expect(unnamed.remedy == "start the node that is not running")
     }
 
     @Test func `a voter that came back with another disk is no absent one`() throws {
@@ -74,7 +74,7 @@ struct HealthReasonsTests {
         #expect(alarm.label == .sessionRefused && alarm.node == "c")
         facts = self.whole()
         facts.cutVoters = [("b", "c")]
-        #expect(try self.only(facts.reasons).sentence == "voters b and c do not reach each other")
+        #expect(try self.only(facts.reasons).sentence == "voters b and c cannot reach each other")
         facts = self.whole()
         facts.hasQuorum = false
         facts.unreachedLeader = "b"
@@ -107,7 +107,7 @@ struct HealthReasonsTests {
         facts.voters[2].presence = .absent
         #expect(facts.reasons[0].remedy == "start c")
         facts.voters[2].presence = .replaced
-        #expect(facts.reasons[0].remedy.hasPrefix("put the last data directory of b or c back"))
+        #expect(facts.reasons[0].remedy.hasPrefix("restore the last data directory of b or c back"))
         #expect(!facts.reasons.contains { $0.remedy.hasPrefix("wait") })
     }
 
@@ -124,7 +124,7 @@ struct HealthReasonsTests {
         var alone = HealthInputs(node: "a")
         alone.isAlone = true
         alone.members = [.init(name: "a", isVoter: true, isDraining: true)]
-        #expect(try self.only(alone.reasons).sentence == "a is drained: nobody delivers mail")
+        #expect(try self.only(alone.reasons).sentence == "a is drained: no node delivers mail")
     }
 
     @Test func `without a quorum that is the first reason, with who is to be started`() {
@@ -135,7 +135,7 @@ struct HealthReasonsTests {
         #expect(facts.health == .noQuorum)
         #expect(
             facts.reasons.map(\.label) == [.noQuorum, .voterUnreachable, .voterUnreachable])
-        #expect(facts.reasons[0].sentence.hasSuffix("1 of 3 voters are reached by a"))
+        #expect(facts.reasons[0].sentence.hasSuffix("1 of 3 voters are reachable from a"))
         #expect(
             facts.reasons[0].remedy == "start b or c; if they are running, repair the network of a")
         facts.voters[1].presence = .reached
@@ -173,12 +173,11 @@ struct HealthReasonsTests {
             (
                 Copies(reached: 2, placed: 2, wanted: 3, needed: 3, absent: [], takers: 2),
                 .copiesNodes,
-                "some mail has 2 copies within reach: each is to have 3, and nodes that take "
-                    + "copies: 2"
+                "some mail has 2 copies within reach: each message needs 3; nodes that accept copies: 2"
             ),
             (
                 Copies(reached: 1, placed: 1, wanted: 2, needed: 2, absent: [], takers: 2),
-                .copiesUnderWay, "some mail has 1 copy within reach of 2; more are being made"
+                .copiesUnderWay, "some mail has 1 copy within reach of 2; more are being created"
             ),
         ]
         for (copies, label, sentence) in cases {
@@ -212,7 +211,7 @@ struct HealthReasonsTests {
         facts.alarms = [.stateDiffers, .bodyDamaged]
         facts.stateDiffers = ["b", "c"]
         #expect(facts.reasons[0].sentence.hasPrefix("the state of b and c differs"))
-        #expect(facts.reasons[1].sentence == "a body on the disk of a is damaged")
+        #expect(facts.reasons[1].sentence == "a message body on the disk of a is damaged")
     }
 
     @Test func `an alarm about the largest owners is critical only if mail has stopped`() {
@@ -250,7 +249,7 @@ struct HealthReasonsTests {
             "retry", "expire", "delay_notice", "connections_per_destination", "copies", "seeds",
             "session_time", "hold_down", "clock_drift",
         ] { #expect(note.remedy.contains(setting)) }
-        #expect(note.remedy.hasSuffix("alike in all files; then reload"))
+        #expect(note.remedy.hasSuffix("identical in all files; then reload"))
         facts.settingsDiffer = ["b", "c"]
         #expect(try self.only(facts.notes).sentence.hasPrefix("settings differ on b and c:"))
         #expect(try self.only(facts.notes).node == nil)
@@ -281,7 +280,7 @@ struct HealthReasonsTests {
         let cases: [(Member, ProblemKind, String)] = [
             (
                 Member(name: "d", isVoter: false, isReached: false, lastError: "no route"),
-                .workerUnreachable, "d is not reached: no route"
+                .workerUnreachable, "d is unreachable: no route"
             ),
             (
                 Member(name: "d", isVoter: true, desired: .leaving, isDraining: true), .leaving,
@@ -290,20 +289,20 @@ struct HealthReasonsTests {
             (Member(name: "d", isVoter: true, desired: .dead), .leaving, "d is being removed"),
             (
                 Member(name: "d", isVoter: false, desired: .promoted), .promotion,
-                "d is to become a voter"
+                "d is being promoted to a voter"
             ),
             (
                 Member(name: "d", isVoter: true, desired: .demoted), .demotion,
-                "d is to become a worker"
+                "d is being demoted to a worker"
             ),
             (
                 Member(name: "d", isVoter: true, isDraining: true), .draining,
-                "d is drained: no new deliveries and sessions there"
+                "d is drained: it starts no new deliveries or sessions"
             ),
             (Member(name: "d", isVoter: true, isStopping: true), .stopping, "d is stopping"),
             (
                 Member(name: "d", isVoter: true, refusesBodies: true), .noBodies,
-                "d takes no mail and no copies: its disk is low on space"
+                "d accepts no mail and no copies: its disk is low on space"
             ),
             (
                 Member(name: "d", isVoter: true, lag: 10_001), .behind,

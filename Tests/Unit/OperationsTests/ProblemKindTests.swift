@@ -85,7 +85,7 @@ import Testing
     @Test func `doctor does not open with good news during an outage`() {
         var cluster = ClusterDocument()
         cluster.notes = [ReasonDocument(StatusReason(.sitePaused, "paused"))]
-        #expect(DoctorService.health(cluster).map(\.text) == ["all nodes work", "paused"])
+        #expect(DoctorService.health(cluster).map(\.text) == ["all nodes are healthy", "paused"])
         cluster.notes = [ReasonDocument(StatusReason(.mailStuck, "stuck"))]
         #expect(DoctorService.health(cluster).map(\.text) == ["stuck"])
     }
@@ -105,6 +105,6 @@ import Testing
 
     @Test func `the declared remedy names the node`() {
         let remedy = StatusReason(.draining, on: "b", "").remedy
-        #expect(remedy == "when its work is done: posthouse cluster undrain b")
+        #expect(remedy == "after the maintenance: posthouse cluster undrain b")
     }
 }

@@ -68,7 +68,7 @@ struct ZoneReasonsTests {
             (self.inputs(["a1", "a2"], mail: ["a1", "a2"]), "zone a must stay up: all nodes"),
             (
                 self.inputs(["a1", "b1", "c1", "x"]),
-                "no zone is known to be safe to lose: x has no"
+                "the cluster may not tolerate the loss of a zone: x has no"
             ),
         ]
         for (inputs, start) in cases {

@@ -51,7 +51,7 @@ package struct DoctorDocument: Document {
             visitor.visit("nodes", &self.nodes, "In a cluster, the nodes that it is about.")
             visitor.visit("text", &self.text)
             visitor.visit("remedy", &self.remedy, "Null if the level is `ok`.")
-            visitor.visit("publish", &self.publish, "The DNS record that would mend it.")
+            visitor.visit("publish", &self.publish, "The DNS record that would fix the problem.")
         }
     }
 

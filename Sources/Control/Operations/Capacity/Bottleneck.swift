@@ -94,7 +94,9 @@ struct Bottleneck: Equatable {
             self.grow(for: work)
         } else if busiest.work >= Limit.full {
             self.blame(
-                .cpu, "CPU: \(busiest.name) is \(busiest.work)% busy, while others have room",
+                .cpu,
+                "CPU: \(busiest.name) is \(busiest.work)% busy, while other nodes have spare "
+                    + "capacity",
                 remedy: "another node would not help; spread the clients' connections over the "
                     + "nodes, or give \(busiest.name) more cores")
         } else if let node = nodes.max(by: { $0.load.thread.percent < $1.load.thread.percent }),
@@ -154,14 +156,15 @@ struct Bottleneck: Equatable {
         case .limits(addresses: 0):
             let who = size == 1 ? "" : ", and without a pool all \(size) nodes count as one"
             self.blame(
-                .addresses, "addresses: \(waits), whose limits are for each address\(who)",
+                .addresses, "addresses: \(waits), whose limits apply to each address\(who)",
                 remedy: "another node would not help; a [[pool]] would, if you have several "
                     + "public addresses")
         case .limits(let addresses):
             self.blame(
                 .addresses,
-                "addresses: \(waits), whose limits are for each address; its mail has \(addresses)",
-                remedy: "add an address to the [[pool]]; another node helps only if it brings one")
+                "addresses: \(waits), whose limits apply to each address; its mail has \(addresses)",
+                remedy:
+                    "add an address to the [[pool]]; another node helps only if it adds an address")
         }
     }
 }

@@ -216,10 +216,11 @@ package actor CertificateService {
             row.certificate.map {
                 "the certificate for \(name), valid until \($0.notAfter.rfc3339),"
             }
-            .map { "\($0) is not renewed" } ?? "the certificate for \(name) is not obtained"
+            .map { "\($0) has not been renewed" }
+            ?? "the certificate for \(name) has not been obtained"
         let next = "the next attempt is at \(RenewalSchedule.nextAttempt(row).rfc3339)"
         if row.blockedUntil > row.retryAt {
-            return warning("\(what): \(row.error)", "wait, as the CA demands; \(next)")
+            return warning("\(what): \(row.error)", "wait, as the CA requires; \(next)")
         }
         let advice =
             row.refusals == 0

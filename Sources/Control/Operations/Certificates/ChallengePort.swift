@@ -28,7 +28,7 @@ extension PeerTopic {
 
 actor ChallengePort {
     static let remedy =
-        "if a web server has that port, set acme.listen to \"127.0.0.1:8402\", and let the web "
+        "if a web server uses that port, set acme.listen to \"127.0.0.1:8402\", and let the web "
         + "server forward /.well-known/acme-challenge/ to that address"
 
     private let responder: ChallengeResponder

@@ -147,7 +147,7 @@ package final class DoctorService: Sendable {
         }.map { Check(.warning, "status", $0.sentence, remedy: $0.remedy) }
         let hasOutage = cluster.notes.contains { ProblemKind(rawValue: $0.label)?.isOutage == true }
         let isFine = faults.isEmpty && !hasOutage
-        return (isFine ? [Check(.ok, "status", "all nodes work")] : faults) + warnings
+        return (isFine ? [Check(.ok, "status", "all nodes are healthy")] : faults) + warnings
     }
 
     /// What several nodes have found is listed once.
@@ -166,8 +166,12 @@ package final class DoctorService: Sendable {
 
     private static func checks(in answer: PeerAnswer) -> [Check] {
         if case .failure(.notServed) = answer {
-            let remedy = "upgrade it, or run posthouse check config and check route there"
-            return [Check(.warning, "nodes", "not checked: an earlier release", remedy: remedy)]
+            let remedy = "upgrade the node, or run posthouse check config and check route there"
+            return [
+                Check(
+                    .warning, "nodes", "not checked: the node runs an earlier release",
+                    remedy: remedy)
+            ]
         }
         // An answer that cannot be read counts as none.
         guard let json = try? JSON.parse(answer.get()) else {
@@ -219,7 +223,7 @@ package final class DoctorService: Sendable {
                 if let entry = page.entries.first {
                     guard entry.time >= key.since else { break }
                     let day = entry.time.prefix(10)
-                    return Check(.ok, "seal", "\(entry.by) has saved the seal key on \(day)")
+                    return Check(.ok, "seal", "\(entry.by) saved the seal key on \(day)")
                 }
                 query.after = page.next
             } while query.after != nil

@@ -116,7 +116,7 @@ actor LookupUpkeep {
             } catch NodeError.conflict(let reason) {
                 return reason
             } catch {
-                return "the cluster cannot store it now"
+                return "the cluster cannot store the table now"
             }
             watch.handled = stamp
             return nil

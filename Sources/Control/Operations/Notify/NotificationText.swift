@@ -30,13 +30,13 @@ struct NotificationText: Sendable {
     private var origin: String { Self.line("Node \(self.node) of \(self.cluster) reports:") }
 
     private var paragraphs: [String] {
-        guard !self.changes.isEmpty else { return ["Grave problems will be reported here."] }
+        guard !self.changes.isEmpty else { return ["Serious problems will be reported here."] }
         return self.changes.map { change in
             let row = change.row
             let sentence = Self.line(row.sentence) + " (\(Self.line(row.label)))"
             guard row.isOpen else { return "Resolved: \(sentence)" }
             let flapping =
-                "\nThis problem has returned, so its end is reported only after a longer pause."
+                "\nThis problem has recurred, so its end is reported only after a longer pause."
             return "Problem: \(sentence)\nNext: \(Self.line(change.remedy))"
                 + (row.returns > 0 ? flapping : "")
         }

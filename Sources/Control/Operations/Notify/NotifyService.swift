@@ -269,7 +269,7 @@ package actor NotifyService {
             return .init(.ok, "notify", "[notify] is set; posthouse check notify sends a test")
         }
         return .init(
-            level, "notify", "Posthouse tells nobody when a grave problem begins",
+            level, "notify", "no notification is sent when a serious problem begins",
             remedy: "set notify.mail or notify.url, unless your monitoring watches the metrics")
     }
 }

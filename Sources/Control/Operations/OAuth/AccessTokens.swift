@@ -112,7 +112,8 @@ package actor AccessTokens: OAuthTokenSource {
         await self.renewal(of: client)?.value
         if let token = self.entries[client]?.usable { return token }
         throw self.entries[client]?.failure
-            ?? TokenFailure("the token has expired on its way", remedy: "check the node's clock")
+            ?? TokenFailure(
+                "the token had already expired when it arrived", remedy: "check the node's clock")
     }
 
     package func refused(_ token: String, of client: OAuthClient) -> Bool {
@@ -175,8 +176,9 @@ package actor AccessTokens: OAuthTokenSource {
         }
         guard let refreshTokens else {
             throw TokenFailure(
-                "only a running node may use a refresh token, since it must keep the next one",
-                remedy: "start or reload the node, and ask it")
+                "only a running node may use a refresh token, since it must store the next refresh "
+                    + "token",
+                remedy: "start or reload the node, and run the check on that node")
         }
         return try await refreshTokens.token(for: client, otherThan: refused)
     }

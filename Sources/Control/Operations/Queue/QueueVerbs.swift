@@ -167,8 +167,8 @@ extension QueueService {
         StatusReason(
             .sourcePaused,
             "some of this mail may still wait, because its source addresses are paused or refused",
-            remedy: "posthouse why \(shellWord(destination)) names the cause; "
-                + "posthouse source resume ADDRESS ends the wait")
+            remedy: "posthouse why \(shellWord(destination)) shows the cause; posthouse source "
+                + "resume ADDRESS ends the wait")
     }
 
     private func notes(on stops: [DeliveryStop: Int]) async -> [StatusReason] {
@@ -244,10 +244,11 @@ extension QueueService {
             cursor = next
             guard let part else { continue }
             throw .conflict(
-                "of message \(part.id.message.text) the filter names only some recipients, which "
-                    + "wait together with others for \(part.destination). Nodes of the first "
-                    + "release can only change them together. Nothing changed. Next: upgrade all "
-                    + "nodes, then posthouse cluster finalize; or name the message by its id")
+                "the filter matches only some of the recipients of message \(part.id.message.text) "
+                    + "that are waiting for \(part.destination). Nodes of the first release "
+                    + "can only change these recipients together. Nothing changed. Next: "
+                    + "upgrade all nodes, then run posthouse cluster finalize; or select the "
+                    + "message by its id")
         }
     }
 }

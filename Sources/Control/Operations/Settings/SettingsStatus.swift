@@ -64,7 +64,8 @@ struct SettingsStatus: Sendable {
                 "this node's files or variables win over the cluster's settings",
                 metadata: [
                     "settings": "\(Self.list(self.overrides))",
-                    "remedy": "remove them here; for all nodes, use posthouse config set KEY VALUE",
+                    "remedy": "remove these settings from the node's files; to set a value for all "
+                        + "nodes, use posthouse config set KEY VALUE",
                 ])
         }
         if !self.differing.isEmpty, self.differing != old.differing {
@@ -91,12 +92,14 @@ struct SettingsStatus: Sendable {
         let keepsSettings = self.tried != nil
         return self.versionNotices(of: name)
             + note(
-                .settingsOverridden, "the files of \(name) win over the cluster's settings",
+                .settingsOverridden, "the files of \(name) override the cluster's settings",
                 self.overrides)
             + note(
-                .filesIgnored, "files of \(name) differ from the cluster, and do not count",
+                .filesIgnored,
+                "the files of \(name) differ from the cluster's settings, and are ignored",
                 self.differing + self.differingObjects,
-                "make the change in the cluster, or take these out of the files and reload")
+                "make the change in the cluster, or remove these settings from the files and reload"
+            )
             + note(
                 .restartNeeded, "\(name) needs a restart for", keepsSettings ? self.restart : [],
                 "restart \(name); in a cluster, one node at a time")
@@ -116,7 +119,7 @@ struct SettingsStatus: Sendable {
         let more = refusal.faults.count > 1 ? " (and \(refusal.faults.count - 1) more)" : ""
         let reason = (refusal.faults.first ?? "") + more
         let remedy =
-            "fix that on \(name), which keeps trying; or use posthouse config edit, or "
+            "fix the error on \(name), which keeps trying; or use posthouse config edit, or "
             + "posthouse config rollback VERSION"
         guard let applied else {
             return [
@@ -129,7 +132,7 @@ struct SettingsStatus: Sendable {
         return [
             StatusReason(
                 .settingsRefused,
-                "\(name) keeps version \(applied), since it cannot apply \(wanted): \(reason)",
+                "\(name) stays on version \(applied), since it cannot apply \(wanted): \(reason)",
                 remedy: remedy)
         ]
     }

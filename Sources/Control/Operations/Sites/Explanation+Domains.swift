@@ -20,7 +20,7 @@ extension PaceSnapshot {
             let remedy =
                 record.zoneLine.isEmpty
                 ? "publish the record that posthouse domain show \(shellWord(domain)) prints"
-                : "publish this record, and the mail leaves by itself: \(record.zoneLine)"
+                : "publish this record, and the mail is sent automatically: \(record.zoneLine)"
             return StatusReason(
                 .dkimRecordLost,
                 "mail from \(domain) waits: its DKIM record \(record.name) is missing or wrong, "
@@ -57,7 +57,8 @@ extension Explanation {
             var reason = ReasonDocument()
             reason.label = "domain_rate"
             reason.sentence = "mail from \(domain) is limited to \(rate) messages per hour"
-            reason.remedy = "wait: the limit rises by itself while the provider accepts the mail"
+            reason.remedy =
+                "wait: the limit rises automatically while the provider accepts the mail"
             return reason
         }
     }

@@ -37,7 +37,8 @@ extension Explanation {
         if let site = self.former.first?.site {
             reasons.append(
                 Self.reason(
-                    "other_route", "some of its mail waits for \(site), not for this route",
+                    "other_route",
+                    "some of this domain's mail waits for \(site), not for this route",
                     "posthouse queue list \(self.filter); mail follows a new route once all nodes "
                         + "have it and the upgrade is finalized"))
         }
@@ -59,14 +60,14 @@ extension Explanation {
             reasons = [
                 isBusy
                     ? Self.reason("flowing", "mail is being sent within the limits", "nothing")
-                    : Self.reason("idle", "no mail waits for it", "nothing")
+                    : Self.reason("idle", "no mail is waiting for this destination", "nothing")
             ]
         }
         if !self.pace.isActive {
             reasons.append(
                 Self.reason(
-                    "feature_level", "sites are not paced until the upgrade is finished",
-                    "upgrade all nodes, then posthouse cluster finalize"))
+                    "feature_level", "providers are not throttled until the upgrade is finalized",
+                    "upgrade all nodes, then run posthouse cluster finalize"))
         }
         return Array(reasons.prefix(StatusReason.listMax))
     }
@@ -84,7 +85,7 @@ extension Explanation {
         let byHost = Dictionary(grouping: self.routed) { QueueGroup.host(of: $0.destination) }
         return byHost.keys.sorted().map { host -> ReasonDocument in
             let replies: [String] = byHost[host, default: []].compactMap(\.lastReplyText)
-            var sentence = "a route or a move sends some of its mail to \(host)"
+            var sentence = "a route or a move sends some of this mail to \(host)"
             if let reply = replies.first { sentence += "; last reply: \(reply)" }
             let command =
                 QueueFilter.isHop(host) ? "why \(shellWord(host))" : "queue list \(self.filter)"
@@ -143,16 +144,16 @@ extension Explanation {
         }
         var reasons = rules.filter { $0.steering.words == nil }.map { rule in
             Self.reason(
-                "rule", "rule \(rule.id ?? "") catches new mail: \(rule.action) \(rule.options)",
-                "to end it: \(rule.cancel ?? "")")
+                "rule", "rule \(rule.id ?? "") applies to new mail: \(rule.action) \(rule.options)",
+                "to cancel the rule: \(rule.cancel ?? "")")
         }
         // Mail that was queued before the route is still in the group of its former next host.
         if let reply = self.found.route?.refusal {
             reasons.append(
                 Self.reason(
-                    "refused", "a [[route]] refuses its mail: \(reply.summary)",
-                    "change the route; mail that was queued before it may be missing from these "
-                        + "counts: posthouse queue list \(self.filter)"))
+                    "refused", "a [[route]] refuses this mail: \(reply.summary)",
+                    "change the route; mail that was queued before the route was added may be "
+                        + "missing from these counts: posthouse queue list \(self.filter)"))
         }
         for account in self.accounts {
             guard let pause = account.pause else { continue }
@@ -170,7 +171,7 @@ extension Explanation {
             reasons.append(
                 Self.reason(
                     "suspended", "no host can be used: \(document.suspension ?? "no reply")",
-                    "if the cause is on our side, correct it, then posthouse queue retry "
+                    "if the cause is on your side, correct it, then run posthouse queue retry "
                         + self.filter))
         }
         return reasons
@@ -179,7 +180,7 @@ extension Explanation {
     private func steeringReason(_ rule: RuleDocument) -> ReasonDocument? {
         guard let words = rule.steering.words else { return nil }
         var sentence = "rule \(rule.id ?? "") \(rule.action)s mail \(words): \(rule.options)"
-        let end = "to end it: \(rule.cancel ?? "")"
+        let end = "to cancel the rule: \(rule.cancel ?? "")"
         guard rule.steering.rate == nil else {
             return Self.reason("limited", sentence, "wait; \(end)")
         }
@@ -213,16 +214,17 @@ extension Explanation {
         let source = tuner.record.key.source
         return Self.reason(
             "refused",
-            "the site has refused mail from \(source.isEmpty ? "our address" : source): "
+            "the provider has refused mail from \(source.isEmpty ? "our address" : source): "
                 + reply.text,
-            "wait: Posthouse has slowed down, and speeds up when the site accepts mail")
+            "wait: Posthouse has slowed down, and speeds up when the provider accepts mail")
     }
 
     private func limitReasons(_ document: WhyDocument) -> [ReasonDocument] {
         var reasons = self.senders.filter(\.hasRate).compactMap { sender in
             self.pace.settings.rates[sender.name].map {
                 Self.reason(
-                    "account_rate", "account \(sender.name) may send \($0), and has more",
+                    "account_rate",
+                    "account \(sender.name) may send \($0), and has more mail queued",
                     "wait, or raise the rate of its [[account]]")
             }
         }
@@ -230,7 +232,8 @@ extension Explanation {
             guard let rate = account.rate else { continue }
             reasons.append(
                 Self.reason(
-                    "account_rate", "account \(account.name) may send \(rate.text), and has more",
+                    "account_rate",
+                    "account \(account.name) may send \(rate.text), and has more mail queued",
                     "wait, or posthouse account update \(account.name) --rate RATE"))
         }
         let used = document.sources.reduce(0) { $0 + $1.connections.used }
@@ -252,8 +255,9 @@ extension Explanation {
                 Self.reason(
                     name, "\(who) is at its limit of \(isAtRate ? "messages per hour" : name)",
                     (isAtRate ? rate : source.connections).isMax
-                        ? "wait; if the site bears more, raise \(name) in its [[provider]]"
-                        : "wait: the limit rises by itself while the site accepts mail"))
+                        ? "wait; if the provider accepts more mail, raise \(name) in its "
+                            + "[[provider]]"
+                        : "wait: the limit rises automatically while the provider accepts mail"))
         }
         return reasons
     }

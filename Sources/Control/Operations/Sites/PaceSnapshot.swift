@@ -107,7 +107,7 @@ struct PaceSnapshot: Sendable {
         guard paused.count > Self.pausesMax else { return notes }
         return notes + [
             StatusReason(
-                .sitePaused, "further sites with a pause: \(paused.count - Self.pausesMax)",
+                .sitePaused, "other paused providers: \(paused.count - Self.pausesMax)",
                 remedy: "posthouse queue summary")
         ]
     }
@@ -122,7 +122,8 @@ struct PaceSnapshot: Sendable {
             return StatusReason(
                 .warmUp, "\(who) has used today's warm-up allowance for \(siteTitle(key.site))",
                 remedy: self.overflow(of: key.source).map {
-                    "nothing: once all addresses of its pool have, the pool \($0) sends the rest"
+                    "no action is needed: when all addresses of the pool have used their "
+                        + "allowance, the pool \($0) sends the remaining mail"
                 })
         }
         let said = (tuner.record.reason?.summary ?? "-").prefix(StatusReason.errorCharactersMax)
@@ -130,7 +131,7 @@ struct PaceSnapshot: Sendable {
             .sitePaused,
             "mail from \(who) to \(siteTitle(key.site)) is paused until "
                 + "\(self.text(until).prefix(19))Z after: \(said)",
-            remedy: "wait: sending goes on by itself after the pause; if the cause is gone: "
+            remedy: "wait: sending resumes automatically after the pause; if the cause is fixed: "
                 + "posthouse provider resume \(shellWord(key.site))")
     }
 
@@ -165,7 +166,7 @@ struct PaceSnapshot: Sendable {
         return StatusReason(
             .poolMissing, "no delivering node has an address of pool \(name), so \(whose) waits",
             remedy: self.settings.proxiedPools.contains(name)
-                ? "bring one of its proxies back; posthouse cluster status says why they fail"
+                ? "restore one of the pool's proxies; posthouse cluster status shows why they fail"
                 : nil
         ).about(.pool, name)
     }
@@ -176,25 +177,27 @@ struct PaceSnapshot: Sendable {
         let key = tuner.record.key
         let reply = tuner.record.reason?.summary ?? tuner.state.replies.last?.text ?? ""
         let said = reply.prefix(StatusReason.errorCharactersMax)
-        let resume = "then posthouse provider resume \(shellWord(key.site))"
+        let resume = "then run posthouse provider resume \(shellWord(key.site))"
         if let domain = key.senderDomain {
             return StatusReason(
                 .siteAlert, "\(siteTitle(key.site)) refuses mail from \(domain): \(said)",
-                remedy: "posthouse check sender \(shellWord(String(domain))); correct it, \(resume)"
+                remedy: "posthouse check sender \(shellWord(String(domain))); fix the errors, "
+                    + "\(resume)"
             )
         }
         guard tuner.isBlocked else {
             return StatusReason(
                 .siteAlert,
                 "\(siteTitle(key.site)) has refused mail from \(key.sourceText): \(said)",
-                remedy: "correct what the reply names, \(resume)")
+                remedy: "fix the problem that the reply describes, \(resume)")
         }
-        let stop = "stop the mail that caused it"
+        let stop = "stop the mail that caused the block"
         let remedy =
             switch tuner.state.replies.last?.replyClass {
             case .rateLimited: "\(stop), wait for the pause to end"
             case .policyAuth:
-                "correct what the reply names, such as the address's reverse name (PTR), \(resume)"
+                "fix the problem that the reply describes, such as the address's reverse name "
+                    + "(PTR), \(resume)"
             case _: "\(stop), ask to be delisted as the reply says, \(resume)"
             }
         let block = StatusReason(

@@ -49,11 +49,11 @@ extension TrialMail {
         // Only a route for every address of the domain should match a bare domain.
         let to = request.to.contains("@") ? request.to : "check-route@\(request.to)"
         guard let recipient = Path.address(to), !recipient.lacksDomain else {
-            throw .invalid("\(request.to.debugDescription) is no domain or address")
+            throw .invalid("\(request.to.debugDescription) is not a domain or address")
         }
         let from = request.from ?? "check-route@sender.invalid"
         guard let sender = Path.address(from == "<>" ? "" : from, .reverse) else {
-            throw .invalid("\(from.debugDescription) is no sender's address")
+            throw .invalid("\(from.debugDescription) is not a sender address")
         }
         let account = request.account?.lowercased()
         if let account, pools[account] == nil {
@@ -81,7 +81,7 @@ extension TrialMail {
             pool: account.flatMap { pools[$0] } ?? "")
         guard let offered = request.recipient else { return }
         guard let path = Path.address(offered), !path.lacksDomain else {
-            throw .invalid("\(offered.debugDescription) is no recipient's address")
+            throw .invalid("\(offered.debugDescription) is not a recipient address")
         }
         self.offeredRecipient = path.address
     }

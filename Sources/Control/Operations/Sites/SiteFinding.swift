@@ -46,7 +46,7 @@ extension SiteService {
             guard let site = self.sites(ofHop: name, pace, loads).first else {
                 throw .noSuchSite(name)
             }
-            return FoundSite(site: site, how: "a route's next host")
+            return FoundSite(site: site, how: "a route's next hop")
         }
         if !name.contains("."), let site = names.map(directory.site(named:)).first(where: \.isNamed)
         {
@@ -72,7 +72,7 @@ extension SiteService {
             return found(site, "the domains of a [[provider]]")
         }
         if let own, own.site != own.name || !pace.table[site: own.site].isEmpty {
-            return found(directory.site(named: own.site), "its MX hosts, as delivery found them")
+            return found(directory.site(named: own.site), "its MX hosts, as found during delivery")
         }
         if own == nil, !pace.table[site: name].isEmpty {
             return found(directory.site(named: name), "its name")
@@ -90,7 +90,7 @@ extension SiteService {
             return found(directory.site(domain: name, exchangers: []), "it has no MX hosts")
         case .failed, nil:
             let site = directory.site(ofDomain: name) ?? directory.site(named: name)
-            return found(site, "a guess: the DNS has not named its MX hosts in time")
+            return found(site, "a guess: the lookup of its MX hosts timed out")
         }
     }
 }

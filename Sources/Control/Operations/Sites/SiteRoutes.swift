@@ -38,7 +38,7 @@ extension RouteList<any SiteServing> {
         // Unlike a domain, a site's name may have `_`.
         let isName = QueueFilter.domain(String(text.map { $0 == "_" ? "x" : $0 })) != nil
         guard let name = QueueFilter.domain(text) ?? (isName ? text.lowercased() : nil) else {
-            throw .invalid("\(text.debugDescription) is no domain, address or site")
+            throw .invalid("\(text.debugDescription) is not a domain, address or provider")
         }
         return (name, nil)
     }

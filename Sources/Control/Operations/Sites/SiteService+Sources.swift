@@ -51,8 +51,8 @@ extension SiteService {
         guard await self.node.peek({ queue, _ in queue.level >= FeatureLevel.charges }) else {
             throw APIError(
                 .conflict,
-                "pausing an address needs a finished upgrade. Next: upgrade all nodes, then "
-                    + "posthouse cluster finalize")
+                "pausing an address requires a finalized upgrade. Next: upgrade all nodes, then "
+                    + "run posthouse cluster finalize")
         }
         var done = SourceChangeDocument()
         done.source = source
@@ -148,12 +148,12 @@ extension SourceStates {
         if let member = map.members.first(where: { $0.name == name }),
             let own = member.sources.first
         {
-            hint = "node \(name) has addresses of its own, such as \(own); name one of them"
+            hint = "node \(name) has addresses of its own, such as \(own); specify one of them"
         } else if self.sources.contains(where: { $0.hasPrefix("node ") }) {
             hint += "; a node without delivery.source or a pool is paused by its name"
         }
         throw APIError(
             .noSuchSource,
-            "\(String(text.prefix(100)).debugDescription) is no source address; \(hint)")
+            "\(String(text.prefix(100)).debugDescription) is not a source address; \(hint)")
     }
 }

@@ -203,7 +203,7 @@ struct SourceStates {
                 + "EHLO; posthouse doctor checks both"
         case .blockList:
             shown.sentence = "it is on a block list, according to \(refusers)"
-            shown.remedy = "stop the mail that caused it, ask to be delisted, then \(resume)"
+            shown.remedy = "stop the mail that caused the block, ask to be delisted, then \(resume)"
         case .blocked:
             shown.sentence = "the mail of one client is blocked by \(refusers)"
             shown.remedy = "check that client's mail and the reply, then \(resume)"
@@ -212,7 +212,7 @@ struct SourceStates {
             shown.remedy = "wait, or lower that client's rate and then \(resume)"
         case .deferred:
             shown.sentence = "only this address is deferred by \(refusers)"
-            shown.remedy = "wait, or correct what the reply names and then \(resume)"
+            shown.remedy = "wait, or fix the problem that the reply describes and then \(resume)"
         }
         shown.cause = cause.rawValue
         shown.provider = provider

@@ -18,8 +18,8 @@ extension StatusReason {
         return Self(
             .accountPaused,
             "account \(name) is paused\(waiting)" + (reason.isEmpty ? "" : ": \(reason)"),
-            remedy: "posthouse account show \(name); drop any bad mail that waits, "
-                + "then posthouse account resume \(name)"
+            remedy: "posthouse account show \(name); drop any unwanted mail in the queue, then run "
+                + "posthouse account resume \(name)"
         ).about(.account, name)
     }
 
@@ -40,14 +40,15 @@ extension StatusReason {
             notes.append(
                 Self(
                     .accountClash,
-                    "the cluster keeps an account \(name), so the clients of the [[account]] with "
+                    "a managed account is named \(name), so the clients of the [[account]] with "
                         + "that name are refused"
                 ).about(.account, name))
         }
         for name in settings.routedAccounts where queue.managedAccount(named: name) == nil {
             notes.append(
                 Self(
-                    .accountMissing, "a [[route]] names the account \(name), which does not exist",
+                    .accountMissing,
+                    "a [[route]] refers to the account \(name), which does not exist",
                     remedy: "correct the route, or posthouse account create \(name)"))
         }
         return notes
@@ -63,7 +64,7 @@ extension NodeAccess {
         for account in settings.accounts where rows[RowKey(account.name)]?.life == .active {
             throw APIError(
                 .badSettings,
-                "the cluster keeps an account \(account.name); give the [[account]] another name")
+                "a managed account is named \(account.name); give the [[account]] another name")
         }
         let pools = Set(settings.pools.map(\.name) + [""])
         let left = rows.all().filter { $0.life == .active && !pools.contains($0.pool) }

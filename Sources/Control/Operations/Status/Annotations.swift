@@ -36,7 +36,7 @@ final class AnnotationWriter: Sendable {
             guard !state.isWriting else { return false }
             state.isWriting = true
             guard state.term != report.term else { return true }
-            let what = report.nodes.count > 1 ? "is elected leader" : "has started"
+            let what = report.nodes.count > 1 ? "was elected leader" : "has started"
             state.term = report.term
             state.election = Annotation(
                 .election, report.node, "node \(report.node) \(what) (term \(report.term))",

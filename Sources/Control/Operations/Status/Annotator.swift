@@ -55,7 +55,7 @@ enum Annotator {
         report.nodes.filter { $0.state == .unreachable }.map {
             // A leader that has just started has heard no node for longer than that.
             let since = now + .milliseconds(-min($0.seenMilliseconds, 15_000))
-            return Annotation(.nodeDown, $0.name, "node \($0.name) is not reached", at: since)
+            return Annotation(.nodeDown, $0.name, "node \($0.name) is unreachable", at: since)
         }
     }
 

@@ -39,8 +39,8 @@ extension StatusReason {
             let sentence = "account \(name) has too many \(finding.text)"
             if account?.pause != nil {
                 let remedy =
-                    "posthouse account show \(name); drop the bad mail that waits, "
-                    + "then posthouse account resume \(name)"
+                    "posthouse account show \(name); drop the unwanted mail in the queue, then run "
+                    + "posthouse account resume \(name)"
                 paused.append(
                     Self(.accountReported, sentence + "; it is paused", remedy: remedy).about(
                         .account, name))
@@ -56,12 +56,13 @@ extension StatusReason {
         if case let more = paused.count + others.count - notes.count, more > 0 {
             notes.append(
                 Self(
-                    .accountReported, "further reported accounts: \(more)"))
+                    .accountReported, "further accounts with a warning: \(more)"))
         }
         if let site = queue.unlistedReportingSite(at: now) {
             notes.append(
                 Self(
-                    .complaintsUncounted, "complaints about mail to \(site) count for no rate"))
+                    .complaintsUncounted,
+                    "complaints about mail to \(site) are not included in any complaint rate"))
         }
         return notes + Self.onKeySurges(queue, at: now)
     }

@@ -35,13 +35,13 @@ extension Differences {
             notes.append(
                 StatusReason(
                     .retentionUnstated,
-                    "no member states \(times) any more: that time applies to the content that is "
-                        + "kept already, but no longer keeps new mail"))
+                    "no member sets \(times) any more: that time still applies to existing "
+                        + "content, but the content of new mail is no longer kept"))
         }
         guard !self.unknownRetention.isEmpty else { return notes }
         let nodes = self.unknownRetention.joined(separator: ", ")
         let settings = self.waitingSettings.joined(separator: " and ")
-        let alternative = ", or state \(settings) in the cluster's settings: posthouse config edit"
+        let alternative = ", or set \(settings) in the cluster's settings: posthouse config edit"
         notes.append(
             StatusReason(
                 .retentionUnknown,
@@ -67,7 +67,8 @@ extension Differences {
         let effect =
             switch difference.decider {
             case .largest:
-                "the value that keeps most applies, unless the cluster's settings have one"
+                "the value that retains the most data applies, unless the cluster's settings have "
+                    + "a value"
             case .leader: "the leader's value applies, so an election changes what is deleted"
             case .eachNode: "each node applies its own value to its own copy"
             }
@@ -81,7 +82,7 @@ extension Differences {
         let lacking = self.webhooks.filter { !$0.names.contains(name) }.map(\.node)
         guard !lacking.isEmpty else { return nil }
         let nodes = lacking.joined(separator: ", ")
-        let remedy = "give \(nodes) that [[webhook]], or take it from all nodes; then reload"
+        let remedy = "add that [[webhook]] to \(nodes), or remove it from all nodes; then reload"
         if let leader, lacking.contains(leader) {
             return StatusReason(
                 .webhookMissing, on: leader,
@@ -91,7 +92,8 @@ extension Differences {
         }
         return StatusReason(
             .webhooksDiffer, on: lacking.count == 1 ? lacking[0] : nil,
-            "webhook \(name) is missing on \(nodes): its events wait while such a node leads",
+            "webhook \(name) is missing on \(nodes): its events wait while such a node is the "
+                + "leader",
             remedy: remedy)
     }
 
@@ -111,6 +113,6 @@ extension Differences {
     private static func note(onWinning keys: NodeDKIMKeys) -> StatusReason {
         StatusReason(
             .dkimFileWins, on: keys.node,
-            "the DKIM key file \(Self.list(keys)) of \(keys.node) wins over the cluster's keys")
+            "the DKIM key file \(Self.list(keys)) of \(keys.node) overrides the cluster's keys")
     }
 }

@@ -46,7 +46,7 @@ package enum Expiry {
             let owner = key.account.isEmpty ? "" : " of account \(key.account)"
             let note = StatusReason(
                 .keyExpiring, "the key \(key.name)\(owner) \(phrase)",
-                remedy: "make a new one with posthouse key create NAME --role ROLE; then "
+                remedy: "create a new key with posthouse key create NAME --role ROLE; then run "
                     + "posthouse key revoke \(key.id)")
             return key.account.isEmpty ? note : note.about(.account, key.account)
         }

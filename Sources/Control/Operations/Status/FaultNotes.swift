@@ -13,7 +13,7 @@ extension HealthInputs {
                 .filterFailing, on: node, "filter \(name) has failed on \(node): \(fault.reason)")
         case .dovecot:
             StatusReason(
-                .authFailing, on: node, "no user can sign in on \(node): \(fault.reason)")
+                .authFailing, on: node, "no user can authenticate on \(node): \(fault.reason)")
         case .webhook(let name):
             StatusReason(
                 .webhookFailing, on: node, "webhook \(name) fails: \(fault.reason)"

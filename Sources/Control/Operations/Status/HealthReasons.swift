@@ -84,7 +84,7 @@ extension HealthInputs {
             return [
                 StatusReason(
                     .noQuorum,
-                    "\(self.node) does not reach the leader \(leader), which other nodes follow",
+                    "\(self.node) cannot reach the leader \(leader), which other nodes follow",
                     remedy: "repair the network between \(self.node) and \(leader)")
             ]
         }
@@ -95,15 +95,15 @@ extension HealthInputs {
                     .noQuorum,
                     "\(self.node) has no leader at this moment: an election is under way, or its "
                         + "links have just failed",
-                    remedy: "wait a few seconds; if it lasts, look at the nodes' logs"
+                    remedy: "wait a few seconds; if the problem persists, check the nodes' logs"
                 ).unconfirmed
             ]
         }
         return [
             StatusReason(
                 .noQuorum,
-                "no leader that can act: \(reached) of "
-                    + "\(self.voters.count) voters are reached by \(self.node)",
+                "there is no working leader: \(reached) of \(self.voters.count) voters are "
+                    + "reachable from \(self.node)",
                 remedy: self.quorumRemedy)
         ]
     }
@@ -115,13 +115,14 @@ extension HealthInputs {
         let lost = self.voters.filter { $0.presence == .replaced || $0.presence == .refused }
         if 2 * (self.voters.count - lost.count) <= self.voters.count {
             let names = self.names(lost.compactMap(\.name), "or")
-            return "put the last data directory of \(names) back, as it was when it stopped, and "
-                + "start it; if there is none, stop all nodes and run posthouse cluster recover "
-                + "on a survivor"
+            return
+                "restore the last data directory of \(names), as it was when the node stopped, and "
+                + "start the node; if that directory is lost, stop all nodes and run "
+                + "posthouse cluster recover on a surviving node"
         }
         let absent = self.voters.filter { $0.presence == .absent }.compactMap(\.name)
         guard !absent.isEmpty else {
-            return "wait for the election; if it does not end, look at the nodes' logs"
+            return "wait for the election; if it does not end, check the nodes' logs"
         }
         let start = "start \(self.names(absent, "or"))"
         guard absent.count > 1 else { return start }
@@ -140,7 +141,7 @@ extension HealthInputs {
         return [
             StatusReason(
                 .allDrained, on: one,
-                "\(self.names(reached.map(\.name))) \(one == nil ? "are" : "is") drained: nobody "
+                "\(self.names(reached.map(\.name))) \(one == nil ? "are" : "is") drained: no node "
                     + "delivers mail",
                 remedy: "posthouse cluster undrain \(reached[0].name)")
         ]
@@ -149,22 +150,22 @@ extension HealthInputs {
     private var cutReasons: [StatusReason] {
         self.cutVoters.map { one, other in
             StatusReason(
-                .voterUnreachable, on: other, "voters \(one) and \(other) do not reach each other",
+                .voterUnreachable, on: other, "voters \(one) and \(other) cannot reach each other",
                 remedy: "repair the network between \(one) and \(other)")
         }
     }
 
     private var voterReasons: [StatusReason] {
         self.voters.compactMap { voter in
-            let name = voter.name.map { "voter \($0)" } ?? "a voter of an unknown name"
+            let name = voter.name.map { "voter \($0)" } ?? "a voter with an unknown name"
             switch voter.presence {
             case .reached: return nil
             case .replaced:
                 return StatusReason(
                     .voterReplaced, on: voter.name,
-                    "\(name) came back with another disk, which does not vote yet",
+                    "\(name) came back with a new disk, and does not vote yet",
                     remedy: self.hasQuorum
-                        ? nil : "it takes the old one's place once there is a leader")
+                        ? nil : "the node votes again once there is a leader")
             case .refused:
                 let name = voter.name ?? "it"
                 return StatusReason(
@@ -174,24 +175,26 @@ extension HealthInputs {
             case .absent:
                 return StatusReason(
                     .voterUnreachable, on: voter.name,
-                    "\(name) is not reached\(self.cause(voter.lastError))",
+                    "\(name) is unreachable\(self.cause(voter.lastError))",
                     remedy: self.remedy(for: voter))
             }
         }
     }
 
     private func remedy(for voter: Voter) -> String {
-        guard let name = voter.name else { return "start the node that does not run" }
+        guard let name = voter.name else { return "start the node that is not running" }
         guard !voter.desired.isLeaving else {
-            return "wait: its removal is under way (posthouse cluster undrain \(name) ends that)"
+            return "wait: its removal is under way (posthouse cluster undrain \(name) cancels the "
+                + "removal)"
         }
         let start = "start \(name), or make it reachable"
         // Without a leader nobody can join or be removed.
         guard self.hasQuorum else {
             return "\(start); if most disks are lost: posthouse help cluster recover"
         }
-        return "\(start); use an empty data directory if its disk is lost; if it is gone for "
-            + "good: posthouse cluster remove \(name)"
+        return
+            "\(start); use an empty data directory if its disk is lost; if it is permanently lost: "
+            + "posthouse cluster remove \(name)"
     }
 
     // MARK: Copies.
@@ -200,14 +203,15 @@ extension HealthInputs {
         guard let copies, copies.reached < copies.needed else { return [] }
         guard copies.reached > 0 else { return [self.reason(withoutCopy: copies)] }
         let noun = copies.reached == 1 ? "copy" : "copies"
-        let few = "some mail has \(copies.reached) \(noun) within reach"
+        let few = "some mail has \(copies.reached) reachable \(noun)"
         if copies.placed >= copies.needed, !copies.absent.isEmpty {
-            let later = "; five minutes after a loss copies are made elsewhere automatically"
+            let later =
+                "; five minutes after a node is lost, its copies are recreated on other nodes"
             let mayCopy = self.hasQuorum && copies.takers > copies.reached
             return [
                 StatusReason(
                     .copiesUnreachable, on: copies.absent.count == 1 ? copies.absent[0] : nil,
-                    "\(few), others are on \(self.names(copies.absent))",
+                    "\(few); the other copies are on \(self.names(copies.absent))",
                     remedy: "start \(self.names(copies.absent))\(mayCopy ? later : "")")
             ]
         }
@@ -222,7 +226,7 @@ extension HealthInputs {
             return [
                 StatusReason(
                     .copiesNodes,
-                    "\(few): each is to have \(copies.wanted), and nodes that take copies: "
+                    "\(few): each message needs \(copies.wanted); nodes that accept copies: "
                         + "\(copies.takers)")
             ]
         }
@@ -230,19 +234,19 @@ extension HealthInputs {
         guard self.hasQuorum else { return [] }
         return [
             StatusReason(
-                .copiesUnderWay, "\(few) of \(copies.wanted); more are being made")
+                .copiesUnderWay, "\(few) of \(copies.wanted); more are being created")
         ]
     }
 
     private func reason(withoutCopy copies: Copies) -> StatusReason {
         guard copies.placed > 0 else {
             return StatusReason(
-                .copiesLost, "some mail has no copy left: it fails, and its senders are told")
+                .copiesLost, "some mail has no copy left: it fails, and its senders are notified")
         }
         let absent = self.names(copies.absent)
         return StatusReason(
             .copiesUnreachable, on: copies.absent.count == 1 ? copies.absent[0] : nil,
-            "some mail has no copy within reach, others are on \(absent)",
+            "some mail has no reachable copy; its copies are on \(absent)",
             remedy: "start \(absent): until then that mail can be neither delivered nor copied; "
                 + "if the disks are lost: posthouse cluster remove NODE --force-dead")
     }
@@ -251,7 +255,7 @@ extension HealthInputs {
 
     private func note(on fault: DeliveryFault) -> StatusReason {
         let remedy =
-            "; queued mail goes out within 15 min, or at once with posthouse queue retry --all"
+            "; queued mail is sent within 15 min, or at once with posthouse queue retry --all"
         switch fault {
         case .dnsSilent(let server):
             return StatusReason(
@@ -262,7 +266,7 @@ extension HealthInputs {
         case .hostNotFound(let host):
             return StatusReason(
                 .hostNotFound, on: self.node,
-                "mail waits: the next host \(host) of a route is not found")
+                "mail waits: the next hop \(host) of a route is not found")
         case .comesBack(let host, isRoute: true):
             return StatusReason(
                 .comesBack, on: self.node,
@@ -271,47 +275,49 @@ extension HealthInputs {
             // Anybody can point the MX record of a domain at this node.
             return StatusReason(
                 .comesBack, on: self.node,
-                "mail waits: by the DNS \(host) is this node, which has no route for it",
+                "mail waits: according to the DNS, \(host) is this node, which has no route for it",
                 remedy: "add a [[route]] for \(host), or correct its MX" + remedy
             ).unconfirmed
         case .unreachable(let route, let said) where route.hasPrefix("maildir:/"):
             return StatusReason(
                 .hostUnusable, on: self.node, "mail waits for \(route)\(self.cause(said))",
-                remedy: "check its mount, space and permissions, then posthouse queue retry --all")
+                remedy:
+                    "check its mount, space and permissions, then run posthouse queue retry --all")
         case .unreachable(let host, let said) where said.contains(TokenFailure.replyPrefix):
             return StatusReason(
                 .hostUnusable, on: self.node, "mail for \(host) waits\(self.cause(said))",
-                remedy: "see the warning about OAuth; the mail leaves once there is a token")
+                remedy: "see the warning about OAuth; the mail is sent once there is a token")
         case .unreachable(let host, let said) where said.contains("required by a tls_override"):
             return StatusReason(
                 .hostUnusable, on: self.node, "mail for \(host) waits\(self.cause(said))",
-                remedy: "enable TLS on that host, or state tls = \"may\" in its route" + remedy)
+                remedy: "enable TLS on that host, or set tls = \"may\" in its route" + remedy)
         case .unreachable(let host, let said):
             return StatusReason(
                 .hostUnusable, on: self.node,
-                "mail waits: the next host \(host) of a route cannot be used\(self.cause(said))",
-                remedy: "check that it is running and allows this node" + remedy
+                "mail waits: the next hop \(host) of a route cannot be used\(self.cause(said))",
+                remedy: "check that the host is running and allows this node" + remedy
                     + "; or correct the route in the settings")
         case .bypassed(let host, let said):
             return StatusReason(
                 .hostUnusable, on: self.node,
-                "a fallback gets the mail: the next host \(host) of a route takes none"
+                "a fallback gets the mail: the next hop \(host) of a route accepts no mail"
                     + self.cause(said),
-                remedy: "check that it is running and allows this node; new mail tries it again"
+                remedy: "check that the host is running and allows this node; new mail tries the "
+                    + "host again"
             ).unconfirmed
         case .turnsUsAway(let host, let said):
             return StatusReason(
                 .hostUnusable, on: self.node,
-                "mail waits: the next host \(host) of a route refuses it\(self.cause(said))",
-                remedy: "give the route a user and password in the settings; or "
-                    + "let \(host) relay for this node, then posthouse queue retry --all")
+                "mail waits: the next hop \(host) of a route refuses it\(self.cause(said))",
+                remedy: "give the route a user and password in the settings; or let \(host) relay "
+                    + "for this node, then run posthouse queue retry --all")
         case .refusesAll(let host, let said):
             return StatusReason(
                 .hostUnusable, on: self.node,
                 "mail waits: the smart host \(host) refuses mail and accepts none"
                     + self.cause(said),
-                remedy: "check your account there, and which senders it allows; "
-                    + "the mail leaves by itself once the host accepts a message")
+                remedy: "check your account there, and which senders it allows; the mail is sent "
+                    + "automatically once the host accepts a message")
         }
     }
 
@@ -327,11 +333,11 @@ extension HealthInputs {
             ]
         }
         let hours = self.levelWait.map { max(1, ($0.inMilliseconds + 3_599_999) / 3_600_000) }
-        let time = hours.map { "for \($0) h more" } ?? "until the upgrade is finalized,"
+        let time = hours.map { "for another \($0) h" } ?? "until the upgrade is finalized,"
         return [
             StatusReason(
                 .featureLevel,
-                "all nodes run this release; \(time) the earlier one can be put back")
+                "all nodes run this release; \(time) you can roll back to the earlier release")
         ]
     }
 
@@ -341,11 +347,11 @@ extension HealthInputs {
         return [
             StatusReason(
                 .settingsDiffer, on: one ? self.settingsDiffer[0] : nil,
-                "settings differ on \(self.names(self.settingsDiffer)): what the leader's file "
-                    + "says is in force, until \(one ? "it leads" : "one of them leads")",
+                "settings differ on \(self.names(self.settingsDiffer)): the values in the leader's "
+                    + "file apply until \(one ? "it leads" : "one of them leads")",
                 remedy: "make retry, expire, delay_notice and connections_per_destination of "
-                    + "[delivery], and copies, seeds, session_time, hold_down and clock_drift of "
-                    + "[cluster] alike in all files; then reload")
+                    + "[delivery], and copies, seeds, session_time, hold_down and clock_drift "
+                    + "of [cluster] identical in all files; then reload")
         ]
     }
 
@@ -357,7 +363,7 @@ extension HealthInputs {
         }
         if !member.isReached, !member.isVoter {
             note(
-                .workerUnreachable, "is not reached\(self.cause(member.lastError))")
+                .workerUnreachable, "is unreachable\(self.cause(member.lastError))")
         }
         switch member.desired {
         case .leaving, .dead:
@@ -365,20 +371,20 @@ extension HealthInputs {
                 .leaving, "is being removed")
         case .promoted where !member.isVoter, .pinned where !member.isVoter:
             note(
-                .promotion, "is to become a voter")
+                .promotion, "is being promoted to a voter")
         case .demoted where member.isVoter:
-            note(.demotion, "is to become a worker")
+            note(.demotion, "is being demoted to a worker")
         case .none, .promoted, .pinned, .demoted, .removed: break
         }
         if member.isDraining, !member.desired.isLeaving {
             note(
-                .draining, "is drained: no new deliveries and sessions there")
+                .draining, "is drained: it starts no new deliveries or sessions")
         } else if member.isStopping {
             note(.stopping, "is stopping")
         }
         if member.refusesBodies {
             note(
-                .noBodies, "takes no mail and no copies: its disk is low on space")
+                .noBodies, "accepts no mail and no copies: its disk is low on space")
         }
         if member.isReached, member.lag > Self.lagEntriesMax {
             note(
@@ -409,24 +415,25 @@ extension HealthInputs {
         case .disk:
             return make("disk space on \(node) is low: it refuses some or all new mail with 452")
         case .quota:
-            return make("the queue is short of room: some or all new mail is refused with 452")
+            return make("the queue is almost full: some or all new mail is refused with 452")
         case .clock:
-            return make("no majority of wall clocks agrees with that of \(node)")
+            return make("the clock of \(node) does not agree with a majority of the nodes")
         case .stateDiffers:
             let others = self.stateDiffers.isEmpty ? "another node" : self.names(self.stateDiffers)
             return make("the state of \(others) differs from that of \(node) at the same log entry")
         case .bodyLost:
-            return make("the only copy of a message is lost: its senders are told")
+            return make("the only copy of a message is lost: its senders are notified")
         case .bodyDamaged:
-            return make("a body on the disk of \(node) is damaged")
+            return make("a message body on the disk of \(node) is damaged")
         case .garbageRefused:
-            return make("\(node) would have deleted bodies that are needed, and did not")
+            return make(
+                "a safety check stopped \(node) from deleting message bodies that are still needed")
         case .removed:
             return make("\(node) was removed from the cluster")
         case .sessionRefused:
             return make("the data directory of \(node) was rolled back or copied")
         case .noCopies:
-            return make("too few nodes take copies of new mail: \(node) refuses it")
+            return make("too few nodes accept copies of new mail: \(node) refuses new mail")
         }
     }
 }

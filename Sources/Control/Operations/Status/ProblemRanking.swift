@@ -82,7 +82,7 @@ struct ProblemRanking {
         let zones = down.map { zone -> Problem in
             let names = zone.nodes.joined(separator: ", ")
             let reason = StatusReason(
-                .zoneDown, "zone \(zone.name) is down: none of its nodes is reached (\(names))",
+                .zoneDown, "zone \(zone.name) is down: none of its nodes is reachable (\(names))",
                 remedy: "start \(names), or repair the zone's network; until then take no other "
                     + "node down")
             var problem = Problem(reason.about(.zone, zone.name))
@@ -112,7 +112,7 @@ struct ProblemRanking {
             let sentence =
                 isSuspended
                 ? "no host of \(site.title) can be used: \(said)"
-                : "\(site.title) has deferred more mail than it took in the last hour"
+                : "\(site.title) has deferred more mail than it accepted in the last hour"
             var reason = StatusReason(isSuspended ? .siteSuspended : .siteDeferring, sentence)
             if isSuspended, said.hasPrefix("451 4.4.3") {
                 reason.remedy = "check the DNS servers in dns.servers or /etc/resolv.conf"
@@ -189,7 +189,7 @@ struct ProblemRanking {
     private func safety(_ problems: [Problem]) -> ProblemsDocument.Answer {
         guard self.status.health != .noQuorum else {
             let voters = "\(self.status.votersReachable) of \(self.status.voters)"
-            return .init("no_quorum", "there is no leader; \(voters) voters are reached")
+            return .init("no_quorum", "there is no leader; \(voters) voters are reachable")
         }
         let count = self.status.canLose
         let margin =

@@ -30,7 +30,7 @@ extension ProblemsDocument.Step {
             ]
         }
         if problem.kind?.step == .finalize {
-            return [Self("See whether the upgrade can end", "cluster finalize --dry-run")]
+            return [Self("See whether the upgrade can be finalized", "cluster finalize --dry-run")]
         }
         if problem.kind?.step == .releaseReports {
             return [
@@ -66,7 +66,9 @@ extension ProblemsDocument.Step {
             ]
         case .account:
             return [
-                Self("See its results by site", "stats --account \(shellWord(name)) --by provider")
+                Self(
+                    "See its results by provider",
+                    "stats --account \(shellWord(name)) --by provider")
             ]
         case .node where step == .undrain:
             let undrain = Self("Undrain \(name)", "cluster undrain \(word)")

@@ -28,7 +28,7 @@ extension HealthInputs {
             reasons.append(
                 StatusReason(
                     .zoneCopiesUnderWay,
-                    "\(Self.have(count)) copies in one zone only; more are being made"))
+                    "\(Self.have(count)) copies in one zone only; more are being created"))
         }
         return reasons
     }
@@ -38,7 +38,7 @@ extension HealthInputs {
         guard !self.zonesWait else {
             return [
                 StatusReason(
-                    .zonesInactive, "zones count only once the upgrade is finalized")
+                    .zonesInactive, "zones take effect only after the upgrade is finalized")
             ]
         }
         guard tolerance.unzoned.isEmpty else {
@@ -46,8 +46,9 @@ extension HealthInputs {
             return [
                 StatusReason(
                     .zoneMissing, on: one,
-                    "no zone is known to be safe to lose: \(self.names(tolerance.unzoned)) "
-                        + "\(one == nil ? "have" : "has") no zone")
+                    "the cluster may not tolerate the loss of a zone: "
+                        + "\(self.names(tolerance.unzoned)) \(one == nil ? "have" : "has") no "
+                        + "zone")
             ]
         }
         if tolerance.zones.count == 1 {
@@ -83,28 +84,32 @@ extension HealthInputs {
         case .mail where tolerance.copies == 1:
             return ("each message has one copy", "set cluster.copies to 2, or let three nodes vote")
         case .mail(let messages):
-            return ("\(Self.have(messages)) no copy within reach outside it", start ?? room)
+            return ("\(Self.have(messages)) no reachable copy outside the zone", start ?? room)
         case .spreading: return nil
         case .takers(let left):
             return (
                 "new mail would be refused, since it needs \(tolerance.copies) copies; nodes that "
-                    + "would take one: \(left)", start ?? room
+                    + "would accept a copy: \(left)", start ?? room
             )
         case .asset(let loss, let remedy):
             return ("only its nodes have \(loss)", "\(remedy), in another zone")
         case .workers:
-            return ("no node outside it takes mail", "undrain one: posthouse cluster undrain NODE")
+            return (
+                "no node outside the zone accepts mail",
+                "undrain a node: posthouse cluster undrain NODE"
+            )
         }
     }
 
     private func voterRemedy(_ tolerance: ZoneTolerance) -> String {
         let absent = self.voters.filter { $0.presence != .reached }.compactMap(\.name)
         if !absent.isEmpty {
-            return "bring \(self.names(absent)) back; if gone for good: "
-                + "posthouse cluster remove NODE"
+            return
+                "bring \(self.names(absent)) back; if permanently lost: posthouse cluster remove "
+                + "NODE"
         }
         if tolerance.zones.count == 2 {
-            return "add a node in a third zone: of two zones, one always has half of the voters"
+            return "add a node in a third zone: with two zones, one always has half of the voters"
         }
         let kept = self.members.filter {
             $0.isVoter ? $0.desired == .pinned : $0.desired == .demoted || $0.isDraining

@@ -43,7 +43,7 @@ struct DomainAdopter: Adopter {
     func store(_ names: [String], from settings: Settings, node: NodeAccess) async throws {
         let (files, wanted) = (await self.service.readFiles(settings.dkim.keys), Set(names))
         if let fault = files.faults.first {
-            throw NodeError.conflict("\(fault); mend or delete it, and run the command again")
+            throw NodeError.conflict("\(fault); fix or delete it, and run the command again")
         }
         let keys = files.files.compactMap(\.content).filter {
             wanted.contains($0.dated.key.adoptedName)

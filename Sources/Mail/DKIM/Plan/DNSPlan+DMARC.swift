@@ -51,7 +51,7 @@ extension DNSPlan {
         let place = isOwn ? nil : lookup.organization(of: domain, by: .suffixList)
         return Entry(.dmarc, DMARCRecord.name(of: place ?? domain), "TXT").publish(
             DMARCRecord.proposal,
-            "there is no record; providers demand one above 5,000 messages a day", .warning)
+            "there is no record; providers require one above 5,000 messages a day", .warning)
     }
 
     private static func entry(of record: DMARCRecord) -> Entry {

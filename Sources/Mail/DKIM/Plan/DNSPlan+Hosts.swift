@@ -35,7 +35,7 @@ extension DNSPlan {
         let blank = Entry(.ehlo, helo, address.isV4 ? "A" : "AAAA")
         guard Settings.isPublic(hostname: helo) else {
             return blank.ask(
-                "\(source.node) sends from \(address) as \(helo), which is no public name",
+                "\(source.node) sends from \(address) as \(helo), which is not a public name",
                 advice: self.rename(source))
         }
         return self.checking(blank) { entry throws(Zone.Failure) in
@@ -56,8 +56,8 @@ extension DNSPlan {
             entry.current = named.map(\.description)
             if try self.zone.exchangers(domain).contains(helo) {
                 return entry.ask(
-                    "\(finding): \(use); \(source.node) takes that server for itself, so it "
-                        + "may be unable to deliver mail to \(domain)",
+                    "\(finding): \(use); \(source.node) mistakes that server for itself, so it may "
+                        + "be unable to deliver mail to \(domain)",
                     advice: self.rename(source))
             }
             let isFormer = !named.isEmpty && self.sources.former.isSuperset(of: named)
@@ -116,7 +116,7 @@ extension DNSPlan {
             }
             guard isNameUsable else {
                 return entry.ask(
-                    "\(finding), and its EHLO name does not lead back to it",
+                    "\(finding), and its EHLO name does not resolve to that address",
                     advice: "correct the host name first, and then run posthouse dns")
             }
             guard found != nil else { return entry.publish(source.helo, finding) }

@@ -157,7 +157,8 @@ extension DNSPlan {
                 advice: "list the domain's senders in the record, and end it with ~all")
         }
         let senders = Self.list(self.addresses.map(\.description) + self.includes(at: domain))
-        let finding = senders.isEmpty ? "this mail needs no term" : "\(domain) allows \(senders)"
+        let finding =
+            senders.isEmpty ? "this mail needs no SPF term" : "\(domain) allows \(senders)"
         if let repair = try self.repair(of: record, at: domain) {
             return entry.keep("\(finding), but fails for others", .warning, advice: repair)
         }
@@ -215,7 +216,7 @@ extension DNSPlan {
             )
         }
         if record.text.utf8.count > Self.spfBytesAdvised {
-            entry.advice = "the record is long; join neighbouring addresses into ranges if you can"
+            entry.advice = "the record is long; merge adjacent addresses into ranges if you can"
         }
         if let repair = try self.repair(of: base, at: domain) { entry.advice = "also \(repair)" }
         entry.value = record.text

@@ -198,7 +198,8 @@ package struct DNSPlan {
             var finding: String
             switch record {
             case .fits(isTesting: false): return entry.keep("the key \(name) is published")
-            case .fits: finding = "the record is in test mode (t=y): mail counts as unsigned"
+            case .fits:
+                finding = "the record is in test mode (t=y): receivers treat the mail as unsigned"
             case .missing: finding = "there is no record for the key \(name)"
             case .differs(let why): finding = why
             }

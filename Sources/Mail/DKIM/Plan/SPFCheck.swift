@@ -136,7 +136,7 @@ struct SPFCheck {
     private mutating func counted<Record>(_ found: [Record]) throws(Failure) -> [Record] {
         if found.isEmpty { self.emptyLookups += 1 }
         guard self.emptyLookups <= Limit.emptyLookups else {
-            throw .broken("more than \(Limit.emptyLookups) names in the record lead nowhere")
+            throw .broken("more than \(Limit.emptyLookups) names in the record do not resolve")
         }
         return found
     }

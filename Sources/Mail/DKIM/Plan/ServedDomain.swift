@@ -122,14 +122,14 @@ package struct ServedDomain {
             let records = try self.records(for: self.nodes)
             return entry.keep(
                 "\(finding), and not to a known address of a node", .warning,
-                advice: "that is right behind NAT, a load balancer or another gateway. To move the "
-                    + "mail here, first send a test message through a node, and only then replace "
-                    + "the MX records with \(records)")
+                advice: "this is expected behind NAT, a load balancer or another gateway. To move "
+                    + "the mail here, first send a test message through a node, and only then "
+                    + "replace the MX records with \(records)")
         }
         guard self.isListening else {
             return entry.keep(
                 "\(finding), but no listener accepts incoming mail from other machines", .warning,
-                advice: "unless a proxy on the node has port 25, \(Self.openListener)")
+                advice: "unless a proxy on the node listens on port 25, \(Self.openListener)")
         }
         for host in ours {
             guard let target = try self.zone.alias(of: host.name) else { continue }

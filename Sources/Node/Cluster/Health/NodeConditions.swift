@@ -180,7 +180,7 @@ extension Node {
             var member = StopCheck.Member(name)
             member.isSender = self.inventories[name]?.delivers ?? true
             guard let condition = self.condition(of: holder) else {
-                member.trouble = "is not reached"
+                member.trouble = "is unreachable"
                 return member
             }
             member.trouble = condition.trouble
@@ -246,7 +246,7 @@ extension Node {
         let own = self.identity.node
         guard self.knowsQueue || name == own else {
             return StopVerdict(
-                refusal: "\(own) is starting or has no leader, and cannot judge; ask another node")
+                refusal: "\(own) is starting or has no leader, and cannot answer; ask another node")
         }
         return StopVerdict(refusal: nil)
     }

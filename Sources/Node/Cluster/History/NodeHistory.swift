@@ -242,7 +242,7 @@ final class NodeHistory: @unchecked Sendable {
             logger.notice("there is space for the history again")
         }
         if status.isOutOfSpace || self.status.isOutOfSpace {
-            let reason = "less than \(self.limits.lastFreeBytes >> 20) MiB of its disk are free"
+            let reason = "less than \(self.limits.lastFreeBytes >> 20) MiB of its disk is free"
             self.context.node?.services.note(.history, reason: status.isOutOfSpace ? reason : nil)
         }
         if status.largestOwners != self.status.largestOwners { self.report(status.largestOwners) }

@@ -100,9 +100,9 @@ final class NodeMemory {
         let other =
             self.context.machine.queue.memoryForTables > self.context.machine.queue.memoryForMail
             ? "remove suppressed addresses or other rows, since tables take most of it"
-            : "see what waits (posthouse queue list) and let it leave"
-        return "give \(self.smallest.node) and any node as small more memory (node.memory, or the "
-            + "container's limit) and restart it; or \(other)"
+            : "inspect the queue (posthouse queue list) and fix what delays the mail"
+        return "give \(self.smallest.node) and any equally small node more memory (node.memory, or "
+            + "the container's limit) and restart it; or \(other)"
     }
 
     private func report() {
@@ -114,8 +114,8 @@ final class NodeMemory {
         let mail = self.isFull ? "new mail" : "some new mail"
         let sentence =
             refuses
-            ? "the queue has filled its part of \(self.smallestText): \(mail) is refused with 452"
-            : "the queue has filled over 80 % of its part of \(self.smallestText)"
+            ? "the queue has filled its share of \(self.smallestText): \(mail) is refused with 452"
+            : "the queue has filled over 80 % of its share of \(self.smallestText)"
         let symptom = StatusReason(
             refuses ? .memoryFull : .memoryLow, on: self.smallest.node, sentence,
             remedy: self.remedy)

@@ -12,7 +12,7 @@ extension StatusReason {
             case .disk: (.diskStalled, "the disk of \(node) hangs")
             case .slowDisk: (.diskSlow, "the disk of \(node) syncs far more slowly than the others")
             case .reads: (.readsStalled, "reads from the disk of \(node) hang")
-            case .frozen: (.nodeFrozen, "\(node) freezes again and again")
+            case .frozen: (.nodeFrozen, "\(node) freezes repeatedly")
             case .descriptors: (.noDescriptors, "\(node) has no free file descriptors")
             case .transfers:
                 (
@@ -33,7 +33,7 @@ extension StatusReason {
 
     init(_ error: StorageError, of node: NodeName) {
         self.init(
-            .diskFailed, on: node, "\(node) has ended because its storage failed",
+            .diskFailed, on: node, "\(node) has exited because its storage failed",
             remedy: error.remedy)
     }
 }

@@ -146,7 +146,9 @@ extension NodeContext {
         case .distance:
             guard let led = self.ledFromAfarAt, now - led < RecentFaults.window else { return nil }
             guard let present, self.machine.replica.raft.role == .leader else {
-                let sentence = "\(name) led from far away within the last 15 minutes"
+                let sentence =
+                    "\(name) was the leader while far from the other voters, within the last 15 "
+                    + "minutes"
                 return StatusReason(.leaderDistant, on: name, sentence).weighing(.note)
             }
             let sentence =

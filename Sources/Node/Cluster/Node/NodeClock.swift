@@ -92,7 +92,7 @@ extension Node {
                 "clocks": "\(self.clocksText)",
                 "remedy": """
                 Set the clocks of all nodes (chrony or ntp; `chronyc tracking` shows whether it \
-                works). Nothing is lost; the alarm ends when a majority agrees.
+                works). Nothing is lost; the alarm clears when a majority agrees.
                 """,
             ])
         self.raise(.clock)

@@ -83,7 +83,7 @@ final class NodeRows {
         let owners = review.summary.isEmpty ? "" : ": \(review.summary)"
         let problem = StatusReason(
             .rowsShort, on: self.memory.smallest.node,
-            "rows have almost filled their part of \(self.text(of: review.shortage)), so "
+            "rows have almost filled their share of \(self.text(of: review.shortage)), so "
                 + "\(refused) of the largest owners are refused\(owners)",
             remedy: self.remedy(for: review))
         self.context.vitals.set([problem], from: "rows")

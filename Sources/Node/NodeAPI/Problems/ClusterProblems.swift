@@ -37,7 +37,7 @@ extension ProblemKind {
     package static let notFounded = ProblemKind(
         "not_founded", .reason, .critical, about: .node, traits: [.explainsOthers],
         meaning: "The node does not belong to a cluster yet.",
-        remedy: "start all nodes of cluster.seeds, with equal lists")
+        remedy: "start all nodes of cluster.seeds, with the same list of seeds")
 
     package static let noQuorum = ProblemKind(
         "no_quorum", .reason, .critical, about: .cluster, traits: [.explainsOthers],
@@ -55,14 +55,14 @@ extension ProblemKind {
         "voter_unreachable", .reason, .warning, about: .node,
         meaning: "A voter is down.",
         remedy: """
-            start NODE, or make it reachable; if it is gone for good: `posthouse cluster remove \
+            start NODE, or make it reachable; if it is permanently lost: `posthouse cluster remove \
             NODE`
             """)
 
     package static let voterReplaced = ProblemKind(
         "voter_replaced", .reason, .warning, about: .node, traits: [.passes],
         meaning: "A voter has come back with a new disk, and does not vote yet.",
-        remedy: "wait: it takes the old one's place when it has caught up (LAG)")
+        remedy: "wait: the node votes again when it has caught up (see the column LAG)")
 
     package static let voterRefused = ProblemKind(
         "voter_refused", .reason, .critical, about: .node,
@@ -105,7 +105,7 @@ extension ProblemKind {
     package static let copiesUnderWay = ProblemKind(
         "copies_under_way", .reason, .warning, about: .cluster, traits: [.passes],
         meaning: "The cluster is still creating missing copies of some messages.",
-        remedy: "wait; if it lasts, look at posthouse_body_repairs_total and the logs")
+        remedy: "wait; if the problem persists, check posthouse_body_repairs_total and the logs")
 
     package static let copiesLost = ProblemKind(
         "copies_lost", .reason, .critical, about: .cluster,
@@ -113,7 +113,8 @@ extension ProblemKind {
             Some messages have no copy left. These messages fail after a minute, and Posthouse \
             notifies their senders.
             """,
-        remedy: "look at the leader's log for the ids, and ask the senders for that mail")
+        remedy: "look up the queue ids in the leader's log, and ask the senders to send that mail "
+            + "again")
 
     package static let noCopies = ProblemKind(
         "alarm_no_copies", .reason, .critical, about: .node,
@@ -134,10 +135,10 @@ extension ProblemKind {
         "queue_short", .warning, .warning, about: .cluster, traits: [.refinesCause],
         causes: [.quota, .memoryFull, .disk],
         meaning: """
-            The queue's memory, one of its limits or a disk is nearly used up, so new mail of \
-            [the largest owners](Limits.md#who-gives-way) is rejected. The warning names them.
+            The queue's memory, one of its limits or a disk is nearly used up, so new mail of [the \
+            largest owners](Limits.md#who-gives-way) is rejected. The warning lists those owners.
             """,
-        remedy: "see which mail waits (`posthouse queue summary`), and let it leave")
+        remedy: "see which mail waits (`posthouse queue summary`), and fix what delays that mail")
 
     package static let zoneVotersUnderWay = ProblemKind(
         "zone_voters_under_way", .reason, .warning, about: .cluster, traits: [.passes],
@@ -145,7 +146,7 @@ extension ProblemKind {
             The cluster is distributing the voters over the \
             [zones](../Guides/HighAvailability.md#availability-zones).
             """,
-        remedy: "wait: a worker gets a vote once it has caught up (LAG)")
+        remedy: "wait: a worker gets a vote once it has caught up (see the column LAG)")
 
     package static let zoneCopiesUnderWay = ProblemKind(
         "zone_copies_under_way", .reason, .warning, about: .cluster, traits: [.passes],
@@ -153,7 +154,7 @@ extension ProblemKind {
             The cluster is distributing the copies of queued mail over the \
             [zones](../Guides/HighAvailability.md#availability-zones).
             """,
-        remedy: "wait; if the number does not fall, look at the logs")
+        remedy: "wait; if the number does not fall, check the logs")
 
     package static let zoneDown = ProblemKind(
         "zone_down", .reason, .critical, about: .zone,
@@ -177,7 +178,7 @@ extension ProblemKind {
     package static let zoneMissing = ProblemKind(
         "zone_missing", .note, .note, about: .cluster,
         meaning: "Some nodes have a zone, and others do not.",
-        remedy: "set node.zone there, and restart one node at a time")
+        remedy: "set node.zone on the nodes without a zone, and restart one node at a time")
 
     package static let zonesInactive = ProblemKind(
         "zones_inactive", .note, .note, about: .cluster,
@@ -187,7 +188,7 @@ extension ProblemKind {
     package static let workerUnreachable = ProblemKind(
         "worker_unreachable", .note, .note, about: .node,
         meaning: "A worker is down.",
-        remedy: "start NODE; if it is gone for good: `posthouse cluster remove NODE`")
+        remedy: "start NODE; if it is permanently lost: `posthouse cluster remove NODE`")
 
     package static let draining = ProblemKind(
         "draining", .note, .note, about: .node, step: .undrain,
@@ -195,12 +196,12 @@ extension ProblemKind {
             A node is [drained](../Guides/HighAvailability.md), so it starts no deliveries or \
             sessions.
             """,
-        remedy: "when its work is done: `posthouse cluster undrain NODE`")
+        remedy: "after the maintenance: `posthouse cluster undrain NODE`")
 
     package static let stopping = ProblemKind(
         "stopping", .note, .note, about: .node,
         meaning: "A node is stopping.",
-        remedy: "start it again when it has ended")
+        remedy: "start the node again after it has exited")
 
     package static let leaving = ProblemKind(
         "leaving", .note, .note, about: .node,
@@ -210,7 +211,8 @@ extension ProblemKind {
     package static let promotion = ProblemKind(
         "promotion", .note, .note, about: .node,
         meaning: "A worker is being promoted to a voter.",
-        remedy: "wait: it is promoted once it is reachable and has caught up (LAG)")
+        remedy: "wait: the node is promoted once it is reachable and has caught up (see the column "
+            + "LAG)")
 
     package static let demotion = ProblemKind(
         "demotion", .note, .note, about: .node,
@@ -228,5 +230,5 @@ extension ProblemKind {
             A list has reached its limit. This entry counts the problems that are left out, \
             which are the least severe ones.
             """,
-        remedy: "take care of the others first")
+        remedy: "fix the listed problems first")
 }

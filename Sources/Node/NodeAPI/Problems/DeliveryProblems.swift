@@ -36,7 +36,8 @@ extension ProblemKind {
             warning](#problems-that-a-sender-can-cause) at a provider that is neither built in \
             nor named in your settings.
             """,
-        remedy: "correct what the reply names, then `posthouse provider resume PROVIDER`")
+        remedy: "fix the problem that the reply describes, then run `posthouse provider resume "
+            + "PROVIDER`")
 
     package static let sourceRefused = ProblemKind(
         "source_refused", .warning, .warning, about: .source,
@@ -49,7 +50,7 @@ extension ProblemKind {
             address has at most one such warning.
             """,
         remedy: """
-            `posthouse source list` names the cause; correct it, then `posthouse source resume \
+            `posthouse source list` shows the cause; correct it, then run `posthouse source resume \
             SOURCE`
             """)
 
@@ -59,7 +60,8 @@ extension ProblemKind {
             A provider rejects mail for a reason that an operator must fix. See \
             [Troubleshooting](../Guides/Troubleshooting.md#why-is-mail-slow-or-stuck).
             """,
-        remedy: "correct what the reply names, then `posthouse provider resume PROVIDER`")
+        remedy: "fix the problem that the reply describes, then run `posthouse provider resume "
+            + "PROVIDER`")
 
     package static let sitePaused = ProblemKind(
         "site_paused", .warning, .warning, about: .site, step: .resumeSite,
@@ -68,8 +70,8 @@ extension ProblemKind {
             provider is waiting. The status lists the five providers with the most waiting mail.
             """,
         remedy: """
-            wait: sending goes on by itself after the pause; if the cause is gone: `posthouse \
-            site resume PROVIDER`
+            wait: sending resumes automatically after the pause; if the cause is fixed: `posthouse \
+            provider resume PROVIDER`
             """)
 
     package static let poolPaused = ProblemKind(
@@ -87,7 +89,7 @@ extension ProblemKind {
             An [IP pool](../Guides/Throttling.md#ip-pools) is in use, but none of the nodes that \
             deliver mail has an address of the pool. The pool's mail waits in the queue.
             """,
-        remedy: "give a node one of its addresses, or correct [[pool]] and reload")
+        remedy: "give a node one of the pool's addresses, or correct [[pool]] and reload")
 
     package static let proxyFailing = ProblemKind(
         "proxy_failing", .warning, .warning, about: .node, settings: ["pool"],
@@ -96,8 +98,8 @@ extension ProblemKind {
             or the proxy cannot reach any host.
             """,
         remedy: """
-            check that it runs, allows this node and may connect to the hosts' port; or correct \
-            its [[pool]]. Mail takes the pool's other proxies, or waits
+            check that the proxy is running, allows this node and can connect to the destination \
+            port; or correct its [[pool]]. Meanwhile, mail uses the pool's other proxies, or waits
             """)
 
     package static let dkimRecordLost = ProblemKind(
@@ -117,8 +119,8 @@ extension ProblemKind {
             fallback delivers it.
             """,
         remedy: """
-            correct via of the route, the DNS or /etc/hosts; queued mail goes out within 15 min, \
-            or at once with `posthouse queue retry --all`
+            correct the route's via setting, the DNS or /etc/hosts; queued mail is sent within 15 \
+            min, or at once with `posthouse queue retry --all`
             """)
 
     package static let hostUnusable = ProblemKind(
@@ -130,7 +132,7 @@ extension ProblemKind {
             mail.
             """,
         remedy: """
-            check that the host is running and allows this node, or correct the route; then \
+            check that the host is running and allows this node, or correct the route; then run \
             `posthouse queue retry --all`
             """)
 
@@ -138,11 +140,11 @@ extension ProblemKind {
         "comes_back", .warning, .critical, about: .host, traits: [.holdsMailUp, .seenByOneNode],
         settings: ["route"],
         meaning: """
-            The next host is this node itself, so the mail waits in the queue. The problem is \
-            only a warning if the DNS names that host, and not a route.
+            The next hop is this node itself, so the mail waits in the queue. The problem is only \
+            a warning if the DNS names that host, and not a route.
             """,
         remedy: """
-            correct via of the route; queued mail goes out within 15 min, or at once with \
+            correct the route's via setting; queued mail is sent within 15 min, or at once with \
             `posthouse queue retry --all`
             """)
 
@@ -152,12 +154,12 @@ extension ProblemKind {
             A node cannot obtain a new [OAuth token](SMTPOut.md#when-there-is-no-token) for a \
             route.
             """,
-        remedy: "correct the route's OAuth credentials; the mail leaves once there is a token")
+        remedy: "correct the route's OAuth credentials; the mail is sent once there is a token")
 
     package static let dnsSilent = ProblemKind(
         "dns_silent", .warning, .warning, about: .node, traits: [.seenByOneNode], settings: ["dns"],
         meaning: "A DNS server does not respond.",
-        remedy: "start it, or correct dns.servers or /etc/resolv.conf")
+        remedy: "start the DNS server, or correct dns.servers or /etc/resolv.conf")
 
     package static let setAside = ProblemKind(
         "set_aside", .warning, .warning, about: .node,
@@ -167,18 +169,18 @@ extension ProblemKind {
             domains, the entry is shown as a reason instead of a warning.
             """,
         remedy: """
-            check the network, the DNS servers and the credentials of NODE; it comes back by \
-            itself
+            check the network, the DNS servers and the credentials of NODE; the node recovers \
+            automatically
             """)
 
     package static let siteSuspended = ProblemKind(
         "site_suspended", .warning, .warning, about: .site, traits: [.onlyInProblemList],
         meaning: """
             None of a destination's hosts can be used. The problem is reported for a built-in \
-            provider, a `[[provider]]` or a route, and for any other provider that has at least 100 \
-            deferred deliveries.
+            provider, a `[[provider]]` or a route, and for any other provider that has at least \
+            100 deferred deliveries.
             """,
-        remedy: "if other sites fail too, check that the nodes may connect to port 25")
+        remedy: "if other providers fail too, check that the nodes may connect to port 25")
 
     package static let siteDeferring = ProblemKind(
         "site_deferring", .warning, .warning, about: .site, traits: [.onlyInProblemList],
@@ -186,7 +188,7 @@ extension ProblemKind {
             A provider has at least 100 deferred deliveries, and has deferred more mail than it \
             accepted in the last hour.
             """,
-        remedy: "read its replies; the mail is tried again by itself")
+        remedy: "read the provider's replies; the mail is retried automatically")
 
     package static let siteFailing = ProblemKind(
         "site_failing", .warning, .warning, about: .site, traits: [.onlyInProblemList],
@@ -210,15 +212,15 @@ extension ProblemKind {
             [warm-up](../Guides/Throttling.md#warm-up-a-new-address) limit for a provider.
             """,
         remedy: """
-            wait for the next day's, or give the pool an overflow; if the address is not new, \
-            remove the pool's warm_up
+            wait for the next day's allowance, or give the pool an overflow; if the address is not \
+            new, remove the pool's warm_up
             """)
 
     package static let dnssecUnavailable = ProblemKind(
         "dnssec_unavailable", .note, .note, about: .node, traits: [.affectsFlow], settings: ["dns"],
         meaning: "DANE is disabled, because [DNSSEC validation](SMTPOut.md#dnssec) does not work.",
         remedy: """
-            the log says why; usually, name servers in dns.servers that pass DNSSEC signatures \
-            on, or set dns.dnssec = false
+            the log shows the cause; set dns.servers to servers that return DNSSEC signatures, or \
+            set dns.dnssec = false
             """)
 }

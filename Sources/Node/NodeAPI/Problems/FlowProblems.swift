@@ -32,7 +32,7 @@ extension ProblemKind {
             flow](#mail-flow).
             """,
         remedy: """
-            the nodes' logs have each refusal; check recent changes of settings, keys and \
+            the nodes' logs show each refusal; check recent changes of settings, keys and \
             certificates
             """)
 
@@ -51,13 +51,14 @@ extension ProblemKind {
         "mail_held", .warning, .critical, about: .cluster, traits: [.outage], settings: ["access"],
         meaning: "New mail is held. See [Mail flow](#mail-flow).",
         remedy: """
-            see `posthouse queue list --state held`; then `posthouse queue release --state held`
+            see `posthouse queue list --state held`; then run `posthouse queue release --state \
+            held`
             """)
 
     package static let accountRefused = ProblemKind(
         "account_refused", .warning, .warning, about: .account,
         meaning: "The mail of one account is rejected. See [Mail flow](#mail-flow).",
-        remedy: "the nodes' logs have each refusal; check the account's keys and limits")
+        remedy: "the nodes' logs show each refusal; check the account's keys and limits")
 
     package static let accountFailing = ProblemKind(
         "account_failing", .warning, .warning, about: .account,
@@ -67,17 +68,17 @@ extension ProblemKind {
     package static let clientRefused = ProblemKind(
         "client_refused", .warning, .warning, about: .cluster,
         meaning: "All mail from one client is rejected. See [Mail flow](#mail-flow).",
-        remedy: "the nodes' logs have each refusal; check the client's login and limits")
+        remedy: "the nodes' logs show each refusal; check the client's login and limits")
 
     package static let nodeFailing = ProblemKind(
         "node_failing", .warning, .warning, about: .node, causes: [.setAside],
         meaning: "One node [fails more often than another node](#one-node).",
-        remedy: "look at the log of NODE; drain the node until the fault is fixed")
+        remedy: "check the log of NODE; drain the node until the fault is fixed")
 
     package static let dropStuck = ProblemKind(
         "drop_stuck", .warning, .warning, about: .node,
         meaning: "A node cannot process the mail in its drop folder. See [Mail flow](#mail-flow).",
-        remedy: "look at the log of NODE, and run mailq there")
+        remedy: "check the log of NODE, and run mailq there")
 
     package static let accountClash = ProblemKind(
         "account_clash", .warning, .warning, about: .account, settings: ["account"],
@@ -135,8 +136,8 @@ extension ProblemKind {
             queue.
             """,
         remedy: """
-            `posthouse account show ACCOUNT`; drop any bad mail that waits, then `posthouse \
-            account resume ACCOUNT`
+            `posthouse account show ACCOUNT`; drop any unwanted mail in the queue, then run \
+            `posthouse account resume ACCOUNT`
             """)
 
     package static let accountMissing = ProblemKind(
@@ -155,15 +156,15 @@ extension ProblemKind {
             Posthouse [does not suppress any \
             address](Deliverability.md#during-a-providers-outage) because of those rejections.
             """,
-        remedy: "if these mailboxes are really gone: `posthouse suppress add ADDRESS`")
+        remedy: "if these mailboxes really do not exist: `posthouse suppress add ADDRESS`")
 
     package static let complaintsUncounted = ProblemKind(
         "complaints_uncounted", .note, .note, about: .site, traits: [.affectsFlow],
         meaning: """
-            Within the last week, Posthouse received a complaint about mail to a provider that \
-            is not listed in \
-            `brake.reporting_providers`. See [the \
+            Within the last week, Posthouse received a complaint about mail to a provider that is \
+            not listed in `brake.reporting_providers`. See [the \
             guide](../Guides/Bounces.md#name-the-providers-that-report-complaints).
             """,
-        remedy: "if you have enrolled there, add it to brake.reporting_providers")
+        remedy: "if you have joined the provider's feedback loop, add the provider to "
+            + "brake.reporting_providers")
 }

@@ -53,7 +53,7 @@ extension ProblemKind {
     package static let nodeStarting = ProblemKind(
         "node_starting", .reason, .warning, about: .node, traits: [.passes],
         meaning: "The node that you queried has not loaded the queue yet.",
-        remedy: "wait, as with `posthouse cluster health --wait 5m`")
+        remedy: "wait until the node has started: `posthouse cluster health --wait 5m`")
 
     package static let nodeRefusing = ProblemKind(
         "node_refusing", .reason, .warning, about: .node,
@@ -61,12 +61,12 @@ extension ProblemKind {
             A node [defers all new mail](Operations.md#a-node-that-stalls) because of a fault of \
             its own, while another node accepts mail.
             """,
-        remedy: "check its filters and its log; the node comes back by itself")
+        remedy: "check the node's filters and its log; the node recovers automatically")
 
     package static let disk = ProblemKind(
         "alarm_disk", .reason, .critical, about: .node, traits: [.seenByOneNode, .refusesMail],
         meaning: "A node's disk is almost full, so the node rejects new mail.",
-        remedy: "free or add space on the file system of node.data; the alarm ends by itself")
+        remedy: "free or add space on the file system of node.data; the alarm clears automatically")
 
     package static let memoryFull = ProblemKind(
         "memory_full", .reason, .critical, about: .node, traits: [.affectsFlow, .refusesMail],
@@ -104,7 +104,7 @@ extension ProblemKind {
         "alarm_clock", .reason, .warning, about: .node, traits: [.seenByOneNode],
         causes: [.clockDiffers],
         meaning: "The nodes' [clocks](Operations.md#clocks) disagree.",
-        remedy: "set the clocks of all nodes (chrony or ntp); the alarm ends by itself")
+        remedy: "set the clocks of all nodes (chrony or ntp); the alarm clears automatically")
 
     package static let clockDiffers = ProblemKind(
         "clock_differs", .reason, .warning, about: .node,
@@ -112,7 +112,7 @@ extension ProblemKind {
             One node's [clock](Operations.md#clocks) is wrong. The node uses the time of the \
             majority of the voters instead.
             """,
-        remedy: "set it, and check its time service (chronyc tracking)")
+        remedy: "set the node's clock, and check its time service (chronyc tracking)")
 
     package static let diskStalled = ProblemKind(
         "disk_stalled", .reason, .warning, about: .node,
@@ -120,7 +120,7 @@ extension ProblemKind {
             A node [has stalled](Operations.md#a-node-that-stalls), because writes to its disk \
             hang.
             """,
-        remedy: "check its volume and the kernel's log; the node comes back by itself")
+        remedy: "check the node's volume and the kernel's log; the node recovers automatically")
 
     package static let diskSlow = ProblemKind(
         "disk_slow", .reason, .warning, about: .node,
@@ -129,8 +129,8 @@ extension ProblemKind {
             disks of the other nodes.
             """,
         remedy: """
-            check its volume's limits and what else uses it (iostat -x); the node comes back by \
-            itself
+            check the limits of the node's volume and what else uses the volume (iostat -x); the \
+            node recovers automatically
             """)
 
     package static let readsStalled = ProblemKind(
@@ -139,14 +139,14 @@ extension ProblemKind {
             A node [has stalled](Operations.md#a-node-that-stalls), because reads from its disk \
             hang.
             """,
-        remedy: "check its volume and the kernel's log; the node comes back by itself")
+        remedy: "check the node's volume and the kernel's log; the node recovers automatically")
 
     package static let nodeFrozen = ProblemKind(
         "node_frozen", .reason, .warning, about: .node,
         meaning: "A node's process [freezes repeatedly](Operations.md#a-node-that-stalls).",
         remedy: """
-            check its machine for swapping, CPU limits and stolen time (vmstat 1); the node \
-            comes back by itself
+            check the node's machine for swapping, CPU limits and stolen time (vmstat 1); the node \
+            recovers automatically
             """)
 
     package static let noDescriptors = ProblemKind(
@@ -156,8 +156,8 @@ extension ProblemKind {
             descriptors.
             """,
         remedy: """
-            raise its limit (LimitNOFILE) or the system's (fs.file-max); the node comes back by \
-            itself
+            raise the node's limit (LimitNOFILE) or the system's (fs.file-max); the node recovers \
+            automatically
             """)
 
     package static let transfersStalled = ProblemKind(
@@ -166,14 +166,15 @@ extension ProblemKind {
             A node reaches its peers, but message bodies [do not get \
             through](Operations.md#a-node-that-stalls).
             """,
-        remedy: "check whether its network loses large packets; the node comes back by itself")
+        remedy:
+            "check whether the node's network loses large packets; the node recovers automatically")
 
     package static let networkSlow = ProblemKind(
         "network_slow", .reason, .warning, about: .node,
         meaning: "A node's network is [very slow](Operations.md#a-node-that-stalls).",
         remedy: """
-            check its link's speed, and what else uses it (ss -ti); the node comes back by \
-            itself
+            check the node's network speed, and what else uses the network (ss -ti); the node \
+            recovers automatically
             """)
 
     package static let applyStalled = ProblemKind(
@@ -183,8 +184,8 @@ extension ProblemKind {
             entries](Operations.md#a-node-that-stalls).
             """,
         remedy: """
-            check its link to the leader, unless it is receiving a snapshot; the node comes back \
-            by itself
+            check the node's link to the leader, unless it is receiving a snapshot; the node \
+            recovers automatically
             """)
 
     package static let checkpointStalled = ProblemKind(
@@ -193,7 +194,7 @@ extension ProblemKind {
             A node [has stalled](Operations.md#a-node-that-stalls), because writing its \
             checkpoint hangs.
             """,
-        remedy: "check its volume and the kernel's log; the node comes back by itself")
+        remedy: "check the node's volume and the kernel's log; the node recovers automatically")
 
     package static let crashLoop = ProblemKind(
         "crash_loop", .warning, .critical, about: .node, traits: [.summarizesPast],
@@ -218,7 +219,7 @@ extension ProblemKind {
     package static let stallsRepeatedly = ProblemKind(
         "stalls_repeatedly", .warning, .warning, about: .node,
         meaning: "A node has stalled [repeatedly](Operations.md#faults-that-come-and-go).",
-        remedy: "read the log of NODE, which names the cause of each stall")
+        remedy: "read the log of NODE, which shows the cause of each stall")
 
     package static let leaderMissed = ProblemKind(
         "leader_missed", .warning, .warning, about: .node,
@@ -256,17 +257,17 @@ extension ProblemKind {
     package static let removed = ProblemKind(
         "alarm_removed", .reason, .warning, about: .node,
         meaning: "This node was removed from the cluster.",
-        remedy: "stop it; with an empty data directory it can join again")
+        remedy: "stop the node; with an empty data directory it can join again")
 
     package static let bodyDamaged = ProblemKind(
         "alarm_body_damaged", .reason, .warning, about: .node, traits: [.seenByOneNode],
         meaning: "A copy of a message on a node's disk is damaged.",
-        remedy: "it is copied again from another node; look at that disk before it gets worse")
+        remedy: "the message is copied again from another node; check the disk for errors")
 
     package static let bodyLost = ProblemKind(
         "alarm_body_lost", .reason, .critical, about: .node, traits: [.seenByOneNode],
         meaning: "The last copy of a message is lost.",
-        remedy: "look at the disks and at the log of NODE for its id")
+        remedy: "check the disks, and look up the message's queue id in the log of NODE")
 
     package static let sessionRefused = ProblemKind(
         "alarm_session_refused", .reason, .critical, about: .node, traits: [.seenByOneNode],
@@ -276,7 +277,7 @@ extension ProblemKind {
             broken node](../Guides/HighAvailability.md#a-broken-node).
             """,
         remedy: """
-            stop it; start it again with an empty data directory; if it is a clone of a node \
+            stop the node; start it again with an empty data directory; if it is a clone of a node \
             that still exists, also give it a new name, or it replaces that node
             """)
 
@@ -288,7 +289,7 @@ extension ProblemKind {
             """,
         remedy: """
             stop the node that differs from the majority, keep its data directory, start it with \
-            an empty one, and report it
+            an empty one, and report the bug
             """)
 
     package static let garbageRefused = ProblemKind(
@@ -298,7 +299,7 @@ extension ProblemKind {
             check prevented the deletion. See [A broken \
             node](../Guides/HighAvailability.md#a-broken-node).
             """,
-        remedy: "keep its data directory and report it: it is a fault of this program")
+        remedy: "keep the node's data directory, and report this bug in Posthouse")
 
     package static let diskFailed = ProblemKind(
         "disk_failed", .warning, .warning, about: .node,
@@ -357,7 +358,7 @@ extension ProblemKind {
             [the largest owners](Limits.md#who-gives-way), because its HTTP connections or its \
             memory for messages in progress were nearly used up.
             """,
-        remedy: "let the largest owner send fewer requests at once, or give NODE more memory; to "
+        remedy: "have the largest owner send fewer requests at once, or give NODE more memory; to "
             + "stop a faulty client: `posthouse key revoke KEY`")
 
     package static let connectionsShort = ProblemKind(
@@ -382,20 +383,20 @@ extension ProblemKind {
     package static let noBodies = ProblemKind(
         "no_bodies", .note, .note, about: .node, causes: [.disk],
         meaning: "A node is low on disk space, and accepts no copies of messages.",
-        remedy: "free or add space on the file system of its node.data")
+        remedy: "free or add space on the file system of node.data")
 
     package static let behind = ProblemKind(
         "behind", .note, .note, about: .node,
         causes: [.applyStalled, .diskStalled, .diskSlow, .networkSlow],
         meaning: "A node is more than 10,000 entries behind in the replicated log.",
-        remedy: "wait; if it grows, look at that node's disk, processor and network")
+        remedy: "wait; if the lag grows, check that node's disk, CPU and network")
 
     package static let noHistory = ProblemKind(
         "no_history", .note, .note, about: .node, causes: [.disk],
         meaning: """
             A node's disk has no space for the [history](Events.md#how-long-events-are-kept).
             """,
-        remedy: "make room under node.data")
+        remedy: "free disk space under node.data")
 
     package static let nodeNotice = ProblemKind(
         "node_notice", .note, .note, about: .node,

@@ -39,7 +39,8 @@ extension ProblemKind {
             A certificate of a listener, an HTTP port, a route, a node or a CA has expired, or \
             is not valid yet.
             """,
-        remedy: "replace the file; if the cluster keeps it, run `posthouse config refresh`")
+        remedy: "replace the file; if the cluster stores the certificate, run `posthouse config "
+            + "refresh`")
 
     package static let certificateExpiring = ProblemKind(
         "certificate_expiring", .warning, .warning, about: .node,
@@ -48,7 +49,8 @@ extension ProblemKind {
             days. The check includes the intermediate certificates that a port sends. A \
             short-lived certificate is reported only in the last quarter of its lifetime.
             """,
-        remedy: "replace the file; if the cluster keeps it, run `posthouse config refresh`")
+        remedy: "replace the file; if the cluster stores the certificate, run `posthouse config "
+            + "refresh`")
 
     package static let acmeFailing = ProblemKind(
         "acme_failing", .warning, .warning, about: .node,
@@ -67,7 +69,7 @@ extension ProblemKind {
             warning ends when you revoke the key, when a newer key has the same name, or one day \
             after the key has expired. The status lists at most five keys.
             """,
-        remedy: "make a new key, then `posthouse key revoke ID`")
+        remedy: "create a new key, then run `posthouse key revoke ID`")
 
     package static let filterFailing = ProblemKind(
         "filter_failing", .warning, .warning, about: .node, traits: [.lingers],
@@ -104,7 +106,8 @@ extension ProblemKind {
             The endpoint of a [webhook](../Guides/Webhooks.md#retries) does not acknowledge any \
             events.
             """,
-        remedy: "repair the endpoint, or correct its [[webhook]]; a reload tries it at once")
+        remedy: "repair the endpoint, or correct its [[webhook]]; a reload retries the endpoint at "
+            + "once")
 
     package static let webhookDetour = ProblemKind(
         "webhook_detour", .warning, .warning, about: .node,
@@ -114,7 +117,7 @@ extension ProblemKind {
             """,
         remedy: """
             check the firewall and the DNS servers of NODE, and whether the endpoint allows its \
-            address; no events are waiting for that
+            address; events are still delivered in the meantime
             """)
 
     package static let notifyFailing = ProblemKind(
@@ -147,7 +150,8 @@ extension ProblemKind {
             A node has the [seal key](Operations.md#a-read-only-key) only in memory, because the \
             node cannot write the key's file.
             """,
-        remedy: "make its file writable, or run `posthouse seal export FILE` and put it there")
+        remedy: "make the key's file writable, or run `posthouse seal export FILE` and copy the "
+            + "exported key to that path")
 
     package static let soleDKIMKey = ProblemKind(
         "dkim_key_single", .note, .note, about: .node,

@@ -28,7 +28,8 @@ extension ProblemKind {
             settings](../Guides/Configure.md#apply-settings) that it can apply, or was started \
             with `--without-cluster-settings`. The node neither accepts nor delivers mail.
             """,
-        remedy: "fix that on NODE, which keeps trying; or use `posthouse config rollback VERSION`")
+        remedy:
+            "fix the error on NODE, which keeps trying; or use `posthouse config rollback VERSION`")
 
     package static let reloadRefused = ProblemKind(
         "reload_refused", .warning, .warning, about: .node,
@@ -36,7 +37,7 @@ extension ProblemKind {
             A node could not load changed settings, a changed secret or a changed certificate. \
             The node continues with the previous ones, but may fail to start the next time.
             """,
-        remedy: "correct its files (`posthouse check config`), and reload it")
+        remedy: "correct the node's files (`posthouse check config`), and reload the node")
 
     package static let tableMissing = ProblemKind(
         "table_missing", .warning, .critical, about: .node, traits: [.refusesMail],
@@ -44,7 +45,8 @@ extension ProblemKind {
             The settings use a [lookup table](../Guides/Rules.md#lookup-tables) that is not \
             loaded. New mail that needs the table is refused temporarily, and queued mail waits.
             """,
-        remedy: "load the table, or correct its name or file; `posthouse table list` shows all")
+        remedy:
+            "load the table, or correct its name or file; `posthouse table list` shows all tables")
 
     package static let tableFile = ProblemKind(
         "table_file", .warning, .warning, about: .node, traits: [.needsAttention],
@@ -67,7 +69,8 @@ extension ProblemKind {
             A node cannot apply the newest version of the cluster's settings, and is using an \
             earlier version. The node keeps trying to apply the newest version.
             """,
-        remedy: "fix that on NODE, which keeps trying; or use `posthouse config rollback VERSION`")
+        remedy:
+            "fix the error on NODE, which keeps trying; or use `posthouse config rollback VERSION`")
 
     package static let settingsOverridden = ProblemKind(
         "settings_overridden", .note, .note, about: .node,
@@ -75,7 +78,7 @@ extension ProblemKind {
             A node's own files contain settings that are also stored in the cluster. On that \
             node, the values in the files apply.
             """,
-        remedy: "to follow the cluster, take these out of the files and reload")
+        remedy: "to use the cluster's values, remove these settings from the files and reload")
 
     package static let filesIgnored = ProblemKind(
         "files_ignored", .note, .note, about: .node,
@@ -84,7 +87,7 @@ extension ProblemKind {
             difference, because it concerns something that was adopted or a setting that the \
             leader decides.
             """,
-        remedy: "take these out of the files of NODE, or store them in the cluster")
+        remedy: "remove these settings from the files of NODE, or store them in the cluster")
 
     package static let restartNeeded = ProblemKind(
         "restart_needed", .note, .note, about: .node, traits: [.warnsInDoctor],
@@ -112,7 +115,7 @@ extension ProblemKind {
             notes.
             """,
         remedy: """
-            give all nodes the same value and reload, or let the cluster keep the settings: \
+            give all nodes the same value and reload, or store the settings in the cluster: \
             `posthouse config adopt`
             """)
 
@@ -142,8 +145,8 @@ extension ProblemKind {
             replies and signing settings.
             """,
         remedy: """
-            any node may deliver any mail: give all the same [[route]] tables and reload; \
-            [[provider]], [[pool]], [[account]] and delivery.cells count too
+            any node may deliver any mail: give all nodes the same [[route]] tables and reload; \
+            [[provider]], [[pool]], [[account]] and delivery.cells must match too
             """)
 
     package static let usersDiffer = ProblemKind(
@@ -153,7 +156,7 @@ extension ProblemKind {
             other nodes. Adopted users are not compared.
             """,
         remedy: """
-            copy one node's file of relay.users to the others and reload, or let the cluster \
-            keep them: `posthouse config adopt`
+            copy one node's file of relay.users to the others and reload, or store the users in \
+            the cluster: `posthouse config adopt`
             """)
 }

@@ -144,7 +144,7 @@ struct AccountList: APICommand {
         list.total = list.accounts.count
         api.show(document: list) { list in
             let titles = ["NAME", "STATE", "RATE", "POOL", "PRIORITY"]
-            let numbers = ["QUEUED", "QUOTA", "BAD", "SPAM", "REFUSED"]
+            let numbers = ["QUEUED", "QUOTA", "BOUNCE RATE", "SPAM", "REFUSED"]
             var table = TextTable(titles.map { ($0, .left) } + numbers.map { ($0, .right) })
             table.rows = list.accounts.map {
                 [$0.name, $0.state, $0.rate ?? "-", $0.pool ?? "-", $0.priority]
@@ -262,7 +262,7 @@ extension AccountDocument {
             "Priority  \(self.priority)",
             "Queued    \(Human.count(self.queuedMessages)) of \(Human.count(self.messagesMax)) "
                 + "messages, \(Human.bytes(self.queuedBytes)) of \(Human.bytes(self.bytesMax))",
-            "Bounces   bad mailboxes are \(self.suppressesBadMailboxes ? "" : "not ")suppressed",
+            "Bounces   unknown mailboxes are \(self.suppressesBadMailboxes ? "" : "not ")suppressed",
         ]
         if !self.replacesSender { lines.append("          its envelope sender is never replaced") }
         if !self.forwardsBounces { lines.append("          late bounces become events only") }
@@ -294,7 +294,7 @@ extension AccountDocument.Results {
         var lines = [
             "Results   \(self.isReported ? "REPORTED: a share is too high" : "not reported")"
                 + (self.resumed.map { "; counted since \($0)" } ?? ""),
-            "          bad mailboxes: \(self.badMailboxes.text ?? "no mail")",
+            "          hard bounce rate: \(self.badMailboxes.text ?? "no mail")",
             "          complaints: "
                 + (self.complaints.text ?? "unknown; no mail to brake.reporting_providers"),
         ]
@@ -307,7 +307,8 @@ extension AccountDocument.Results {
         if self.doubtful > 0 {
             let count = Human.count(self.doubtful)
             lines.insert(
-                "          \(count) of them may be a site's outage; those cause no pause", at: 2)
+                "          \(count) of them may be a provider's outage; those cause no pause", at: 2
+            )
         }
         return lines
     }

@@ -41,12 +41,14 @@ package struct TraceCommand: CLICommand {
         (query.limit, query.account) = (self.limit ?? TraceQuery.usualLimit, self.account)
         if let since { query.sinceMilliseconds = try api.terminal.age(since) }
         if self.text.isEmpty, self.search.isEmpty, self.since == nil, self.account == nil {
-            throw CommandFailure(.usage, "give a queue id, a Message-ID, an address or a filter")
+            throw CommandFailure(.usage, "specify a queue id, a Message-ID, an address or a filter")
         }
         try self.checkTranscriptOption()
         if !self.search.isEmpty || self.isPattern || isCSV {
             guard self.cells.isEmpty else {
-                throw CommandFailure(.usage, "a search asks one cell; name its node with --server")
+                throw CommandFailure(
+                    .usage,
+                    "a search covers only one cell; select a node of that cell with --server")
             }
             if isCSV { return try self.search.export(query, limit: self.limit ?? .max, api) }
             return try self.search.run(query, api)

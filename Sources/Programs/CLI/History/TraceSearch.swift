@@ -63,7 +63,7 @@ struct TraceSearch: ParsableArguments {
             let reached = line["reached"].map { " back to \(EventLine.time($0)) UTC" } ?? ""
             let more = "searched\(reached); for older mail, add --after \(next)"
             // Not "no such thing": older mail may match.
-            if rows.isEmpty { throw CommandFailure(.tryAgain, "nothing yet; \(more)") }
+            if rows.isEmpty { throw CommandFailure(.tryAgain, "no matches yet; \(more)") }
             terminal.tell("posthouse: \(more)")
         }
         guard rows.isEmpty else { return }

@@ -15,9 +15,9 @@ struct QueueSummaryCommand: APICommand {
 
     private static func text(_ summary: SummaryDocument) -> String {
         let ages = summary.ages.map { $0 == "older" ? "OLDER" : Human.safe($0) }
-        let titles = ["RECIPIENTS"] + ages + ["DUE", "LEASED", "DEFERRED", "HELD"]
+        let titles = ["RECIPIENTS"] + ages + ["DUE", "SENDING", "DEFERRED", "HELD"]
         var table = TextTable(
-            [("SITE", .left)] + titles.map { ($0, .right) } + [("LAST REPLY", .left)])
+            [("PROVIDER", .left)] + titles.map { ($0, .right) } + [("LAST REPLY", .left)])
         var total = [Int](repeating: 0, count: titles.count)
         for site in summary.sites {
             let byAge = ages.indices.map { $0 < site.byAge.count ? site.byAge[$0] : 0 }

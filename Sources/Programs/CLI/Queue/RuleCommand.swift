@@ -19,7 +19,7 @@ struct RuleList: APICommand {
     func perform(_ api: APISession) throws(CommandFailure) {
         let answer = try api.callAndShow(API.listRules) { $0.rules.map(\.text).joined() }
         if answer.rules.isEmpty, api.output == .table {
-            api.terminal.tell("no rule is in force")
+            api.terminal.tell("no rule is active")
         }
     }
 }
@@ -37,7 +37,7 @@ struct RuleCancel: APICommand {
         try api.callAndShow(API.cancelRule, body: request) { answer in
             answer.rules.map { rule in
                 guard rule.steering.words == nil else {
-                    return "rule \(Human.safe(self.id)) has ended; its mail goes on as usual\n"
+                    return "rule \(Human.safe(self.id)) has ended; its mail is delivered as usual\n"
                 }
                 return "rule \(Human.safe(self.id)) has ended; it \(rule.caught)\n"
                     + (rule.release.map { "to deliver held mail, run \(Human.safe($0))\n" } ?? "")
@@ -74,7 +74,7 @@ extension RuleDocument {
         if self.action == "transcribe" {
             text += "         to read them: posthouse queue rule transcripts \(Human.safe(id))\n"
         }
-        if let cancel { text += "         to end it: \(Human.safe(cancel))\n" }
+        if let cancel { text += "         to cancel the rule: \(Human.safe(cancel))\n" }
         if let release { text += "         held mail then still needs: \(Human.safe(release))\n" }
         return text
     }

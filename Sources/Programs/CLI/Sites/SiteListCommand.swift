@@ -14,10 +14,12 @@ package struct SiteListCommand: APICommand {
 
     package func perform(_ api: APISession) throws(CommandFailure) {
         let answer = try api.client.call(API.listSites)
-        if answer.value.sites.isEmpty { api.terminal.tell("no site has had mail in the last hour") }
+        if answer.value.sites.isEmpty {
+            api.terminal.tell("no provider has had mail in the last hour")
+        }
         api.show(answer) { list in
             var table = TextTable([
-                ("SITE", .left), ("STATE", .left), ("DUE", .right), ("DEFERRED", .right),
+                ("PROVIDER", .left), ("STATE", .left), ("DUE", .right), ("DEFERRED", .right),
                 ("PER HOUR", .right), ("LIMIT", .right), ("LAST REPLY", .left),
             ])
             table.rows = list.sites.map { site in

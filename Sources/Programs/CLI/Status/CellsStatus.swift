@@ -59,13 +59,13 @@ struct CellsStatus {
         self.document.cells.flatMap { cell -> [StatusLine] in
             var lines = StatusLine.list(cell.cluster.map(part) ?? [])
             if withErrors, let error = cell.error {
-                let remedy = "check its nodes; the sums leave it out"
+                let remedy = "check the cell's nodes; the totals do not include this cell"
                 lines.append(StatusLine(sentence: Human.safe(error), remedy: remedy))
             }
             if withErrors, cell.cluster?.health != .noQuorum,
                 let outage = StatusLine.outage(cell.cluster?.flow)
             {
-                lines.append(StatusLine(sentence: outage, remedy: "posthouse cluster problems"))
+                lines.append(StatusLine(sentence: outage, remedy: "posthouse status"))
             }
             let name = Human.safe(cell.name)
             return lines.map { StatusLine(sentence: "\(name): \($0.sentence)", remedy: $0.remedy) }

@@ -51,7 +51,8 @@ package struct ClusterAnnotationsCommand: APICommand {
         (query.since, query.until) = (self.since, self.until)
         let answer = try api.client.call(API.annotations, query: query)
         if answer.value.omitted > 0 {
-            api.terminal.tell("\(answer.value.omitted) are left out; choose a shorter span")
+            api.terminal.tell(
+                "\(answer.value.omitted) entries are not shown; choose a shorter period")
         }
         api.show(answer) { found in
             var table = TextTable(["TIME (UTC)", "UNTIL", "KIND", "WHAT"].map { ($0, .left) })

@@ -54,7 +54,7 @@ package struct ClusterStatusCommand: APICommand {
     }
 
     private func showCells(_ api: APISession) throws(CommandFailure) {
-        if self.local { throw CommandFailure(.usage, "--local asks one node; use --server") }
+        if self.local { throw CommandFailure(.usage, "--local queries one node; use --server") }
         let status = try CellsStatus(self.cells, self.server.node, api.terminal)
         api.show(document: status.document) { _ in status.page }
         if let failure = status.failure { throw failure }
@@ -86,7 +86,7 @@ package struct ClusterHealthCommand: APICommand {
 
     package func validate() throws {
         if self.without != nil, !self.cells.isEmpty {
-            throw ValidationError("--without asks one cluster; use --server instead of --cell")
+            throw ValidationError("--without queries one cluster; use --server instead of --cell")
         }
     }
 

@@ -178,7 +178,7 @@ struct StatusPage {
             text += "\(local.voters / 2 + 1) of \(local.voters) voters needed, "
             text += "\(Human.count(local.votersReachable)) reachable"
         } else {
-            text += "not founded yet"
+            text += "not formed yet"
         }
         text += "   (local view of \(node.isEmpty ? "the asked node" : Human.safe(node))"
         if let since = local.leaderlessMilliseconds {
@@ -202,21 +202,24 @@ struct StatusPage {
         text += table.text
         if let waits = local.waitsFor { text += "This node \(Human.safe(waits)).\n" }
         guard local.voters > 0 else { return text + self.next }
-        text += "New mail is answered 451 4.3.2. This disk keeps its share of the mail: applied "
+        text +=
+            "New mail is refused with 451 4.3.2. Queued mail is still stored on this disk. Log "
+            + "entries: applied "
         text += "\(Human.count(local.applied)), committed \(Human.count(local.committed)).\n"
         return text + self.next
     }
 
     private var next: String {
         if self.status.local.voters == 0 {
-            return "Next: start all nodes of cluster.seeds, with equal lists\n"
+            return "Next: start all nodes of cluster.seeds, with the same list of seeds\n"
         }
         // The node knows more than the table shows: which disks can still make a majority.
-        let remedy = StatusLine.list(self.status.reasons).first?.remedy ?? "look at the logs"
+        let remedy = StatusLine.list(self.status.reasons).first?.remedy ?? "check the logs"
         guard remedy.hasPrefix("start ") else { return "Next: \(remedy)\n" }
         return "Next: \(remedy)\n"
-            + "Next: if their disks survive, start the nodes elsewhere with the same node.name\n"
-            + "Next: if they are gone for good, stop this node and run "
-            + "posthouse cluster recover\n"
+            + "Next: if their disks survive, start the nodes elsewhere with the same "
+            + "node.name\n"
+            + "Next: if they are permanently lost, stop this node and run posthouse cluster "
+            + "recover\n"
     }
 }

@@ -27,10 +27,10 @@ private struct WhyPage {
     let now: Int64
 
     var text: String {
-        var lines = [("Site", "\(self.why.site)   (\(self.why.found))")]
+        var lines = [("Provider", "\(self.why.site)   (\(self.why.found))")]
         lines.append(("Waiting", Self.text(self.why.queue)))
         if self.why.siteQueue != self.why.queue {
-            lines.append(("", "whole site: \(Self.text(self.why.siteQueue))"))
+            lines.append(("", "whole provider: \(Self.text(self.why.siteQueue))"))
         }
         for (place, cause) in self.why.causes.enumerated() {
             lines.append((place == 0 ? "Causes" : "", self.text(cause)))
@@ -58,7 +58,7 @@ private struct WhyPage {
     }
 
     private static func text(_ waiting: WhyDocument.Waiting) -> String {
-        "due \(Human.count(waiting.due))   leased \(Human.count(waiting.leased))   "
+        "due \(Human.count(waiting.due))   sending or waiting \(Human.count(waiting.leased))   "
             + "deferred \(Human.count(waiting.deferred))   held \(Human.count(waiting.held))"
     }
 

@@ -33,7 +33,7 @@ struct Narrator {
             ),
             (
                 has("account_reported", "; it is paused"),
-                "club mails a bought list. The brake has paused that account before it spoils\n"
+                "club mails a bought list. Posthouse has paused that account to protect\n"
                     + "  the addresses; its mail is held, not lost. (Console: Senders)"
             ),
             (

@@ -26,7 +26,7 @@ struct NextHostCheck {
             return [
                 SettingsFault(
                     line: 0,
-                    what: "the addresses of this machine cannot be read: \(error). Next hosts are "
+                    what: "the addresses of this machine cannot be read: \(error). Next hops are "
                         + "not checked", remedy: "look at the limits of open files and memory")
             ]
         }
@@ -46,12 +46,12 @@ struct NextHostCheck {
                 warnings.append(
                     SettingsFault(
                         line: 0,
-                        what: "the next host \(name) cannot be looked up: \(failure.reason)",
+                        what: "the next hop \(name) cannot be looked up: \(failure.reason)",
                         remedy: "look at dns.servers, or at /etc/resolv.conf"))
             case .noDomain, .noRecords:
                 warnings.append(
                     SettingsFault(
-                        line: 0, what: "the next host \(name) has no address in the DNS",
+                        line: 0, what: "the next hop \(name) has no address in the DNS",
                         remedy: "look for a typo in route.via, or add the name to the DNS"))
             }
         }
@@ -134,8 +134,8 @@ struct NextHostCheck {
                 warnings.append(
                     SettingsFault(
                         line: 0,
-                        what: "the next host \(host) is this machine, and port \(port) the "
-                            + "listener \(own.address) of this file: the mail would go in a loop",
+                        what: "the next hop \(host) is this machine, and port \(port) the listener "
+                            + "\(own.address) of this file: the mail would go in a loop",
                         remedy: "name another host in route.via"))
                 break
             }

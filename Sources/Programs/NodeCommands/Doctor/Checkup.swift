@@ -92,7 +92,8 @@ package final class Checkup: DoctorChecks {
         if isNew { return checks }
         return checks.map { earlier in
             var check = earlier
-            check.text += " (found in the last hour; with the role operate, it is tried anew)"
+            check.text +=
+                " (this result is from the last hour; with the role operate, the check runs again)"
             return check
         }
     }
@@ -113,7 +114,7 @@ package final class Checkup: DoctorChecks {
             gaps.append(
                 Check(
                     .warning, "route",
-                    "\(routes.count - targets.count) of the routes are not tried",
+                    "\(routes.count - targets.count) of the routes were not tested",
                     remedy: "run posthouse check route ADDRESS, with --from, --account or --route"))
         }
         if settings.generalRoute?.isDirect != false {
@@ -123,7 +124,7 @@ package final class Checkup: DoctorChecks {
                 gaps.append(
                     Check(
                         .warning, "route",
-                        "port 25 is not tried, since none of your domains leads to an MX host",
+                        "port 25 was not tested, since none of your domains leads to an MX host",
                         remedy: "run posthouse check route gmail.com"))
             }
         }
@@ -193,7 +194,7 @@ package final class Checkup: DoctorChecks {
                     isGuess ? .warning : .error, "route", text, remedy: "\(step); \(details)")
             }
         } catch {
-            return [Check(.unknown, "route", "\(request.to) is not tried", remedy: details)]
+            return [Check(.unknown, "route", "\(request.to) was not tested", remedy: details)]
         }
     }
 
@@ -267,8 +268,8 @@ extension Finding {
             check.remedy = "publish this record:"
         } else if self.level == .unknown {
             check.remedy =
-                "run posthouse doctor again; if the DNS stays silent, check /etc/resolv.conf and "
-                + "posthouse config get dns.servers"
+                "run posthouse doctor again; if the DNS still does not respond, check "
+                + "/etc/resolv.conf and posthouse config get dns.servers"
         } else {
             check.remedy =
                 "run posthouse dns for the records to publish, then posthouse domain check"

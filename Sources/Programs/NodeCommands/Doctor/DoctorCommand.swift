@@ -51,7 +51,8 @@ struct DoctorCommand: APICommand, CommandWithExamples {
             ? "systemctl start posthouse" : "posthouse serve --config \(file)"
         var checks = [
             Check(
-                .error, "status", "this machine's node does not answer, so little is checked",
+                .error, "status",
+                "this machine's node does not answer, so most checks were skipped",
                 remedy: "run \(start)")
         ]
         do {
@@ -65,7 +66,7 @@ struct DoctorCommand: APICommand, CommandWithExamples {
                 .filter { denied.isEmpty || $0.check != "settings" || $0.remedy != nil }
         } catch {
             let remedy = "to list them, run posthouse check config --config \(shellWord(file))"
-            checks.append(Check(.error, "settings", "\(file) has faults", remedy: remedy))
+            checks.append(Check(.error, "settings", "\(file) has errors", remedy: remedy))
         }
         return DoctorDocument(checks: checks)
     }

@@ -35,15 +35,17 @@ enum RouteAdvice {
                 + "--provider microsoft365 --user \(route.user) --tenant TENANT_ID --client-id "
                 + "APPLICATION_ID --client-secret-file FILE"
         case "login" where hasPassword:
-            return "give the right password: \(setup) --user \(route.user) --password-file FILE"
+            return "set the correct password: \(setup) --user \(route.user) --password-file FILE"
         case "sender", "recipient":
             let step = provider?.step(hasUser: !route.user.isEmpty)
-            let allow = "allow this machine and the domain at the smart host, or sign in there"
+            let allow =
+                "allow this machine and the domain at the smart host, or authenticate to the smart "
+                + "host"
             return step.map { "\($0) Then run posthouse doctor" }
                 ?? "\(allow): \(setup) --user USER --password-file FILE"
         case _ where route.oauth.tokenURL != nil && provider == .microsoft365:
-            return "check the application's permissions, or correct its data: \(setup) --tenant "
-                + "TENANT_ID --client-id APPLICATION_ID --client-secret-file FILE"
+            return "check the application's permissions, or correct its credentials: \(setup) "
+                + "--tenant TENANT_ID --client-id APPLICATION_ID --client-secret-file FILE"
         case _: return "if the host or the port is wrong: \(setup) --via smtp://HOST:587"
         }
     }

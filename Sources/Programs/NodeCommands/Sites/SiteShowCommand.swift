@@ -62,9 +62,9 @@ struct SiteShowCommand: CLICommand {
         } catch {
             let cause = "the DNS does not tell the MX hosts of \(domain)"
             guard let site = directory.site(ofDomain: domain) else {
-                throw CommandFailure(.tryAgain, "\(cause); try again, or give the site's name")
+                throw CommandFailure(.tryAgain, "\(cause); try again, or give the provider's name")
             }
-            terminal.tell("note: \(cause); this is its usual site")
+            terminal.tell("note: \(cause); this is its usual provider")
             return site
         }
     }
@@ -120,7 +120,7 @@ private struct SiteDetails {
 
     static func table(_ sheets: [SiteDetails]) -> String {
         var table = TextTable(
-            ["SITE", "CONNECTIONS", "MESSAGES EACH", "RATE", "FROM", "MX OR DOMAINS"].map {
+            ["PROVIDER", "CONNECTIONS", "MESSAGES EACH", "RATE", "FROM", "MX OR DOMAINS"].map {
                 ($0, .left)
             })
         table.rows = sheets.map {
@@ -153,7 +153,7 @@ private struct SiteDetails {
         ] where !names.isEmpty {
             table.rows.append(["domains", origin, names.joined(separator: " ")])
         }
-        var text = "site \(self.site.name): limits for each source address, over all nodes\n\n"
+        var text = "provider \(self.site.name): limits for each source address, over all nodes\n\n"
         text += table.text
         if let provider { text += "\nBuilt-in facts of \(provider.date): \(provider.source).\n" }
         if !self.rules.isEmpty {

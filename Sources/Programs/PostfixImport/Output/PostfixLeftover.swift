@@ -216,7 +216,7 @@ struct PostfixLeftover {
             mail_spool_directory mailbox_size_limit virtual_mailbox_base
             virtual_mailbox_limit virtual_minimum_uid virtual_uid_maps virtual_gid_maps
             """),
-        Self(.omitted, "mail that is refused for good is returned, and not kept", "soft_bounce"),
+        Self(.omitted, "permanently refused mail bounces, and is not kept", "soft_bounce"),
         Self(
             .omitted, "mail may leave faster; set rate and connections in a [[provider]]",
             "*_rate_delay *_destination_concurrency_limit *_destination_recipient_limit"),

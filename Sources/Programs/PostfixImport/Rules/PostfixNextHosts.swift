@@ -34,7 +34,7 @@ struct PostfixNextHosts {
             guard seen.count <= Settings.Route.fallbacksMax,
                 let own = self.host(hop, service, login)
             else {
-                self.postfix.notes.add(.otherRoute, hop, "the next host \(hop.text) is left out")
+                self.postfix.notes.add(.otherRoute, hop, "the next hop \(hop.text) is left out")
                 continue
             }
             guard seen.insert(own[0]).inserted else { continue }

@@ -175,7 +175,7 @@ struct PostfixRewrites {
             let remedy = address.map { "keep \($0) as delivery.postmaster" }
             self.postfix.notes.add(
                 .otherRoute, row.value,
-                "the null sender is not rewritten; if the next host refuses it, such mail and "
+                "the null sender is not rewritten; if the next hop refuses it, such mail and "
                     + "bounces reach only the postmaster, so "
                     + (remedy ?? "set delivery.postmaster to a sender that the host takes"))
             return address

@@ -168,7 +168,7 @@ struct PostfixRoutes {
             }
         }
         if !own.isEmpty && home.name != "default" {
-            self.notes.add(.otherRoute, home.list, "strangers' mail takes no route by sender")
+            self.notes.add(.otherRoute, home.list, "incoming mail takes no route by sender")
         }
         if !own.isEmpty, case let generic = self.postfix.main["smtp_generic_maps"],
             !generic.text.isEmpty
@@ -337,8 +337,8 @@ struct PostfixRoutes {
         if maps.items.contains(where: PostfixLookups.isDatabase) {
             self.notes.add(
                 .omitted, maps,
-                "a row's next host gets no password or TLS level from main.cf; write route:NAME "
-                    + "in such a row, and in one with a transport of your own")
+                "a row's next hop gets no password or TLS level from main.cf; write route:NAME in "
+                    + "such a row, and in one with a transport of your own")
         }
         return self.postfix.files.lookups.use(in: maps).map { name in
             var table = PrintedTable("[[route]]")

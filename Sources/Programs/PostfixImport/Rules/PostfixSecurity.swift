@@ -229,7 +229,7 @@ struct PostfixSecurity {
             self.notes.add(
                 loss, policy,
                 "\(level) becomes verify: any certificate of a system authority for the name of "
-                    + (isByMX ? "the MX host" : "the next host") + " passes, and no other")
+                    + (isByMX ? "the MX host" : "the next hop") + " passes, and no other")
             return "verify"
         }
     }

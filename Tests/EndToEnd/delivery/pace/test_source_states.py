@@ -164,7 +164,7 @@ def test_paused_pool(rig: PaceRig) -> None:
     rig.add("pool", name="spare", addresses=["127.0.0.43"])
     node = start(rig)
     wait_for("the pools", lambda: len(node.ask("source list")["sources"]) == 3)
-    for line, code, words in (("source pause 192.0.2.1", 66, "no source address"),
+    for line, code, words in (("source pause 192.0.2.1", 66, "not a source address"),
                               ("source pause a", 66, "addresses of its own"),
                               (f"source pause {BAD} --provider bgi", 66, "bgi"),
                               (f"source pause [{BAD}]", 0, "is paused"),

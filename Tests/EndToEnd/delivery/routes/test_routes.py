@@ -304,7 +304,7 @@ def test_endings(rig: Rig) -> None:
                   (queued[1], "discarded by a route: test mail"))
         wait_for("the deferral", lambda: "Ask tomorrow" in str(rig.relay.attempts(queued[2])))
         why = rig.relay.run("why", "later.old.test").stdout
-        rig.check("why", "refuses its mail" in why and "no mail waits" not in why, why)
+        rig.check("why", "refuses this mail" in why and "no mail is waiting" not in why, why)
         rig.equal("deliveries", [e["to"] for e in rig.relay.events(event="delivered")
                                  if e["to"] != SENDER], [])
     for to, sender, source, answer in [

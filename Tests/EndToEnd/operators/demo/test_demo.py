@@ -62,7 +62,7 @@ class Prometheus:
 
 
 def scenery(rig: Rig, demo: Demo) -> None:
-    for words in ("bigmail says", "inboxly blocks one address", "The brake has paused",
+    for words in ("bigmail says", "inboxly blocks one address", "Posthouse has paused",
                   "bounced it later", "pressed \"spam\""):
         demo.window.shows(words, scrolled=True)
     rig.equal("the accounts", {a["name"]: a["state"] for a in demo.get("/v1/accounts")["accounts"]},
@@ -132,7 +132,7 @@ def faults(rig: Rig, demo: Demo, prometheus: Prometheus) -> None:
     window = demo.window
     watch = rig.enter_context(contextlib.closing(Window(
         rig.program, "cluster", "status", "--watch", "--server", f"http://{demo.console}")))
-    watch.shows(r"SLOWEST SITES.*\n(bigmail|inboxly|corpmail|mailhaven) ")
+    watch.shows(r"SLOWEST PROVIDERS.*\n(bigmail|inboxly|corpmail|mailhaven) ")
     rig.figures += watch.text.splitlines() if rig.options.verbose else []
     window.press("hello")
     window.shows(r"eu-1a: a (leads|ready) +eu-1b: b (leads|ready) +eu-1c: c (leads|ready)$")

@@ -45,7 +45,7 @@ EXACT: dict[str, Callable[[Difference], bool]] = {
     "without a domain": lambda d: (
         not d.may_relay and "@" not in d.probe.recipient and d.ours == "refused"),
     "refused, not bounced": lambda d: d.ours == "refused" and d.bounce != "nowhere",
-    "strangers' mail is not rewritten": lambda d: not d.may_relay and d.follows_sender,
+    "incoming mail is not rewritten": lambda d: not d.may_relay and d.follows_sender,
     "null sender is not rewritten": lambda d: (
         d.aspect in ("way", "bounce") and (not d.probe.sender or d.ours.startswith("<>")
                                            and d.is_only_in("<[^>]*> to"))),

@@ -45,7 +45,7 @@ def test_refusing(rig: SettingsRig) -> None:
             for restarts in (False, True):
                 if restarts:
                     c.restart()
-                rig.says(a, "settings_refused", "c keeps version 1", "is in use")
+                rig.says(a, "settings_refused", "c stays on version 1", "is in use")
                 rig.equal("the metrics", [c.metric(f"settings_{name}")
                                           for name in ("version", "outdated")], [1, 1])
                 rig.goes_to(rig.host, c)

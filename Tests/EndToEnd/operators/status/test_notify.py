@@ -54,7 +54,7 @@ def test_check_notify(rig: Rig) -> None:
     node.settings["dkim"] = {"keys": f"{rig.folder}/{{domain}}/{{selector}}.pem",
                              "check_dns": False}
     rig.start()
-    rig.check("a hint", "tells nobody" in node.run("doctor").stdout)
+    rig.check("a hint", "no notification is sent" in node.run("doctor").stdout)
     rig.equal("a test without [notify]", node.run("check", "notify").returncode, 10)
 
     node.settings["notify"] = {"url_file": write_secret(rig.folder / "url", chat.url.encode()),

@@ -17,11 +17,11 @@ def screen(rig: Rig, command: list[str]) -> None:
     window = rig.enter_context(contextlib.closing(Window(*command, columns=120)))
     window.shows(r"\ANode     a   HEALTHY")
     window.shows(r"^accepted +0/s +▁+  peak 0/s")
-    window.shows("Slowest sites: no mail")
+    window.shows("Slowest providers: no mail")
     for _ in range(3):
         rig.deliver(rig.relay.port)
     window.shows(r"^delivered .*█.*peak [1-9]")
-    window.shows(rf"SLOWEST SITES.*\n{LOOPBACK}:{rig.host.port} +open +0 +\d+m?s")
+    window.shows(rf"SLOWEST PROVIDERS.*\n{LOOPBACK}:{rig.host.port} +open +0 +\d+m?s")
 
     def refuse(stage: str, _: Session) -> str | None:
         return REPLY if stage == "rcpt" else None

@@ -101,11 +101,11 @@ struct DeliveryOutage {
         if witness.cause == .missingDomain || (code?.subject == 4 && code?.detail == 3) {
             check = "check the DNS servers in dns.servers or /etc/resolv.conf"
         } else if witness.cause == .address || witness.cause == .sender {
-            check = "correct what the reply names"
+            check = "fix the problem that the reply describes"
         } else if witness.cause == .untried {
             return why
         } else if witness.isRouted {
-            check = "check the next host \(name)"
+            check = "check the next hop \(name)"
         } else if witness.cause == .unreached || witness.cause == .hanging {
             check = "check that the nodes may connect to port 25"
         } else {
@@ -118,7 +118,7 @@ struct DeliveryOutage {
         let finding = self.finding
         var sentence = "account \(name): \(finding.sentence)"
         if let destination = self.destination, QueueFilter.isHop(destination) {
-            sentence += "; the next host is \(siteTitle(destination))"
+            sentence += "; the next hop is \(siteTitle(destination))"
         }
         return StatusReason(
             .accountFailing, sentence, remedy: finding.remedy
@@ -141,7 +141,7 @@ struct DeliveryOutage {
         return mostFrequent(tried).map {
             "; attempts hang without an answer, as at \(siteTitle($0))"
         }
-            ?? "; no node attempts it"
+            ?? "; no node is attempting delivery"
     }
 
     private var probed: String {

@@ -119,7 +119,7 @@ struct FlowVerdict: Sendable {
         self.sentence =
             queue.held > 0
             ? "\(waits), and \(queue.held) \(queue.held == 1 ? "is" : "are") held"
-            : queue.waiting == 0 ? "nothing waits" : waits
+            : queue.waiting == 0 ? "no mail is waiting" : waits
     }
 
     /// The worst outage speaks for the cluster.

@@ -20,7 +20,8 @@ extension FlowVerdict {
         if obstacles.count == all.count, let reply = mostFrequent(obstacles.map { ($0, 1) }) {
             var outage = StatusReason(
                 .mailRefused, "no node accepts mail: \(reply)",
-                remedy: "correct what the reply names; the nodes' logs have the details")
+                remedy: "fix the problem that the reply describes; the nodes' logs have the details"
+            )
             outage.cause = inputs.refusalCause
             return self.add(outage: outage, isTotal: true)
         }

@@ -170,7 +170,7 @@ export async function request(method, target, options = {}) {
     if (response.ok) return await (read ? read(response) : response.json());
     const answer = await response.json().catch(() => undefined);
     const refusal = new Refusal(
-      answer?.reason ?? `The answer was ${response.status}.`, response.status, answer);
+      answer?.reason ?? `The node responded with status ${response.status}.`, response.status, answer);
     // A proxy whose session has ended answers with its own sign-in page.
     const isProxyPage = session.caller.sso && !answer && response.status === 403;
     if ((response.status === 401 || isProxyPage) && token === session.token) session.onEnd(refusal);

@@ -25,7 +25,7 @@ export function dialog({ title, body, command, verb = "OK", danger = false, act 
   const cancel = button(act ? "Cancel" : "Close", () => box.close());
   const confirm = act && h(danger ? "button.main.danger" : "button.main", verb);
   const form = h("form.stack", h("h2", { id: "question" }, title), body,
-    command ? h("div", h("small.quiet", "The same at a terminal"), line) : null,
+    command ? h("div", h("small.quiet", "Equivalent command"), line) : null,
     refusal, h("footer.row", cancel, confirm));
   const showCommand = () =>
     command && fill(line, copyable(typeof command === "string" ? command : command(values(form))));

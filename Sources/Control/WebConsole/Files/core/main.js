@@ -134,7 +134,7 @@ function showDoor(refusal) {
     card("Sign in", h("div", { role: "alert" }, refusal && notice("bad", sentence(refusal))),
       refusal.startsWith("single sign-on") && h("p", "Ask an administrator to correct this, or sign in with an API key."),
       signIn,
-      h("p.quiet", "An operator makes an API key with ", h("code", "posthouse key create"), "."),
+      h("p.quiet", "An operator creates an API key with ", h("code", "posthouse key create"), "."),
       h("p.quiet", "All tabs of this browser keep the key until you sign out, or for 12 hours without use.")), readiness), toasts);
   signIn.querySelector("input")?.focus();
   showReadiness(readiness);
@@ -149,7 +149,7 @@ function showReadiness(line) {
   fetch("readyz")
     .then(answer => answer.ok, () => false)
     .then(isReady => {
-      fill(line, isReady ? "This node takes mail." : "This node takes no mail.");
+      fill(line, isReady ? "This node is accepting mail." : "This node is not accepting mail.");
       setTimeout(() => showReadiness(line), 3000);
     });
 }

@@ -40,7 +40,7 @@ export function heading(title, { above = [], beside, below, actions } = {}) {
   document.title = `${visible(title)} · Posthouse`;
   return h("header.heading",
     h("div",
-      above.length > 0 && h("nav.crumbs", { "aria-label": "Way here" },
+      above.length > 0 && h("nav.crumbs", { "aria-label": "Breadcrumb" },
         above.map(([name, href]) => link(href, name))),
       h("div.row", h("h1", title), beside), below ? h("p.quiet", below) : null),
     actions ? h("div.row", actions) : null);
@@ -200,7 +200,7 @@ async function copy(text, source) {
     const isCopied = document.execCommand("copy");
     area.remove();
     source.focus();
-    if (!isCopied) return toast("The browser does not let the page copy. Select the text.", "bad");
+    if (!isCopied) return toast("The browser does not allow this page to copy. Select the text and copy it yourself.", "bad");
   }
   toast("Copied");
 }

@@ -105,7 +105,7 @@ export function trafficCard(view, options = {}) {
     const annotations = (noted?.annotations ?? []).filter(marks);
     const traffic = { ...periods(stats), total: stats.total, marks: annotations.map(markOf),
       range: { since, until } };
-    chart.set({ ...traffic, series: outcomes(traffic.rows, !filter.by), empty: "No mail in this time" });
+    chart.set({ ...traffic, series: outcomes(traffic.rows, !filter.by), empty: "No mail in this period" });
     onData?.(traffic, noted ? annotations : null);
   });
   return card({ id: "traffic", title, hint, actions: [direction, chooser] }, options.above, chart.element);

@@ -93,7 +93,7 @@ export class View {
       } catch (error) {
         if (this.signal.aborted) return;
         if (!(error instanceof Refusal)) console.error(error);
-        const age = doneAt ? ` What you see is from ${timeText(doneAt)}.` : "";
+        const age = doneAt ? ` The data shown is from ${timeText(doneAt)}.` : "";
         this.failures.set(work, sentence(/** @type {Error} */ (error).message) + age);
       }
       const [failure] = this.failures.values();

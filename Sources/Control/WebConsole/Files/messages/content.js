@@ -33,7 +33,7 @@ async function resend(content, to, news) {
   const all = content.resend_to;
   const everyone = content.waiting.length > 0 ? `${count(all.length)} of its ${count(content.recipients)} recipients`
     : `all ${count(all.length)} recipients`;
-  const stillQueued = "Their original is still in the queue.";
+  const stillQueued = "The original message is still in the queue.";
   const chosen = (/** @type {Record<string, string>} */ given) => to && !given.all ? [to] : undefined;
   const answer = await dialog({ title: "Send this message again?", verb: "Resend",
     body: [h("p", "A new message with the same content goes to ", h("b", to ?? everyone), "."),
@@ -54,7 +54,7 @@ const linked = text => text.split(/(https?:\/\/[!#-;=?-~]*[\w/=-])/)
 
 /** @param {any} content @param {string} name */
 const cutNotice = (content, name) => content.cut.includes(name)
-  && notice("warn", "This is only the beginning. The .eml file has all of it.");
+  && notice("warn", "Only the beginning is shown. The .eml file contains the whole message.");
 
 /** @param {string} id */
 function raw(id) {
@@ -153,7 +153,7 @@ export function contentCard(view, about, waits) {
   if (waits && !about.test) return offer("The audit log records who reads it.");
   show().catch(error => [403, 404].includes(error.status)
     ? fill(place, h("p.quiet", { id: "unkept" }, error.status === 404 ? "The content of this message is not kept."
-      : "The content of this message is kept. Reading it needs the role support."))
+      : "The content of this message is kept. Reading it requires the role support."))
     : offer(sentence(error.message)));
   return place;
 }

@@ -34,6 +34,7 @@ export function exportButton(view, name, target, query) {
     const href = URL.createObjectURL(new Blob(parts, { type: "text/csv" }));
     Object.assign(document.createElement("a"), { href, download: name }).click();
     setTimeout(() => URL.revokeObjectURL(href), 60000);
-    if (rows >= EXPORT_MAX) toast(`The file ends after ${count(rows)} rows. The commands export all, with -o csv.`, "warn");
+    if (rows >= EXPORT_MAX) toast(`The file was cut off after ${count(rows)} rows. To export all rows, use the command `
+      + "line with -o csv.", "warn");
   }, "small");
 }

@@ -24,9 +24,9 @@ const COLUMNS = [
 /** @param {import("../core/view.js").View} view */
 async function clear(view) {
   const answer = await dialog({ title: "Delete all kept content?", verb: "Delete all", danger: true,
-    body: h("p", "That of all accounts goes, whatever this list shows. ",
+    body: h("p", "This deletes the content of all accounts, regardless of the filter. ",
       session.caller.dev ? "Queued mail, idempotency keys and suppression lists are also deleted."
-        : "Queued mail and the history stay."),
+        : "Queued mail and the history are not affected."),
     command: "posthouse message clear", act: () => request("DELETE", "/v1/messages") });
   if (!answer) return;
   toast(`Deleted ${counted(answer.messages, "message")}`);
@@ -46,7 +46,7 @@ export async function showInbox(view) {
   await view.every(filter.text ? SEARCH_POLL_MS : POLL_MS, async () => {
     const { messages, next } = await view.get("/v1/messages", { ...filter, after: view.query.after });
     update(list, table(COLUMNS, messages, { href: mail => url(["messages", mail.id]),
-      empty: Object.keys(filter).length > 0 ? "No mail matches." : "No mail yet. It appears here as it comes." }),
+      empty: Object.keys(filter).length > 0 ? "No mail matches." : "No mail yet. New mail appears here automatically." }),
     next && h("p", link(url(["messages", "inbox"], { ...filter, after: next }), "Older mail")));
   });
 }

@@ -44,7 +44,7 @@ function sitesCard({ ages, sites }) {
   /** @param {string} site */
   const target = site => isOperator ? url(["providers", site]) : url(["messages", "queue"], { domain: site });
   return sites.length > 0 && card({ id: "sites", title: "Where mail waits",
-    hint: sites.length > SITES_MAX ? `Recipients, at the ${SITES_MAX} places that have most` : "Recipients" },
+    hint: sites.length > SITES_MAX ? `Recipients at the ${SITES_MAX} destinations with the most queued mail` : "Recipients" },
   table([
     { title: isOperator ? "Provider" : "Domain",
       cell: ({ site }) => site.startsWith("(") ? site : link(target(site), site.replace(/^smtps?:|;.*/g, "")) },
@@ -59,10 +59,11 @@ function sitesCard({ ages, sites }) {
 function rulesCard(rules, then) {
   /** @param {any} rule */
   const end = rule => dialog({ title: `End rule ${rule.id}?`, verb: "End the rule", command: rule.cancel,
-    body: h("p", steeringWords(rule) ? "Its mail goes on as usual."
-      : "New mail is no longer caught. What the rule has held stays held."),
+    body: h("p", steeringWords(rule) ? "The affected mail is then delivered as usual."
+      : "The rule no longer applies to new mail. Mail that the rule has held stays held."),
     act: () => post("/v1/rules/cancel", { id: rule.id }) }).then(done => done && then());
-  return rules.length > 0 && card({ id: "rules", title: "Standing rules", hint: "They act on the mail that matches" }, table([
+  return rules.length > 0 && card({ id: "rules", title: "Standing rules", hint: "Each rule applies to the mail that "
+    + "matches its filter" }, table([
     { title: "Rule", cell: rule => [`${rule.action} `, Object.entries(rule.filter)
       .map(([name, value]) => name === "all" ? "all mail" : `${name} ${value === "" ? "<>" : value}`).join(", ") || "all mail",
     steeringWords(rule)] },
@@ -113,7 +114,7 @@ export async function showQueue(view) {
   const isOpen = isFiltered || !matchMedia("(max-width: 700px)").matches;
   const filters = form(given => go(url(["messages", "queue"], given)),
     { role: "search", "aria-label": "Queue" },
-    field("Recipient's whole address", "to", { type: "search", value: filter.to, wide: true }),
+    field("Recipient's full address", "to", { type: "search", value: filter.to, wide: true }),
     h("button.main", "List"),
     h("details.filters", { open: isOpen }, h("summary", "Filters"), h("div.fields", commonFields(filter),
       filter.id && field("Queue id", "id", { value: filter.id }),
@@ -134,7 +135,7 @@ export async function showQueue(view) {
     const query = { ...filter, limit: MESSAGES_MAX, recipients_limit: RECIPIENTS_MAX };
     const first = await view.get("/v1/queue", query);
     fill(list, card({ id: "queued", title: counted(first.total, "message"),
-      hint: ["The oldest first, as of ", time(new Date(nodeTime()).toISOString())],
+      hint: ["Oldest first, as of ", time(new Date(nodeTime()).toISOString())],
       actions: [button("Refresh", load, "small"), first.total > 0 && [
         exportButton(view, "queue.csv", "/v1/queue", { ...filter, limit: EXPORT_MAX }),
         verbButtons(ALL_VERBS, selection, done => {
@@ -143,7 +144,7 @@ export async function showQueue(view) {
         })]] },
     first.stale && notice("warn", "This node has no quorum, and shows the queue as it last knew it."),
     pages(first, after => view.get("/v1/queue", { ...query, after }),
-      isFiltered ? "No queued mail matches." : "No mail waits.")));
+      isFiltered ? "No queued mail matches." : "The queue is empty.")));
   }
 
   /**

@@ -98,7 +98,7 @@ function nothing(filter, { oldest, subjects }) {
         : session.caller.account ? "Subjects are not recorded for this account."
           : ["Subjects are recorded only with the setting ", h("code", "history.subjects"), "."]),
     h("p", oldest && ["The history begins at ", time(oldest), ". "],
-      "Mail that was refused before its client had authenticated is not in it",
+      "Mail that was refused before its client had authenticated is not in the history",
       may("read_cluster") ? ": look in the log of the node that refused it." : "."),
     filter.q && Object.keys(filter).length > 1
       && h("p", link(url(["messages"], { q: filter.q }), "Search without the filters")));
@@ -117,7 +117,7 @@ export async function showSearch(view) {
       () => go(view.urlWith({ follow: follows ? null : "on" })), "small")];
   fill(view.root, top("History", filter), card("", searchForm(filter)), notes,
     card({ id: "found", title: "Recipients", actions,
-      hint: follows ? "New mail appears by itself" : "The newest first" }, list, h("div.row.foot", status, more)));
+      hint: follows ? "New mail appears automatically" : "Newest first" }, list, h("div.row.foot", status, more)));
   /** @type {any[]} */
   const rows = [];
   /** @type {string | undefined} */
@@ -142,15 +142,16 @@ export async function showSearch(view) {
     after = found.next ?? undefined;
     const isGuess = found.by_start && /^[^@ ]+@[^* ]+$/.test(filter.q);
     fill(notes, gapNotice(found.gaps), isGuess && Boolean(rows.length || after) && notice("info",
-      "No mail matches the whole address ", h("b", filter.q), ". This is a search for addresses that begin so."));
+      "No mail matches the whole address ", h("b", filter.q), ". This is a search for addresses that begin with this "
+        + "text."));
     update(list, rows.length
       ? table(columns(rows), rows, { href: ({ event }) =>
         url(["messages", event.id], { recipient: event.recipients === 1 ? null : event.recipient }) })
-      : after ? empty("Nothing so far.") : nothing(filter, found));
+      : after ? empty("No matches so far.") : nothing(filter, found));
     if (follows) return;
     fill(status, rows.length > 0 && `${counted(rows.length, "result")}. `,
       after ? found.reached && ["Searched back to ", time(found.reached), "."]
-        : rows.length > 0 && "There are no older ones.");
+        : rows.length > 0 && "There are no older messages.");
     if (!after && document.activeElement === more) status.focus();
     more.hidden = !after;
   }

@@ -14,25 +14,25 @@ import { words } from "./shared.js";
  * @type {Record<string, string>}
  */
 const CLASSES = {
-  rate_limited: "The provider wants less mail at a time.",
+  rate_limited: "The provider is limiting the sending rate.",
   reputation_block: "The provider blocks our address or the sender.",
   policy_auth: "SPF, DKIM, DMARC or a DNS name has failed the provider's check.",
-  greylisted: "The provider puts off a first attempt.",
-  tls_required: "The provider wants TLS.",
+  greylisted: "The provider defers the first attempt (greylisting).",
+  tls_required: "The provider requires TLS.",
   bad_mailbox: "The mailbox does not exist.",
   inactive_mailbox: "The mailbox is no longer in use.",
   mailbox_full: "The mailbox is full.",
-  bad_domain: "The domain does not exist, or takes no mail.",
+  bad_domain: "The domain does not exist, or does not accept mail.",
   message_too_large: "The message is too large for the provider.",
-  spam_content: "The provider takes the content for spam.",
-  loop: "The message goes in a circle.",
-  relay_denied: "The next hop does not take this mail from us.",
+  spam_content: "The provider classifies the content as spam.",
+  loop: "The message is in a mail loop.",
+  relay_denied: "The next hop does not accept this mail from us.",
 };
 /** @type {Record<string, string>} */
 const SUPPRESSIONS = {
-  bounce: "Earlier mail to it has bounced.", complaint: "Its reader has marked earlier mail as spam.",
-  unsubscribe: "Its reader has unsubscribed.", manual: "Somebody has added it.",
-  import: "It was imported.", operator: "It is on the operator's list.",
+  bounce: "Earlier mail to this address has bounced.", complaint: "The recipient has marked earlier mail as spam.",
+  unsubscribe: "The recipient has unsubscribed.", manual: "The address was added manually.",
+  import: "The address was imported.", operator: "The address is on the operator's list.",
 };
 /**
  * What happened, and what to do.
@@ -40,36 +40,38 @@ const SUPPRESSIONS = {
  */
 const ENDS = {
   delivered: ["Delivered: the next hop accepted the message.",
-    "If the reader cannot find it, have them look in the spam folder, or give the Message-ID and this reply to their administrator."],
-  returned: ["Hard bounce: the message was refused for good."],
+    "If the recipient cannot find the message, ask them to look in the spam folder, or give the Message-ID and this "
+      + "reply to their administrator."],
+  returned: ["Hard bounce: the message was refused permanently."],
   refused: ["Posthouse refused the message, so it was never queued.",
-    "If the client has sent it again since, that is another message."],
+    "If the client has sent the message again, that attempt is listed separately."],
   expired: ["The message could not be delivered in time."],
   dropped: ["The message was deleted before it was delivered."],
   suppressed: ["The message was not sent: the address is on a suppression list."],
-  bounced: ["Late bounce: the next hop accepted the message, but a bounce has come since."],
-  complained: ["The message arrived, and its reader marked it as spam."],
-  unsubscribed: ["The message arrived, and its reader unsubscribed."],
+  bounced: ["Late bounce: the next hop accepted the message, but a bounce arrived later."],
+  complained: ["The message arrived, and the recipient marked it as spam."],
+  unsubscribed: ["The message arrived, and the recipient unsubscribed."],
 };
 /**
  * The causes of Docs/Reference/Events.md#why-mail-waits, and what ends each.
  * @type {Record<string, [string, string?]>}
  */
 const WAITS = {
-  turn: ["The message waits for its turn."], sending: ["The message is being delivered now."],
-  retry: ["The message waits for another attempt."], held: ["The message is held until somebody releases it."],
-  scheduled: ["The message waits for the time that its sender has set."],
-  account_paused: ["The message waits because its account is paused.", "It goes when the account is resumed."],
-  limited: ["The message waits for its turn.", "An operator has limited the rate of such mail."],
-  account_rate: ["The message waits for its turn.", "Its account may send only at a limited rate."],
-  throttled: ["The message waits for its turn.", "Mail to this provider is throttled."],
-  unreachable: ["The message waits for another attempt.", "The next hop takes no mail now, so all mail for it waits."],
-  provider_paused: ["The message waits because mail to its provider is paused."],
-  source_paused: ["The message waits because the addresses that could send it are paused."],
-  domain_limited: ["The message waits for its turn.", "The provider limits mail from the sender's domain."],
-  dkim_record_lost: ["The message waits because the DKIM record of its domain is missing or wrong.",
+  turn: ["The message is waiting for its turn."], sending: ["The message is being delivered now."],
+  retry: ["The message is waiting for another attempt."], held: ["The message is held until somebody releases it."],
+  scheduled: ["The message is waiting for the time that its sender has set."],
+  account_paused: ["The message is waiting because its account is paused.", "It is sent when the account is resumed."],
+  limited: ["The message is waiting for its turn.", "An operator has limited the rate of such mail."],
+  account_rate: ["The message is waiting for its turn.", "Its account may send only at a limited rate."],
+  throttled: ["The message is waiting for its turn.", "Mail to this provider is throttled."],
+  unreachable: ["The message is waiting for another attempt.", "The next hop is not accepting mail, so all mail for it is "
+    + "waiting."],
+  provider_paused: ["The message is waiting because mail to its provider is paused."],
+  source_paused: ["The message is waiting because the addresses that could send it are paused."],
+  domain_limited: ["The message is waiting for its turn.", "The provider limits mail from the sender's domain."],
+  dkim_record_lost: ["The message is waiting because the DKIM record of its domain is missing or wrong.",
     "It is sent when the record is published again."],
-  no_source: ["The message waits because no node can send it.", "The operator must check the nodes and the IP pool."],
+  no_source: ["The message is waiting because no node can send it.", "The operator must check the nodes and the IP pool."],
 };
 
 /** @param {any[]} events @param {(event: any) => boolean} test */
@@ -97,7 +99,7 @@ export function verdict(events, waiting) {
   if (waiting) {
     const isHeld = waiting.cause === "held";
     const isPaused = waiting.cause === "account_paused";
-    const [title, why] = WAITS[waiting.cause] ?? ["The message waits."];
+    const [title, why] = WAITS[waiting.cause] ?? ["The message is waiting."];
     const last = newest(events, event => event.event === (isHeld ? "held" : "deferred")) ?? {};
     return notice(stateTone(waiting.state), h("h2", title),
       h("p", why ?? (!isHeld && CLASSES[last.class]), last.actor && `Held by ${last.actor}.`,
@@ -108,10 +110,10 @@ export function verdict(events, waiting) {
   const last = newest(events, event => event.event in ENDS && !event.final) ?? newest(events, event => event.final);
   if (!last) return notice("plain", h("h2", "The message is not in the queue, and this node lacks its last event."));
   const [title, advice] = last.test && last.event === "delivered" ? ["The delivery was simulated."]
-    : ENDS[last.event] ?? [`The message has ended as ${last.event}.`];
+    : ENDS[last.event] ?? [`The last event of the message is ${last.event}.`];
   const isSuppressed = last.event === "suppressed";
   return notice(stateTone(last.event),
-    h("h2", last.event === "returned" && last.actor ? "The message was returned to its sender by hand." : title),
+    h("h2", last.event === "returned" && last.actor ? "The message was bounced manually." : title),
     h("p", isSuppressed ? SUPPRESSIONS[last.reason] : CLASSES[last.class], last.actor && ` By ${last.actor}.`,
       last.event === "refused" && last.reason && `${last.reason}.`,
       last.test && " This is test mail: nothing has left Posthouse."),

@@ -13,11 +13,11 @@ const NAMED_MAX = 8;
 const VERBS = {
   retry: { title: "Retry", effect: "This mail is attempted now." },
   hold: { title: "Hold", effect: "This mail stays in the queue until it is released.", lasts: true },
-  release: { title: "Release", effect: "Held mail goes on." },
-  move: { title: "Move", effect: "This mail takes the other way until the move ends.", lasts: true, steers: true },
-  limit: { title: "Limit", effect: "This mail, and new mail that matches, leaves at this rate.", steers: true },
+  release: { title: "Release", effect: "Held mail is released for delivery." },
+  move: { title: "Move", effect: "This mail uses the chosen pool or route until the move ends.", lasts: true, steers: true },
+  limit: { title: "Limit", effect: "This mail, and new mail that matches, is sent at this rate.", steers: true },
   bounce: { title: "Bounce", effect: "This mail is returned to its senders, with your reason.", isFinal: true, lasts: true },
-  drop: { title: "Drop", effect: "This mail is deleted, and nobody is told.", isFinal: true, lasts: true },
+  drop: { title: "Drop", effect: "This mail is deleted, and nobody is notified.", isFinal: true, lasts: true },
 };
 /** @type {[string, string][]} */
 const RULE_TIMES = [["", "No"], ["3600000", "For 1 hour"], ["86400000", "For 1 day"]];
@@ -53,7 +53,7 @@ function named(found) {
 function askSteering(verb, filter) {
   const isMove = verb === "move";
   return dialog({
-    title: isMove ? "Where should this mail go?" : "How fast may this mail leave?",
+    title: isMove ? "Where should this mail go?" : "How fast may this mail be sent?",
     body: isMove
       ? [field("Move to", "kind", { options: [["to_pool", "An IP pool"], ["to_route", "A route"]] }),
         field("Name", "name", { required: true }),
@@ -113,7 +113,7 @@ export function verbButtons(verbs, filter, then) {
     if (!done) return;
     await then([notice("good", `${VERBS[verb].title}: ${counted(done.changed, "delivery", "deliveries")} changed.`,
       done.already_due > 0 && ` ${count(done.already_due)} due already.`,
-      done.in_flight > 0 && ` ${count(done.in_flight)} in an attempt: it applies when that ends.`,
+      done.in_flight > 0 && ` ${count(done.in_flight)} in a delivery attempt: the action applies when the attempt ends.`,
       done.rule && !done.rule.queued_only && " A standing rule does the same to new mail."),
     done.notes?.map((/** @type {any} */ note) => notice("warn", reasonText(note)))]);
   }, VERBS[verb].isFinal ? "small.danger" : "small"));

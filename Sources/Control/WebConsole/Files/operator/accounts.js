@@ -47,7 +47,7 @@ export function showAccounts(owner) {
 
 async function create() {
   const made = await dialog({ title: "Add an account", verb: "Add",
-    body: field("Name", "name", { required: true, hint: "1 to 63 of a-z, 0-9, -, _ and ." }),
+    body: field("Name", "name", { required: true, hint: "1 to 63 characters: a-z, 0-9, -, _ and ." }),
     act: ({ name }) => post("/v1/accounts", { name }) });
   if (made) go(placeOf(made.name));
 }
@@ -66,13 +66,15 @@ export function accountActions({ view }, { name, state }) {
    */
   const shown = ask => async () => await ask(await view.get(target)) && view.refresh();
   const pause = () => dialog({ title: `Pause ${name}?`, verb: "Pause",
-    body: [h("p", "Its queued and new mail is held until you resume. Nothing is lost, unless it expires."),
-      field("Reason", "reason", { hint: "The account can read it." })],
+    body: [h("p", "The account's queued and new mail is held until you resume the account. No mail is lost unless it "
+      + "expires."),
+      field("Reason", "reason", { hint: "The account's users can read the reason." })],
     command: ({ reason }) => `posthouse account pause ${word}${reason ? ` --reason=${shellWord(reason)}` : ""}`,
     act: ({ reason }) => post(`${target}/pause`, { reason }) });
   /** @param {any} account */
   const resume = ({ queued_messages: queued }) => dialog({ title: `Resume ${name}?`, verb: "Resume",
-    body: h("p", `This lets ${counted(queued, "queued message")} go. Its bounce and complaint rates start anew.`),
+    body: h("p", `This releases ${counted(queued, "queued message")}. The account's bounce and complaint rates are `
+      + "reset."),
     command: `posthouse account resume ${word}`, act: () => post(`${target}/resume`) });
   const remove = async () => await askToDelete(await view.get(target), target) && go(url(["senders"]));
   return [
@@ -92,7 +94,7 @@ function askForLimits(account, target) {
    */
   const changed = (given, name) => Number(given[name]) === account[name] ? undefined : Number(given[name]);
   return dialog({ title: `Limits of ${account.name}`, verb: "Save", body: [
-    field("Rate", "rate", { value: account.rate, hint: "Recipients, such as 50000/h. Empty: no limit." }),
+    field("Rate", "rate", { value: account.rate, hint: "Recipients, such as 50000/h. Leave it empty for no limit." }),
     h("div.fields", quota("Queued messages", "max_queued_messages"), quota("Queued bytes", "max_queued_bytes")),
     h("div.fields", field("Priority", "priority", { value: account.priority, options: ["high", "normal", "low"] }),
       field("Pool", "pool", { value: account.pool, placeholder: "the default" })),
@@ -100,7 +102,7 @@ function askForLimits(account, target) {
       options: [["mail", "Events and mail"], ["events", "Events only"]] }),
     field("A suppressed recipient, over SMTP", "suppressed", { value: account.suppressed,
       options: [["refuse", "Is refused"], ["skip", "Is skipped"]] }),
-    field("Complaints stop", "complaints", { value: account.complaints,
+    field("Complaints suppress", "complaints", { value: account.complaints,
       options: [["bulk", "Bulk mail"], ["all", "Bulk and unmarked mail"]] })],
   act: given => request("PATCH", target, { body: {
     rate: given.rate ?? "", pool: given.pool ?? "", priority: given.priority,
@@ -112,8 +114,8 @@ function askForLimits(account, target) {
 /** @param {any} account @param {string} target */
 const askToDelete = ({ name, queued_messages: queued }, target) => dialog({
   title: `Delete ${name}?`, verb: "Delete", danger: true,
-  body: [h("p", "Its API keys, domains, webhooks and suppressions go with it. This cannot be undone."),
-    field("Type its name", "name", { required: true, pattern: name.replace(/\./g, "\\.") }),
+  body: [h("p", "The account's API keys, domains, webhooks and suppressions are deleted too. This cannot be undone."),
+    field("Type the account's name", "name", { required: true, pattern: name.replace(/\./g, "\\.") }),
     queued > 0 && field(`Drop its ${counted(queued, "queued message")}`, "drop", { type: "checkbox" })],
   command: `posthouse account delete ${shellWord(name)}`,
   act: ({ drop }) => request("DELETE", target, { query: { drop_mail: Boolean(drop) } }) });

@@ -73,8 +73,8 @@ async function checkAndStore({ base, text }) {
   /** @type {any[]} */
   const nodes = plan.nodes;
   const notes = nodes.flatMap(({ name, verdict, overrides }) => [
-    ...verdict === "unreached" ? [`Node ${name} was not reached. It applies the settings when it returns.`] : [],
-    ...overrides.map((/** @type {string} */ key) => `On node ${name}, its own file wins: ${key}`)]);
+    ...verdict === "unreached" ? [`Node ${name} is unreachable. It applies the settings when it returns.`] : [],
+    ...overrides.map((/** @type {string} */ key) => `On node ${name}, a local file overrides this setting: ${key}`)]);
   const accepting = nodes.filter(node => node.verdict === "accepts").map(node => node.name);
   const done = await dialog({
     title: "Store these changes?", verb: "Store for all nodes", danger: plan.opens_relaying.length > 0,

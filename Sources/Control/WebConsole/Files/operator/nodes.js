@@ -14,11 +14,11 @@ const DISK_LOW = 0.1;
 /** @type {Record<string, {verb: string, title: string, text: string, done: string}>} */
 const VERBS = {
   drain: { verb: "Drain", title: "Drain node", done: "is being drained",
-    text: "It takes no new clients and no new deliveries, and ends those that it has. It keeps its "
-      + "vote and its copies. Once it has no leases and no sessions, you can stop it." },
-  undrain: { verb: "Undrain", title: "Undrain node", done: "takes work again",
-    text: "It takes clients and deliveries again. If it is being removed, that is cancelled." },
-  "transfer-leader": { verb: "Make leader", title: "Hand the lead to node", done: "is taking the lead",
+    text: "The node accepts no new clients or deliveries, and finishes those in progress. It keeps its vote and its "
+      + "copies of messages. You can stop the node once it has no leases and no sessions." },
+  undrain: { verb: "Undrain", title: "Undrain node", done: "is back in service",
+    text: "The node accepts clients and deliveries again. If the node is being removed, the removal is cancelled." },
+  "transfer-leader": { verb: "Make leader", title: "Transfer leadership to node", done: "is becoming the leader",
     text: "Clients wait for a moment. No mail is lost." },
 };
 
@@ -56,7 +56,7 @@ function summaryTiles(cluster) {
   return tiles([
     { title: "Leader", value: cluster.leader ?? "none", tone: cluster.leader ? undefined : "bad",
       hint: `term ${cluster.term}` },
-    { title: "Voters reached", value: `${local.voters_reachable} of ${local.voters}`,
+    { title: "Reachable voters", value: `${local.voters_reachable} of ${local.voters}`,
       tone: local.voters_reachable < local.voters ? "bad" : undefined, hint: `by ${cluster.node}` },
     { title: "Tolerates the loss of", value: margin ? counted(margin, "node") : "no node",
       hint: cluster.zones && margin > 0 && (cluster.can_lose_zone ? "or any one zone" : "but not every zone") },
@@ -84,7 +84,7 @@ function zoneCards(view, cluster) {
     const title = zone ? `Zone ${name}` : cluster.zones ? "Without a zone" : "Nodes";
     const made = card({ title: h("span.row", title, standing) }, nodeTable(view, nodes, cluster),
       lost.map(node => h("p.cluster-loss", h("b", `Node ${node.name}`),
-        ` has not been heard for ${span(node.seen_ms / 1000)}`, node.last_error ? `: ${node.last_error}` : ".")));
+        ` has not responded for ${span(node.seen_ms / 1000)}`, node.last_error ? `: ${node.last_error}` : ".")));
     made.classList.add("cluster-zone");
     return made;
   });

@@ -18,15 +18,15 @@ export const style = "operator/overview.css";
 /** @type {Words} */
 const FLOW = {
   flowing: ["Mail flows", "good"], idle: ["Ready for mail", "good"],
-  troubled: ["A problem needs you", "warn"],
-  impaired: ["Some mail is held up", "warn"], stopped: ["Mail has stopped", "bad"],
+  troubled: ["A problem needs attention", "warn"],
+  impaired: ["Some mail is delayed", "warn"], stopped: ["Mail has stopped", "bad"],
 };
 /** @type {Words} */
 const SAFETY = {
   safe: ["The cluster is safe", "good"], single: ["No node to spare", "info"],
   degraded: ["The cluster is degraded", "warn"], no_quorum: ["No quorum", "bad"],
 };
-const UNKNOWN = { state: "unknown", sentence: "No answer from this node. Any other shows the same cluster" };
+const UNKNOWN = { state: "unknown", sentence: "No answer from this node. Any other node shows the same cluster" };
 const PAUSE_MS = { status: 5000, sites: 15000 };
 const SHOWN = { problems: 5, sites: 5, changes: 6, nodes: 24 };
 
@@ -42,17 +42,18 @@ export async function show(view) {
   const traffic = trafficCard(view, { above: totals, onData: (data, annotations) => {
     update(totals, totalTiles(data));
     update(changes, changeItems(annotations));
-    speed.set({ ...data, empty: "No deliveries in this time", series: [
+    speed.set({ ...data, empty: "No deliveries in this period", series: [
       { name: "mean", tone: "info", values: data.rows.map(row => row?.delivery_mean_ms ?? null) }] });
   } });
   view.every(PAUSE_MS.sites, async () => update(sites, siteTable((await view.get("/v1/sites")).sites)));
   // All appears at once, so that no problem pushes a link away from under the pointer.
   fill(view.root, await status(view), traffic,
-    card({ id: "sites", title: "Providers", hint: "The worst first. Waiting counts deliveries, which may have many recipients each.",
+    card({ id: "sites", title: "Providers", hint: "Worst first. Waiting counts deliveries, which may have many "
+      + "recipients each.",
       actions: link(url(["providers"]), "All providers") }, sites),
     h("div.columns",
-      card({ title: "Time to delivery", hint: "The mean, from acceptance" }, speed.element),
-      card({ id: "changes", title: "What has happened", hint: "The marks in the charts, newest first" }, changes)));
+      card({ title: "Time to delivery", hint: "Mean time from acceptance" }, speed.element),
+      card({ id: "changes", title: "Recent changes", hint: "The marks in the charts, newest first" }, changes)));
 }
 
 /**
@@ -158,7 +159,7 @@ function ruleCard(rules) {
   /** @param {object} filter */
   const words = filter => Object.entries(filter)
     .map(([name, value]) => value === true ? name : `${name} ${value}`).join(", ");
-  return card({ title: "Standing rules", hint: "They act on the mail that matches",
+  return card({ title: "Standing rules", hint: "Each rule applies to the mail that matches its filter",
     actions: link(url(["messages", "queue"]), "See the queue") }, table([
     { title: "Rule", kind: "text", cell: rule =>
       `${rule.action} ${rule.queued_only ? "queued" : "new"} mail (${words(rule.filter)})${steeringWords(rule)}` },
@@ -200,11 +201,11 @@ const siteTable = sites => table([
   { title: "Waiting", kind: "number", cell: ({ queue }) => count(queue.due + queue.leased + queue.deferred) },
   { title: "Delivered, 1h", kind: "number", cell: site => count(site.last_hour?.delivered) },
   { title: "Last reply", kind: "text", cell: ({ last_reply: last }) => last && h("span.quiet.clipped", last.reply) },
-], sites.slice(0, SHOWN.sites), { href: site => url(["providers", site.site]), empty: "No mail has been sent lately." });
+], sites.slice(0, SHOWN.sites), { href: site => url(["providers", site.site]), empty: "No mail has been sent recently." });
 
 /** @param {any[] | null} annotations */
 function changeItems(annotations) {
-  if (!annotations) return h("li", empty("This node cannot say now."));
+  if (!annotations) return h("li", empty("This node cannot provide this information now."));
   if (!annotations.length) return h("li", empty("No election, pause or change of settings."));
   return annotations.slice(-SHOWN.changes).reverse().map(annotation => {
     const { letter, tone, text } = markOf(annotation);

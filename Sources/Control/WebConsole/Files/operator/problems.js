@@ -65,12 +65,12 @@ function item(view, problem) {
     h("div.problem-text",
       h("h3", capital(withLocalTime(problem.sentence))),
       problem.effects && h("p", h("b", "Effects: "), withLocalTime(problem.effects.join("; "))),
-      suspect && h("p", "It may come from ", link(links[0][1], `version ${suspect.version} of the settings`),
+      suspect && h("p", "The cause may be ", link(links[0][1], `version ${suspect.version} of the settings`),
         `, by ${suspect.by} at `, time(suspect.time), "."),
       h("p.quiet", waiting > 0 && !hasCount && `${counted(waiting, "delivery waits", "deliveries wait")}. `,
         h("b", "Next: "), remedy),
       commands.length > 0 && (links.length
-        ? h("details", h("summary", "At a terminal"), h("div.problem-text", commands)) : commands)),
+        ? h("details", h("summary", "Command line"), h("div.problem-text", commands)) : commands)),
     h("div.row",
       links.map(([title, href], at) =>
         h(`a.button.small.${at || severity === "note" ? "" : "main"}`, { href }, title)),

@@ -23,13 +23,13 @@ export async function show(view) {
   await view.every(PAUSE_MS, async () => {
     const { sites, total, silent_nodes: nodes } = await view.get("/v1/sites");
     update(hint, total > sites.length
-      ? `The ${sites.length} worst and largest of ${count(total)}` : "The worst first",
+      ? `The ${sites.length} worst and largest of ${count(total)}` : "Worst first",
     ". Waiting counts deliveries, which may have many recipients each.");
     update(silent, nodes.length > 0 && notice("warn", silence(nodes)));
     update(list, siteTable(sites));
   });
   fill(view.root,
-    heading("Providers", { below: "A provider is all the domains that share one mail service's limits.", actions: lookUp }),
+    heading("Providers", { below: "A provider is a group of domains that share one mail service's limits.", actions: lookUp }),
     providerTabs("Providers"), silent, card({ id: "sites", title: "All providers", hint }, list));
 }
 
@@ -40,7 +40,7 @@ const siteTable = sites => table([
     site.warming_up && badge("warming up", "info"), addresses(site)) },
   { title: "Waiting", kind: "number", cell: ({ queue }) => count(queue.due + queue.leased + queue.deferred) },
   { title: "Hourly rate", kind: "sites-rate", cell: site =>
-    site.addresses_stopped === site.addresses ? h("span.quiet", "none may go") : limitMeter(site.messages_per_hour) },
+    site.addresses_stopped === site.addresses ? h("span.quiet", "no mail allowed") : limitMeter(site.messages_per_hour) },
   { title: "Delivered, 1h", kind: "number", cell: site => count(site.last_hour?.delivered) },
   { title: "Deferred, 1h", kind: "number optional", cell: site => count(site.last_hour?.deferred) },
   { title: "Failed, 1h", kind: "number", cell: site => count(site.last_hour?.failed) },

@@ -28,15 +28,15 @@ export async function settingsPage(view) {
       view.get("/v1/config/history"), view.get("/v1/annotations", { since: "30d" }), view.get("/v1/config")]);
     update(current, text ? h("pre.settings-current", { tabindex: 0 }, written ?? text) : empty("No setting is stored."));
     update(list, versions.length ? versionTable(versions) : h("div.stack",
-      h("p", "The cluster keeps no settings: each node reads its own files. To get versions, their ",
-        "differences and a way back, move the settings into the cluster."), copyable("posthouse config adopt")));
+      h("p", "The cluster stores no settings: each node reads its own files. To get versions, their ",
+        "differences and rollbacks, move the settings into the cluster."), copyable("posthouse config adopt")));
     const rows = annotations.filter((/** @type {any} */ one) => one.kind === "reload").slice(-20).reverse();
     update(reloads, rows.length > 0 && card({ id: "reloads", title: "Changes of the nodes' own files",
-      hint: "The cluster knows when, but not what" }, table([
+      hint: "The cluster records when a file changed, but not what changed" }, table([
       { title: "Node", cell: one => one.subject }, { title: "Reloaded", cell: one => time(one.time) }], rows)));
   });
   return [card({ id: "current", title: "Stored settings", hint: "For all nodes, without secrets",
-    actions: [link(versionURL("effective"), "Values in force"),
+    actions: [link(versionURL("effective"), "Effective values"),
       may("administer") && h("a.button.main", { href: versionURL("edit") }, "Edit the settings")] }, current),
   card({ id: "versions", title: "Versions", hint: "Newest first" }, list), reloads];
 }
@@ -111,7 +111,7 @@ export function changeList({ changes, opens_relaying: opens, warnings = [] }) {
     changes.length ? h("div.settings-lines", changes.map(change => change.old === change.new
       ? h("div", h("b", "~"), h("span", `${currentName(change.key)}: ${change.note}`))
       : [change.old !== null && line("del", change, change.old), change.new !== null && line("ins", change, change.new)]))
-      : empty("Nothing differs.")];
+      : empty("There are no differences.")];
 }
 
 /**
@@ -148,9 +148,9 @@ export function reportStored(done) {
 export async function effectivePage(view) {
   const { node, values, restart } = await view.get("/v1/config/effective");
   const isAll = view.query.show === "all";
-  fill(view.root, heading("Values in force", { above: ABOVE, below: `On node ${node}, without secrets.` }),
-    restart.length > 0 && notice("warn", `These count only after a restart: ${restart.join(", ")}`),
-    card({ id: "values", title: isAll ? "All values" : "Values that are stated",
+  fill(view.root, heading("Effective values", { above: ABOVE, below: `On node ${node}, without secrets.` }),
+    restart.length > 0 && notice("warn", `These settings take effect only after a restart: ${restart.join(", ")}`),
+    card({ id: "values", title: isAll ? "All values" : "Values that are set explicitly",
       actions: link(view.urlWith({ show: isAll ? null : "all" }), isAll ? "Hide the defaults" : "Show the defaults") },
     table([
       { title: "Key", kind: "text", cell: one => h("code", currentName(one.key)) },

@@ -72,7 +72,7 @@ export async function showSite(view, name) {
 async function resume(name, title) {
   const done = await dialog({
     title: `Resume ${title}?`, verb: "Resume", command: `posthouse provider resume ${operand(name)}`,
-    body: h("p", "Do this once the cause is gone, such as after a delisting. Each paused address sends ",
+    body: h("p", "Do this once the cause is fixed, such as after a delisting. Each paused address sends ",
       "one message first, and a new refusal pauses it again. Deferred mail keeps its retry time."),
     act: () => post("/v1/sites/resume", { site: name }),
   });
@@ -124,7 +124,8 @@ function sourceCard(view, why) {
   /** @param {any} source */
   const state = source => h("div.sites-state", stateBadge(source.state),
     source.until && h("small.quiet", "until ", time(source.until)));
-  return card({ id: "addresses", title: "Our addresses", hint: "Each has its own limits here, over all nodes",
+  return card({ id: "addresses", title: "Source addresses", hint: "Each address has its own limits at this provider, "
+    + "shared by all nodes",
     actions: shown.length < why.sources.length
       && link(view.urlWith({ addresses: "all" }), `Show all ${why.sources.length}`) },
   why.silent_nodes.length > 0 && notice("warn", silence(why.silent_nodes)),
@@ -150,13 +151,14 @@ function replyCard(why) {
     .sort((a, b) => b.at.localeCompare(a.at)).slice(0, SHOWN.replies);
   const rows = [...why.suspension ? [{ reply: why.suspension, to: "connecting" }] : [], ...heard,
     ...why.deferrals.map((/** @type {any} */ one) => ({ ...one, to: counted(one.count, "deferred delivery", "deferred deliveries") }))];
-  return card({ id: "replies", title: "Last replies", hint: "Those that caused a reaction, and the commonest deferrals" },
+  return card({ id: "replies", title: "Last replies", hint: "Replies that Posthouse reacted to, and the most common "
+    + "deferrals" },
     table([
       { title: "Reply", kind: "text", cell: row => h("span.mono", row.reply) },
-      { title: "Taken as", cell: row => row.class && stateWord(row.class) },
+      { title: "Classified as", cell: row => row.class && stateWord(row.class) },
       { title: "For", kind: "tight", cell: row => row.to },
       { title: "When", kind: "tight", cell: row => row.at && time(row.at) },
-    ], rows, { empty: "It has refused nothing lately." }));
+    ], rows, { empty: "The provider has not refused any mail recently." }));
 }
 
 /** The allowance of each step of a warm-up, for the address that is furthest behind. */
@@ -177,7 +179,7 @@ function warmUpCard() {
     today = Math.max(0, steps.indexOf(allowed));
     update(hint, `${source} has sent ${count(used)} of today's ${count(allowed)} messages. The allowance rises `,
       "after a day on which the provider accepts most of it, so the warm-up ends in ",
-      `${counted(steps.length - today, "day")} at best.`);
+      `${counted(steps.length - today, "day")} at the earliest.`);
     // On the scale of the last step, the first ten could not be seen.
     /** @type {number[]} */
     const near = steps.slice(0, Math.max(today + 4, 5));

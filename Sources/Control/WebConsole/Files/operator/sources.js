@@ -22,7 +22,8 @@ export async function showSources(view) {
   await view.every(PAUSE_MS, async () => {
     const { sources } = await view.get("/v1/sources");
     const shown = view.query.addresses === "all" ? sources : sources.slice(0, SHOWN);
-    update(list, card({ id: "sources", title: "All source addresses", hint: ["The worst first. To check their DNS records, run ",
+    update(list, card({ id: "sources", title: "All source addresses", hint: ["Worst first. To check their DNS records, "
+      + "run ",
       h("code", "posthouse dns"), "."],
       actions: shown.length < sources.length
         && link(view.urlWith({ addresses: "all" }), `Show all ${count(sources.length)}`) },
@@ -45,7 +46,7 @@ const sourceTable = (view, sources) => table([
 
 /** @param {{source: string, pools: string[], nodes: string[]}} source */
 function place({ source, pools, nodes }) {
-  if (!nodes.length) return "no node has it any more";
+  if (!nodes.length) return "no node has this address any more";
   if (source.startsWith("node ")) return "the machine's default address";
   return [pools.length > 0 && `Pool: ${pools.join(", ")}`, `Node: ${nodes.join(", ")}`].filter(Boolean).join(" · ");
 }

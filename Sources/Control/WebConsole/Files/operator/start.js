@@ -48,7 +48,7 @@ export function checkCards(view) {
       ? form(send, from, field("To", "to", { type: "email", required: true }), h("button.main", "Send"))
       : [h("p.quiet", "Sign in with an API key of the role operate or admin, or run this on a node:"),
         copyable("echo 'Subject: Test' | posthouse send --from SENDER RECIPIENT")]),
-    card({ id: "checks", title: "Checks", hint: "The list of posthouse doctor, the worst first",
+    card({ id: "checks", title: "Checks", hint: "The results of posthouse doctor, worst first",
       actions: button("Check again", check, "small") }, list),
   ];
 }

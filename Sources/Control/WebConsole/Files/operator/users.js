@@ -10,7 +10,7 @@ import { PAGE_ROWS, SLOW_MS, about, pager } from "../senders/owner.js";
 /** @typedef {import("../core/view.js").View} View */
 
 /** @type {[string, string][]} */
-const STREAMS = [["none", "Each message decides"], ["transactional", "Transactional"], ["bulk", "Bulk"]];
+const STREAMS = [["none", "Set by each message"], ["transactional", "Transactional"], ["bulk", "Bulk"]];
 /** 32 characters that are not easily confused, because people type passwords into printers. */
 const PASSWORD_ALPHABET = "abcdefghijkmnpqrstuvwxyz23456789";
 const PASSWORD_CHARACTERS = 24;
@@ -21,16 +21,16 @@ export function showUsers(owner) {
   const list = h("div.stack");
   const mayChange = may("administer");
   fill(view.root, owner.top(), card({ id: "users", title: "SMTP users",
-    hint: "Applications and devices that sign in with a name and a password. "
-      + "A user's stream says whether its mail is transactional or bulk.",
+    hint: "Applications and devices that authenticate with a name and a password. A user's stream says whether its "
+      + "mail is transactional or bulk.",
     actions: mayChange && button("Add a user", () => setPassword(view), "main") }, list));
   return view.every(SLOW_MS, async () => {
     /** @type {{users: any[], file: string | null, warnings: string[], next: string | null}} */
     const { users, file, warnings, next } = await view.get("/v1/users", { after: view.query.after, limit: PAGE_ROWS });
     update(list, warnings.map(text => notice("warn", capitalized(text))), table([
       { title: "Name", kind: "text", cell: user => [user.name, " ", (!user.usable || user.hash_fault)
-        && badge("cannot sign in", "bad")] },
-      { title: "Stream", kind: "tight", cell: user => user.stream ? badge(user.stream) : h("span.quiet", "each message decides") },
+        && badge("cannot authenticate", "bad")] },
+      { title: "Stream", kind: "tight", cell: user => user.stream ? badge(user.stream) : h("span.quiet", "set by each message") },
       { title: "Password", kind: "text", cell: user => user.source === "file"
         ? h("span.quiet", "in this node's file ", h("code", file)) : user.changed && ["set ", time(user.changed)] },
       { title: "", kind: "actions", cell: user => mayChange && user.source === "cluster" && [
@@ -86,7 +86,7 @@ async function setPassword(view, user) {
 async function setStream(view, { name, stream }) {
   const change = await dialog({ title: `Stream of ${name}`, verb: "Save",
     body: field("Stream", "stream", { options: STREAMS, value: stream ?? "none",
-      hint: "For this user's messages that name no stream themselves." }),
+      hint: "Applies to this user's messages that do not specify a stream." }),
     act: values => request("PUT", path`/v1/users/${name}`, { body: { stream: values.stream } }) });
   if (change) await finish(view, change);
 }
@@ -94,7 +94,7 @@ async function setStream(view, { name, stream }) {
 /** @param {View} view @param {any} user */
 async function remove(view, { name }) {
   const change = await dialog({ title: `Remove ${name}?`, verb: "Remove", danger: true,
-    body: h("p", "This user can no longer sign in. Mail that is already queued is still delivered."),
+    body: h("p", "This user can no longer authenticate. Mail that is already queued is still delivered."),
     command: `posthouse user remove ${operand(name)}`,
     act: () => request("DELETE", path`/v1/users/${name}`) });
   if (change) await finish(view, change);

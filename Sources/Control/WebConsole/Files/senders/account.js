@@ -103,7 +103,7 @@ function alarmNotice({ name, pause, results, queued_messages: queued }) {
     .filter(([noun, share]) => shareTone(share) === "bad" && !pause?.reason.includes(`${noun}: `));
   const isOwn = Boolean(session.caller.account);
   const advice = isOwn
-    ? "Mail only those who have asked for it, and remove the addresses that have failed."
+    ? "Send mail only to people who have asked for it, and remove the addresses that have failed."
     : pause ? "If the rest of the list is no better, drop it before you resume."
       : "Pause the account before providers block the addresses that all accounts share.";
   return notice(results.reported ? "bad" : "warn", h("div.senders-lines", { id: "alarm" },
@@ -158,9 +158,9 @@ function shareCards({ bad_mailboxes: bad, complaints, spam_refusals: spam, doubt
     share.rate === null ? h("small.quiet", none) : [
       share.limit ? meter(share.rate / share.limit,
         `${shareText(share)}; warning at ${percent(share.limit)}`, shareTone(share)) : shareText(share),
-      !share.enough && h("small.quiet", "Too little mail to judge.")],
+      !share.enough && h("small.quiet", "Too little mail to calculate a rate.")],
     more ? h("small.quiet", more) : null,
-    resumed && h("small.quiet", "Counted since the resume, ", ago(resumed), "."));
+    resumed && h("small.quiet", "Counted since the account was resumed, ", ago(resumed), "."));
   return [
     one("Hard bounce rate", bad, "No mail in the last 7 days.",
       doubtful > 0 && `${count(doubtful)} may be a provider's outage, and cause no pause.`),
@@ -184,7 +184,7 @@ const limitsCard = account => card({ id: "limits", title: "Limits" }, facts([
   ["Platform's addresses", account.senders.length > 0 && account.senders.join(", ")],
   ["Reports", account.reports === "events" ? "events only" : "events and mail"],
   ["Suppressed, over SMTP", account.suppressed === "skip" ? "are skipped" : "are refused"],
-  ["Complaints stop", account.complaints === "all" ? "bulk and unmarked mail" : "bulk mail"],
+  ["Complaints suppress", account.complaints === "all" ? "bulk and unmarked mail" : "bulk mail"],
   ["Pool", !session.caller.account && (account.pool ?? "the default")],
   ["Hard bounce rate", account.suppress_bad_mailboxes ? "are suppressed" : "are not suppressed"],
   ["Created", time(account.created)]]));
@@ -247,4 +247,4 @@ const failuresCard = (rows, all) => card(
       [event.from, event.list && h("small.quiet.senders-below", `list ${event.list}`)] },
     { title: "Reply", kind: "text", cell: ({ smtp, reason }) =>
       [smtp?.code, smtp?.enhanced, smtp?.text].filter(Boolean).join(" ") || reason },
-  ], rows.map(row => row.event), { empty: "None among the newest mail." }));
+  ], rows.map(row => row.event), { empty: "No failures among the most recent mail." }));

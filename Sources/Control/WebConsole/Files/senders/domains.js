@@ -18,12 +18,12 @@ const PAUSE_MS = 30000;
 const STRING_MAX = 255;
 /** @type {Record<string, [string, string]>} */
 const PURPOSES = {
-  dkim: ["DKIM", "Needed. It proves the domain, and lets receivers check the signature."],
-  dmarc: ["DMARC", "Advised. Large providers expect it of those who send much."],
-  return_path: ["Return path", "Advised. It gives bounces an address in this domain."],
-  spf: ["SPF", "It lists the addresses that may send this domain's mail."],
-  mx: ["Incoming mail", "It says where replies and bounces go."],
-  ehlo: ["Host name", "Receivers expect a node's name to lead to its address."],
+  dkim: ["DKIM", "Required. This record proves that you own the domain, and lets receivers verify the signature."],
+  dmarc: ["DMARC", "Recommended. Large providers require this record from bulk senders."],
+  return_path: ["Return path", "Recommended. This record gives bounces an address in this domain."],
+  spf: ["SPF", "This record lists the addresses that may send this domain's mail."],
+  mx: ["Incoming mail", "This record determines where replies and bounces go."],
+  ehlo: ["Host name", "Receivers expect a node's name to resolve to its address."],
   ptr: ["Reverse DNS", "You set this record at your hosting company."],
   nodes: ["Nodes", "The plan needs the addresses of all nodes."],
 };
@@ -32,7 +32,7 @@ const ACTIONS = { add: "record to add", change: "record to change", ask: "needs 
 /** @type {Record<string, string>} */
 const KEY_STATES = {
   next: "A new DKIM key. It replaces the old one once this record is seen; keep both until then.",
-  lost: "The cluster can no longer open this DKIM key. Make a new one.",
+  lost: "The cluster can no longer decrypt this DKIM key. Create a new key.",
 };
 
 /**
@@ -58,7 +58,7 @@ export function showDomains(owner) {
   fill(view.root, owner.top(), card({ title: "Domains",
     hint: owner.isPlatform ? "Each account can send from the addresses that its option senders lists."
       : account ? "The account can send from a verified domain and its subdomains."
-      : "They sign the mail that has no account. Each account has its own.",
+      : "These domains sign mail that belongs to no account. Each account has its own domains.",
     actions: owner.mayChange && button("Add a domain", () => add(owner), "main") }, finder, list));
   return view.every(SLOW_MS, async () => {
     const { after } = view.query;
@@ -80,7 +80,7 @@ async function add(owner) {
   const added = await dialog({ title: "Add a domain", verb: "Add",
     body: [field("Domain", "domain", { required: true, placeholder: "shop.example",
       hint: "You then get the DNS records to publish." }),
-    may("administer") && field("Vouch for it: sign and send before its record is seen", "vouch",
+    may("administer") && field("Skip verification: sign and send before the DKIM record is published", "vouch",
       { type: "checkbox" })],
     act: ({ domain, vouch }) =>
       post("/v1/domains", { domain, account: owner.account, verified: vouch ? true : undefined }) });
@@ -107,7 +107,7 @@ export function showDomain(owner, name) {
         { title: "Name", kind: "text", cell: (/** @type {any} */ one) => h("code", one.name) },
         { title: "Delete it after", kind: "tight", cell: one => time(one.delete_after) },
       ], domain.retired)),
-      domain.files.length > 0 && card({ title: "DKIM keys in files", hint: "They win over the cluster's." },
+      domain.files.length > 0 && card({ title: "DKIM keys in files", hint: "These keys override the cluster's keys." },
         table([
           { title: "Selector", cell: (/** @type {any} */ one) => one.selector },
           { title: "DNS", cell: (/** @type {any} */ one) => dnsBadge(one) },
@@ -120,7 +120,7 @@ export function showDomain(owner, name) {
 /** @param {any} domain @param {any[]} plan */
 function standing({ verified, verified_until: until, records, account }, plan) {
   if (until) {
-    return notice("bad", "The DKIM record has gone. Publish it again before ", time(until),
+    return notice("bad", "The DKIM record is missing. Publish it again before ", time(until),
       ", or mail from this domain is refused.");
   }
   if (verified && plan.some(record => record.level === "error")) {
@@ -129,8 +129,8 @@ function standing({ verified, verified_until: until, records, account }, plan) {
   }
   return !verified && records.length > 0 && notice("warn",
     `Mail from this domain is ${account ? "refused" : "not signed"} until its DKIM record is seen. `,
-    "Add the record at your DNS service, which may want the name without the domain. ",
-    "Posthouse keeps looking for it.");
+    "Add the record at your DNS service, which may expect the name without the domain. ",
+    "Posthouse keeps checking for the record.");
 }
 
 /**
@@ -148,14 +148,14 @@ function recordCard({ purpose, action, level, finding, advice, type, name, value
     hint: KEY_STATES[key?.state] ?? hint },
   h("p", h("b", "Now: "), `${finding}.`),
   key?.vouched && h("p.quiet",
-    "The operator vouches for this key. Receivers count the mail as unsigned until the record is there."),
+    "The operator has marked this key as verified. Receivers treat the mail as unsigned until the record is published."),
   value && h("div.senders-record", facts([["Type", h("code", type)], ["Name", copyable(name)],
     ["Name without the domain", name === domain.domain ? copyable("@")
       : name.endsWith(suffix) && copyable(name.slice(0, -suffix.length))],
     ["Change from", isChange && current.map((/** @type {string} */ old) => h("div", h("code", old)))],
     [isChange ? "Change to" : "Value", copyable(value)]])),
   advice && adviceLines(advice),
-  strings.length > 1 && h("details.senders-record", h("summary", "If your DNS service finds the value too long"),
+  strings.length > 1 && h("details.senders-record", h("summary", "If your DNS service rejects the value as too long"),
     copyable(strings.map(part => `"${part}"`).join(" "))));
 }
 
@@ -187,12 +187,12 @@ function actions(owner, { domain, records }) {
     await view.refresh();
     if (!view.failures.size) toast("Checked");
   };
-  const rotate = async () => await dialog({ title: `Make a new DKIM key for ${domain}?`, verb: "Make a key",
-    body: h("p", "The old key signs until the record of the new one is seen."),
+  const rotate = async () => await dialog({ title: `Create a new DKIM key for ${domain}?`, verb: "Create a key",
+    body: h("p", "The old key is used until the new key's record is found in the DNS."),
     command: `posthouse domain rotate ${shellWord(domain)}${option}`,
     act: () => post(`${target}/rotate`, { account }) }) && view.refresh();
   const remove = async () => await dialog({ title: `Remove ${domain}?`, verb: "Remove", danger: true,
-    body: h("p", "Its DKIM keys are deleted for good. ",
+    body: h("p", "The domain's DKIM keys are deleted permanently. ",
       account ? "Its queued mail fails, and new mail is refused." : "Its mail is no longer signed."),
     command: `posthouse domain remove ${shellWord(domain)}${option}`,
     act: () => request("DELETE", target, { query: { account } }) }) && go(owner.url("domains"));

@@ -15,12 +15,12 @@ import { SLOW_MS, about, pager } from "./owner.js";
 const PAGE_KEYS = 100;
 const DAY_MS = 86400000;
 /** @type {[string, string][]} */
-const ACCOUNT_ROLES = [["send", "send: sends mail"], ["manage", "manage: runs the account"],
+const ACCOUNT_ROLES = [["send", "send: sends mail"], ["manage", "manage: manages the account"],
   ["support", "support: finds, reads and resends its mail"]];
 /** @type {[string, string][]} */
-const OPERATOR_ROLES = [["read", "read: sees all but the content of mail"],
+const OPERATOR_ROLES = [["read", "read: sees everything except the content of mail"],
   ["operate", "operate: also acts on mail and providers"], ["admin", "admin: everything"],
-  ["support", "support: finds, reads and resends mail"], ["platform", "platform: makes and runs its own accounts"],
+  ["support", "support: finds, reads and resends mail"], ["platform", "platform: creates and manages its own accounts"],
   ["metrics", "metrics: only metrics"]];
 /** @type {[string, string][]} */
 const LIFETIMES = [["", "never"], ["1", "in a day"], ["30", "in 30 days"], ["90", "in 90 days"],
@@ -34,8 +34,9 @@ export function showKeys(owner) {
   }
   const list = h("div.stack");
   fill(view.root, owner.top(), card({ title: "API keys",
-    hint: account ? "For HTTP, SMTP and Amazon's SDKs." : "Of operators. Each account has its own.",
-    actions: button("Make an API key", () => create(owner), "main") }, list));
+    hint: account ? "For HTTP, SMTP and Amazon's SDKs." : "These keys belong to operators. Each account has its own "
+      + "keys.",
+    actions: button("Create an API key", () => create(owner), "main") }, list));
   return view.every(SLOW_MS, async () => {
     /** @type {{keys: any[], next: string | null}} */
     const { keys, next } = await view.get("/v1/keys",
@@ -51,7 +52,7 @@ export function showKeys(owner) {
       { title: "State", cell: key => stateBadge(key.state) },
       { title: "Ends", kind: "tight", cell: key => key.revoked || key.expires
         ? time(key.revoked ?? key.expires) : "never" },
-      { title: "Last used", kind: "tight", cell: key => key.last_used ? time(key.last_used) : h("span.quiet", "no use known") },
+      { title: "Last used", kind: "tight", cell: key => key.last_used ? time(key.last_used) : h("span.quiet", "no recorded use") },
       { title: "Made", kind: "text", cell: key => [time(key.created), ` by ${key.created_by}`] },
       { title: "", kind: "actions", cell: key => key.state === "active" && (key.test || !session.caller.test)
         && [key.id !== session.caller.key && about(button("Networks", () => limit(owner, key), "small"), key.name),
@@ -65,13 +66,13 @@ const listed = text => text?.match(/[^\s,]+/g) ?? undefined;
 
 /** @param {Owner} owner */
 async function create({ view, account }) {
-  const key = await dialog({ title: "Make an API key", verb: "Make the key",
-    body: [field("Name", "name", { required: true, hint: "Who or what uses it." }),
+  const key = await dialog({ title: "Create an API key", verb: "Create the key",
+    body: [field("Name", "name", { required: true, hint: "The person or application that uses the key." }),
       field("Role", "role", { options: account ? ACCOUNT_ROLES.filter(([role]) => role !== "support" || may("read_kept")) : OPERATOR_ROLES }),
       field("Expires", "days", { options: LIFETIMES }),
-      field("Networks (optional)", "networks", { hint: "The key works only from these, such as 192.0.2.0/24." }),
+      field("Networks (optional)", "networks", { hint: "The key works only from these networks, such as 192.0.2.0/24." }),
       account && field("Stream", "stream",
-        { options: [["", "Each message decides"], ["transactional", "Transactional"], ["bulk", "Bulk"]] }),
+        { options: [["", "Set by each message"], ["transactional", "Transactional"], ["bulk", "Bulk"]] }),
       account && !session.caller.test &&
         field("Test key: its mail has events, but is not sent", "test", { type: "checkbox" })],
     act: ({ name, role, days, test, stream, networks }) => post("/v1/keys", { name, role, account, stream,
@@ -111,10 +112,10 @@ async function revoke({ view, account }, { id, name }) {
   const holdMail = () => post("/v1/queue/hold",
     { filter: { user: id, account: account || undefined }, reason: "its API key is revoked" });
   const ended = await dialog({ title: `Revoke ${name}?`, verb: "Revoke", danger: true,
-    body: [h("p", "Whatever uses this API key is refused from now on. This cannot be undone. ",
+    body: [h("p", "Any client that uses this API key is refused from now on. This cannot be undone. ",
       isOwn && h("b", "You are signed in with it.")),
     h("p", "Keys that were created with this key stay active. If this key was stolen, ",
-      "look for its id in the column Made, and revoke those keys too."),
+      "look for its id in the column Created, and revoke those keys too."),
     may("operate_account") && !session.caller.test
       && field("Also hold the mail that this key has queued", "hold", { type: "checkbox" })],
     command: ({ hold }) => `posthouse key revoke ${shellWord(id)}${hold ? " --hold" : ""}`,

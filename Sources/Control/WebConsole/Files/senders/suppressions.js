@@ -35,8 +35,8 @@ export function showSuppressions(owner) {
         { account, address, cause, list: mailList, after: page.next, limit: PAGE_ROWS });
       if (page.suppressions.length || !page.next) break;
     }
-    const none = page.next ? "None so far. The next page searches on."
-      : address ? `${address} is not on this list.` : isFiltered ? "None match." : "The list is empty.";
+    const none = page.next ? "No matches so far. The search continues on the next page."
+      : address ? `${address} is not on this list.` : isFiltered ? "No entry matches." : "The list is empty.";
     update(list,
       h("div", !page.enabled && notice("info",
         "Entries for all mail have no effect, since suppression.enabled is off. All others apply.")),
@@ -67,10 +67,11 @@ const entriesTable = (owner, entries, empty) => table([
 
 /** @param {Owner} owner */
 async function add({ view, account }) {
-  const added = await dialog({ title: "Stop mail to addresses", verb: "Add",
+  const added = await dialog({ title: "Suppress addresses", verb: "Add",
     body: [h("label.field", h("span", "Addresses, one on each line"),
       h("textarea", { name: "addresses", rows: 4, required: true, spellcheck: "false" })),
-    field("Reason", "reason"), field("Only for this list", "list", { hint: "Empty: all mail. *: all bulk mail." })],
+    field("Reason", "reason"), field("Only for this list", "list", { hint: "Leave it empty for all mail, or enter * "
+      + "for all bulk mail." })],
     act: ({ addresses, reason, list }) =>
       post("/v1/suppressions/add", { account, addresses: words(addresses), reason, list }) });
   if (!added) return;
@@ -82,7 +83,8 @@ async function add({ view, account }) {
 async function remove({ view, account, option }, { address, cause, list }) {
   const isWish = cause === "complaint" || cause === "unsubscribe";
   const removed = await dialog({ title: `Allow mail to ${address}?`, verb: "Remove", danger: isWish,
-    body: h("p", isWish ? "This reader has asked to get no more mail. Go on only if they now want it again."
+    body: h("p", isWish ? "This recipient has asked to receive no more mail. Continue only if they have asked to "
+      + "receive mail again."
       : list === "*" ? "This also removes the address's complaints about bulk mail. Its other entries stay."
         : "Other entries for this address stay."),
     command: `posthouse suppress remove${option}${list ? ` --list=${shellWord(list)}` : ""} ${operand(address)}`,

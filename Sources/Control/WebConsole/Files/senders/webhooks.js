@@ -23,7 +23,7 @@ const FILTERS = [["tags", "Tags", "NAME or NAME=VALUE"], ["lists", "Lists", ""],
   ["streams", "Streams", "transactional, bulk or test"], ["domains", "Sender domains", ""]];
 
 /** @param {any} webhook */
-const kindsText = webhook => webhook.events.join(", ") || "the usual ones";
+const kindsText = webhook => webhook.events.join(", ") || "the default events";
 /** @param {any} webhook */
 const placeOf = ({ account, id }) => url(["senders", "account", account, "webhooks", id]);
 
@@ -33,8 +33,8 @@ export function showWebhooks(owner) {
   const list = h("div.stack");
   fill(view.root, owner.top(), card({ title: "Webhooks",
     hint: owner.isPlatform ? "These webhooks receive the events of all the platform's accounts."
-      : account ? "They post the account's events to an application."
-      : "Of all accounts. Those of the settings are not listed.",
+      : account ? "Webhooks post the account's events to an application."
+      : "These are the webhooks of all accounts. Webhooks in the settings are not listed.",
     actions: account && owner.mayChange && button("Add a webhook", () => create(owner), "main") }, list));
   return view.every(SLOW_MS, async () => {
     const { webhooks, next } =
@@ -68,7 +68,7 @@ function edit(title, old, store) {
       old.has_basic_auth && field("Remove the user and password", "anonymous", { type: "checkbox" }),
       field("Format", "format", { options: FORMATS, value: old.format }),
       field("Description", "description", { value: old.description }),
-      h("fieldset.senders-kinds", h("legend.quiet", "Events; none means the usual ones"), kinds.map(kind =>
+      h("fieldset.senders-kinds", h("legend.quiet", "Events (select none for the default events)"), kinds.map(kind =>
         field(kind, `kind-${kind}`, { type: "checkbox", checked: chosen.includes(kind) }))),
       h("details", { open: FILTERS.some(([name]) => joined(name)) }, h("summary", "Only some mail"),
         FILTERS.map(([name, label, hint]) => field(label, name, { value: joined(name), hint })))],
@@ -117,7 +117,7 @@ export function showWebhook(owner, id) {
         ...FILTERS.map(([name, title]) => /** @type {[string, string]} */ ([title, webhook[name].join(", ")])),
         ["Format", new Map(FORMATS).get(webhook.format)], ["Authentication", webhook.has_basic_auth ? "Basic" : ""],
         ["Skipped events", webhook.skipped.join(", ")],
-        ["The old secret signs until", webhook.old_secret_until && time(webhook.old_secret_until)],
+        ["The old secret is valid until", webhook.old_secret_until && time(webhook.old_secret_until)],
         ["Created", time(webhook.created)]])));
   });
 }
@@ -130,7 +130,7 @@ function standing({ state, failure, failing_since: since, waiting_since: waiting
     disabled: [h("b", "Disabled"), ": its events wait."],
   }[String(state)];
   return [text && notice(state === "disabled" ? "info" : "bad", h("div.senders-lines", h("p", text),
-    waiting && h("p", "The oldest event that waits is from ", time(waiting), "."), remedies && h("p", remedies))),
+    waiting && h("p", "The oldest pending event is from ", time(waiting), "."), remedies && h("p", remedies))),
   lost && notice("warn", "Events before ", time(lost), " may have left the history before they were sent.")];
 }
 
@@ -141,7 +141,7 @@ const attemptsTable = attempts => table([
   { title: "Events", kind: "number", cell: one => count(one.events) },
   { title: "Took", kind: "number", cell: one => `${count(one.duration_ms)} ms` },
   { title: "Answer", kind: "text", cell: one => one.answer ? h("code", one.answer) : one.failure },
-], attempts, { empty: "None since the nodes were started." });
+], attempts, { empty: "No attempts since the nodes were started." });
 
 /**
  * `datetime-local` has the browser's time zone.
@@ -164,28 +164,29 @@ function actions(owner, { id, state }, target) {
     return true;
   };
   const replay = () => dialog({ title: "Send events again", verb: "Replay",
-    body: field("From this time on", "since", { type: "datetime-local", required: true,
+    body: field("Start time", "since", { type: "datetime-local", required: true,
       value: localTime(Date.now() - 3600000),
-      hint: "In your time zone. They have the same ids as before, and newer events wait behind them." }),
+      hint: "The time is in your time zone. Replayed events keep their ids, and are sent before newer events." }),
     act: async ({ since }) => {
       await post(`${target}/replay`, { since: new Date(since).toISOString() });
       toast("The replay has begun.");
     } });
   const rotate = async () => {
-    const rotated = await dialog({ title: "Make a new secret?", verb: "Make a secret",
-      body: field("The old one signs too", "overlap", { options:
+    const rotated = await dialog({ title: "Create a new secret?", verb: "Create a secret",
+      body: field("Also sign with the old secret", "overlap", { options:
         [["86400000", "for a day"], ["604800000", "for a week"], ["0", "no longer: it has leaked"]] }),
       act: ({ overlap }) => post(`${target}/rotate`, { overlap_ms: Number(overlap) }) });
     if (rotated) await showSecret(rotated);
     return rotated;
   };
   const remove = async () => await dialog({ title: "Delete this webhook?", verb: "Delete", danger: true,
-    body: h("p", "Events that wait for it are not sent. This cannot be undone."),
+    body: h("p", "Pending events are not sent. This cannot be undone."),
     command: `posthouse webhook delete ${shellWord(id)}`,
     act: () => request("DELETE", target) }) && go(owner.url("webhooks"));
   /** @param {string} event */
   const skip = event => button("Skip this event", shown(() => dialog({ title: "Skip the event?", verb: "Skip",
-    body: h("p", "The endpoint does not get ", h("code", event), ", and later events go on. A replay sends it again."),
+    body: h("p", "The endpoint does not get ", h("code", event), ", and later events are sent as usual. A replay sends "
+      + "the skipped event again."),
     command: `posthouse webhook skip ${shellWord(id)} ${shellWord(event)}`,
     act: () => post(`${target}/skip`, { event_id: event }) })), "small");
   return {

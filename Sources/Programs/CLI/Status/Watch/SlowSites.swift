@@ -12,7 +12,9 @@ struct SlowSites {
 
     private(set) var lines: [String]
 
-    init(unknown cause: String) { self.lines = ["Slowest sites: not known; \(Human.safe(cause))"] }
+    init(unknown cause: String) {
+        self.lines = ["Slowest providers: not known; \(Human.safe(cause))"]
+    }
 
     /// - Parameter stats: rows by site.
     init(_ sites: [SitesDocument.Site], _ stats: [StatsRow]) {
@@ -27,7 +29,7 @@ struct SlowSites {
             return (isHindered ? 1 : 0, means[site.site] ?? (isHindered ? .max : 0), waiting(site))
         }
         var table = TextTable([
-            ("SLOWEST SITES", .left), ("STATE", .left), ("WAITING", .right),
+            ("SLOWEST PROVIDERS", .left), ("STATE", .left), ("WAITING", .right),
             ("MEAN DELAY", .right), ("LAST REPLY", .left),
         ])
         table.rows = sites.filter { waiting($0) > 0 || means[$0.site] != nil }
@@ -41,7 +43,7 @@ struct SlowSites {
             }
         self.lines =
             table.rows.isEmpty
-            ? ["Slowest sites: no mail in the last \(Self.span)"]
+            ? ["Slowest providers: no mail in the last \(Self.span)"]
             : table.text.split(separator: "\n").map(String.init)
     }
 
