@@ -101,8 +101,7 @@ extension Catalogue {
                     + "is used."),
             Key(
                 "priority", .choice, \.priority, of: initial, effect: .reload,
-                "The account's priority when mail from several accounts is waiting for the same "
-                    + "provider."),
+                "The account's priority among the accounts with mail for the same provider."),
             Key(
                 "stream", .optional(.choice), \.stream, of: initial, effect: .reload,
                 "The stream for messages that do not specify one. If empty, the stream is "

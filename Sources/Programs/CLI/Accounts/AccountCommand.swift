@@ -33,10 +33,10 @@ struct AccountArgument: ParsableArguments {
 }
 
 struct AccountLimitOptions: ParsableArguments {
-    @Option(help: "The recipient rate limit across all nodes, such as 50000/h, or none.") var rate:
-        String?
-    @Option(help: "The IP pool for the account's mail. Use '' for the default pool.") var pool:
-        String?
+    @Option(help: "The recipient rate limit across all nodes, such as 50000/h, or none.")
+    var rate: String?
+    @Option(help: "The IP pool for the account's mail. Use '' for the default pool.")
+    var pool: String?
     @Option(help: "The delivery priority: high, normal or low.") var priority: String?
     @Option(
         help: "The maximum number of queued messages. Defaults to a tenth of the queue's limit.")
@@ -64,10 +64,10 @@ struct AccountLimitOptions: ParsableArguments {
         inversion: .prefixedNo,
         help: "Record the subjects of the account's mail. Defaults to history.subjects.")
     var subjects: Bool?
-    @Option(help: "How long to retain message content, such as 7d, or none.") var keepContent:
-        String?
-    @Option(help: "The maximum size of retained content, such as 1GB.") var keepContentBytes:
-        String?
+    @Option(help: "How long to retain message content, such as 7d, or none.")
+    var keepContent: String?
+    @Option(help: "The maximum size of retained content, such as 1GB.")
+    var keepContentBytes: String?
     @Option(help: "The platform that owns the account. Use '' for none.") var platform: String?
     @Option(help: "Its sender addresses at its platform's domains, with commas; '' for none.")
     var senders: String?

@@ -30,8 +30,8 @@ struct PlatformUpdate: APICommand {
         commandName: "update", abstract: "Change the limits of a platform and its accounts.")
     @OptionGroup var server: AdminOptions
     @Argument(help: "The platform's name, which is the name of its API keys.") var name: String
-    @Option(help: "The maximum number of accounts. A new platform may have 1000.") var maxAccounts:
-        Int?
+    @Option(help: "The maximum number of accounts. A new platform may have 1000.")
+    var maxAccounts: Int?
     @Option(
         help: """
             An IP pool that the platform may use, or '' for the default pool. New accounts use the \
@@ -41,8 +41,8 @@ struct PlatformUpdate: APICommand {
     @Option(help: "The maximum rate of each account, such as 5000/h, or none.") var rate: String?
     @Option(help: "The highest priority that an account may have: high, normal or low.")
     var priority: String?
-    @Option(help: "The maximum number of queued messages for each account.") var maxQueuedMessages:
-        Int?
+    @Option(help: "The maximum number of queued messages for each account.")
+    var maxQueuedMessages: Int?
     @Option(help: "The maximum size of each account's queued mail, such as 1GB.")
     var maxQueuedBytes: String?
 

@@ -16,15 +16,15 @@ package struct AuditCommand: APICommand {
             address.
             """)
     var text: String?
-    @Option(help: "Show only actions by this API key (name or id), local user or token.") var by:
-        String?
+    @Option(help: "Show only actions by this API key (name or id), local user or token.")
+    var by: String?
     @Option(help: "Show only actions whose name contains this text, such as key or dropMail.")
     var action: String?
     @Option(help: "Show only entries since this time, such as 7d or 2026-03-02T22:00:00Z.")
     var since: String?
     @Option(help: "The maximum number of entries to show.") var limit = AuditQuery.usualLimit
-    @Option(help: "Show only entries that are older than the entry with this id.") var after:
-        String?
+    @Option(help: "Show only entries that are older than the entry with this id.")
+    var after: String?
 
     package init() {}
 

@@ -30,8 +30,8 @@ struct MessageList: APICommand {
     @OptionGroup var server: AdminOptions
     @Option(help: "List only messages to this address.") var to: String?
     @Option(help: "List only messages from this address or @domain.") var from: String?
-    @Option(help: "List only messages whose recorded subject contains these words.") var subject:
-        String?
+    @Option(help: "List only messages whose recorded subject contains these words.")
+    var subject: String?
     @Option(help: "Restrict the command to this account.") var account: String?
     @Option(help: "The maximum number of messages to list.") var limit = 50
 
@@ -121,8 +121,8 @@ struct MessageResend: APICommand {
         commandName: "resend", abstract: "Resend a retained message, and print the new queue id.")
     @OptionGroup var server: AdminOptions
     @Argument(help: "The message's queue id.") var id: String
-    @Option(help: "Resend only to this original recipient instead of all. Can be repeated.") var to:
-        [String] = []
+    @Option(help: "Resend only to this original recipient instead of all. Can be repeated.")
+    var to: [String] = []
     @Flag(help: "Do not ask for confirmation before sending to all recipients.") var yes = false
 
     func perform(_ api: APISession) throws(CommandFailure) {

@@ -31,8 +31,8 @@ struct DomainOwnerOptions: ParsableArguments {
 
 /// What `add` and `rotate` take.
 struct NewKeyOptions: ParsableArguments {
-    @Option(help: "The DKIM selector. By default, a new selector is generated.") var selector:
-        String?
+    @Option(help: "The DKIM selector. By default, a new selector is generated.")
+    var selector: String?
     @Option(
         help: ArgumentHelp("Use this existing private key. Requires --selector.", valueName: "file")
     )

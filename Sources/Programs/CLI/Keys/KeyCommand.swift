@@ -34,12 +34,12 @@ struct KeyCreate: APICommand {
             and queued mail. Platform keys with the same name belong to the same platform.
             """)
     @OptionGroup var server: AdminOptions
-    @Argument(help: "The name of the key's owner, as shown in events and the audit log.") var name:
-        String
+    @Argument(help: "The name of the key's owner, as shown in events and the audit log.")
+    var name: String
     @Option(help: "The role, which determines the API key's permissions.") var role: Role
     @Option(help: "The account of a send, manage or support key.") var account: String?
-    @Flag(help: "Create a test key, whose mail generates events but is not delivered.") var test =
-        false
+    @Flag(help: "Create a test key, whose mail generates events but is not delivered.")
+    var test = false
     @Option(help: "The stream for messages that do not specify one: transactional or bulk.")
     var stream: String?
     @Option(
@@ -128,8 +128,8 @@ struct KeyUpdate: APICommand {
     static let configuration = CommandConfiguration(
         commandName: "update", abstract: "Change the networks from which an API key is accepted.")
     @OptionGroup var server: AdminOptions
-    @Argument(help: "The API key's id, its token, or its name if the name is unique.") var key:
-        String
+    @Argument(help: "The API key's id, its token, or its name if the name is unique.")
+    var key: String
     @Option(
         help: "Accept the API key only from this network, such as 192.0.2.0/24. Can be repeated.")
     var network: [String] = []
@@ -171,8 +171,8 @@ struct KeyRevoke: APICommand {
     static let configuration = CommandConfiguration(
         commandName: "revoke", abstract: "Revoke an API key permanently on all nodes.")
     @OptionGroup var server: AdminOptions
-    @Argument(help: "The API key's id, its token, or its name if the name is unique.") var key:
-        String
+    @Argument(help: "The API key's id, its token, or its name if the name is unique.")
+    var key: String
     @Flag(help: "Do not ask for confirmation on a terminal.") var yes = false
     @Flag(
         inversion: .prefixedNo,

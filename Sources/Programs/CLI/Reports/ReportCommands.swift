@@ -35,8 +35,8 @@ struct BounceShow: APICommand {
         abstract: "Print the beginning of a stored report, with its text decoded.")
     @OptionGroup var server: AdminOptions
     @Argument(help: "The report's id.") var id: String
-    @Flag(help: "Print the report as it was received, including any control characters.") var raw =
-        false
+    @Flag(help: "Print the report as it was received, including any control characters.")
+    var raw = false
 
     func perform(_ api: APISession) throws(CommandFailure) {
         var path = ReportPath()

@@ -116,8 +116,8 @@ struct ConfigDiffCommand: APICommand {
         commandName: "diff", abstract: "Show the changes in a version of the settings.")
     @OptionGroup var server: AdminOptions
     @Argument(help: "The version to show. Defaults to the newest.") var version: UInt64?
-    @Option(help: "The version to compare with. Defaults to the previous version.") var base:
-        UInt64?
+    @Option(help: "The version to compare with. Defaults to the previous version.")
+    var base: UInt64?
 
     func perform(_ api: APISession) throws(CommandFailure) {
         var query = ConfigComparison()

@@ -21,8 +21,8 @@ package struct SuppressCommand: ParsableCommand {
 
 /// Which suppression list a command is about, and which part of it.
 struct SuppressionOptions: ParsableArguments {
-    @Option(help: "Use this account's suppression list instead of the operator's.") var account:
-        String?
+    @Option(help: "Use this account's suppression list instead of the operator's.")
+    var account: String?
     @Option(
         help: """
             Restrict the entries to this mailing list. Use '*' for all bulk mail, '**' for all \

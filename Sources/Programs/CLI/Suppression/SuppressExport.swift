@@ -10,8 +10,8 @@ struct SuppressExport: CLICommand {
         commandName: "export",
         abstract: "Export a suppression list as CSV, in a format that `suppress import` reads.")
     @OptionGroup var server: AdminAddress
-    @Option(help: "Use this account's suppression list instead of the operator's.") var account:
-        String?
+    @Option(help: "Use this account's suppression list instead of the operator's.")
+    var account: String?
 
     func perform(_ terminal: Terminal) throws(CommandFailure) {
         var query = SuppressionQuery()

@@ -48,8 +48,8 @@ struct WebhookOptions: ParsableArguments {
             all mail.
             """)
     var tag: [String] = []
-    @Option(help: "Include only mail for these mailing lists. Use '' for all mail.") var lists:
-        String?
+    @Option(help: "Include only mail for these mailing lists. Use '' for all mail.")
+    var lists: String?
     @Option(help: "Include only mail in these streams. Use '' for all mail.") var streams: String?
     @Option(help: "Include only mail from these domains and their subdomains. Use '' for all mail.")
     var domains: String?

@@ -24,8 +24,8 @@ struct CAInit: CLICommand {
             Do not store DIR/ca.key on the nodes, because anyone who has this key can join the \
             cluster.
             """)
-    @Argument(help: "The CA's directory, which is created if it does not exist.") var directory:
-        String
+    @Argument(help: "The CA's directory, which is created if it does not exist.")
+    var directory: String
 
     func perform(_ terminal: Terminal) throws(CommandFailure) {
         if mkdir(self.directory, 0o700) != 0 && errno != EEXIST {

@@ -206,7 +206,8 @@ struct JoinCommand: CLICommand {
         throw CommandFailure(
             .configuration,
             "the routes here differ from those of \(node), and this node would deliver mail of the "
-                + "whole cluster; \(step) [[route]] and [[tls_override]] tables, and any [[provider]], "
+                + "whole cluster; \(step) [[route]] and [[tls_override]] tables, "
+                + "and any [[provider]], "
                 + "[[pool]] and [[account]], and repeat this command, or add --own-routes")
     }
 

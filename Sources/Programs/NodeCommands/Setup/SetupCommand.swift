@@ -43,8 +43,8 @@ struct SetupCommand: CLICommand, CommandWithExamples {
         help: "Use the preset for a well-known smart host. --via overrides the preset's address.")
     var provider: SmartHostPreset?
     @Option(help: "The Amazon SES region. Defaults to $AWS_REGION.") var region: String?
-    @Option(help: "The user name for the smart host. Defaults to $POSTHOUSE_VIA_USER.") var user:
-        String?
+    @Option(help: "The user name for the smart host. Defaults to $POSTHOUSE_VIA_USER.")
+    var user: String?
     @Option(
         help: """
             A file with the smart host's password. By default, the password is read from \

@@ -77,8 +77,8 @@ struct SiteTestCommand: CLICommand {
     @Option(help: "Also apply the rules of this provider, given as a name or a domain.")
     var provider: String?
     @Option(help: .hidden) var site: String?
-    @Option(help: "The SMTP stage of the reply: connect, mail, recipient or data.") var stage:
-        String?
+    @Option(help: "The SMTP stage of the reply: connect, mail, recipient or data.")
+    var stage: String?
     @Option(help: "The kind of host that sent the reply: mx, route or smart-host.") var host = "mx"
     @OptionGroup var options: SiteOptions
 

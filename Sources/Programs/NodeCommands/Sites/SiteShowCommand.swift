@@ -1,4 +1,4 @@
-// SiteShowCommand.swift - posthouse provider show: a site's limits and rules, and where each is from.
+// SiteShowCommand.swift - posthouse provider show: limits and rules, and their origins.
 
 import ArgumentParser
 import CLI
