@@ -28,11 +28,11 @@ package enum ExitStatus: Int32, Sendable, CaseIterable {
         case .badData: "An address, a file or other input is wrong, or a check found an error."
         case .noSuchThing: "The message, node, user or file does not exist."
         case .noNodeReachable: "No node could be reached, or its release lacks the command."
-        case .internalFault: "Posthouse or its storage has a fault."
+        case .internalFault: "An internal error or a storage error occurred."
         case .inputOutput: "A file could not be read or written, or a port could not be opened."
-        case .tryAgain: "It is not possible now, but may be later."
-        case .notPermitted: "It is not permitted: the token or this user's rights do not suffice."
-        case .configuration: "The settings have a fault."
+        case .tryAgain: "A temporary failure occurred. Try again later."
+        case .notPermitted: "The API key, token or user does not have the required permission."
+        case .configuration: "The settings are invalid."
         }
     }
 }

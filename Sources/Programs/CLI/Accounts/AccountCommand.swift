@@ -69,7 +69,11 @@ struct AccountLimitOptions: ParsableArguments {
     @Option(help: "The maximum size of retained content, such as 1GB.")
     var keepContentBytes: String?
     @Option(help: "The platform that owns the account. Use '' for none.") var platform: String?
-    @Option(help: "Its sender addresses at its platform's domains, with commas; '' for none.")
+    @Option(
+        help: """
+            The addresses in the platform's domains that the account may send from, separated by \
+            commas. Use '' for none.
+            """)
     var senders: String?
 
     func validate() throws {
@@ -262,7 +266,8 @@ extension AccountDocument {
             "Priority  \(self.priority)",
             "Queued    \(Human.count(self.queuedMessages)) of \(Human.count(self.messagesMax)) "
                 + "messages, \(Human.bytes(self.queuedBytes)) of \(Human.bytes(self.bytesMax))",
-            "Bounces   unknown mailboxes are \(self.suppressesBadMailboxes ? "" : "not ")suppressed",
+            "Bounces   unknown mailboxes are "
+                + "\(self.suppressesBadMailboxes ? "" : "not ")suppressed",
         ]
         if !self.replacesSender { lines.append("          its envelope sender is never replaced") }
         if !self.forwardsBounces { lines.append("          late bounces become events only") }

@@ -85,7 +85,7 @@ struct SenderCheck {
             lookup.isStrict(.dkim, by: failing)
             ? "which adkim=s forbids" : "which is another organization by \(method)"
         var finding = Finding(.error, "alignment", "\(text), \(cause)")
-        finding.remedy = "run posthouse domain add \(self.domain), or dkim new \(self.domain)"
+        finding.remedy = "run posthouse domain add \(self.domain)"
         return [finding]
     }
 }
