@@ -83,4 +83,14 @@ def test_roles(rig: ConsoleRig) -> None:
     page.shows("#who", "platform", NAME)
     visit(rig, "platform", own | keys)
     page.check_looks("platform-keys")
+    page.use("#who button", Keys.ENTER, text="Switch")
+    page.use("#door button", Keys.ENTER, text="All accounts")
+    page.shows("#who", "platform:platform")
+    page.check_looks("platform-all")
+    post(rig, "/v1/domains", domain="shared.test", account="platform:platform")
+    message = rig.relay.wait_for_event(to=FULL)["id"]
+    visit(rig, "platform", {
+        "senders": "shared.test", "senders/domains/shared.test": "_domainkey",
+        "senders/webhooks": "all the platform's accounts", f"messages/{message}": "mailbox full",
+        "messages": FULL})
     post(rig, "/v1/queue/drop", filter={"to": FULL})

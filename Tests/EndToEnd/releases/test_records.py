@@ -113,7 +113,13 @@ def test_records(rig: Rig) -> None:
         switch(rig, LISTINGS, program, kills)
     switch(rig, LISTINGS, rig.program, kills=False)
     rig.equal("the level before finalize", node.get("/v1/cluster")["feature_level"], 5)
+    shared = {"/v1/domains": {"domain": "saas.test"},
+              "/v1/webhooks": {"url": "http://127.0.0.1:9/", "enabled": False}}
+    for path, body in shared.items():
+        rig.refused(request(node.api, path, body, shops[0].platform), 409, "finalize")
     node.command("cluster", "finalize")
+    for path, body in shared.items():
+        rig.equal(path, request(node.api, path, body, shops[0].platform).status, 200)
     switch(rig, LISTINGS, rig.program, kills=True)
     rig.check("a higher level", node.get("/v1/cluster")["feature_level"] > 5)
     rig.check("no erased address in the history", "erased@" not in json.dumps(node.events()))

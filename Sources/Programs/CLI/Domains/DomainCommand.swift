@@ -19,7 +19,7 @@ package enum DomainSubcommands {
 }
 
 struct DomainOwnerOptions: ParsableArguments {
-    @Option(help: "Use the domains of this managed account.")
+    @Option(help: "Use the domains of this managed account, or of platform:NAME.")
     var account: String?
 
     var query: DomainOwnerQuery {

@@ -91,7 +91,10 @@ struct WebhookCreate: APICommand {
         commandName: "create", abstract: "Create a webhook, and print its secret once.")
     @OptionGroup var server: AdminOptions
     @Argument(help: "The URL to which events are posted.") var url: String
-    @Option(help: "The account whose events are sent. Not needed with that account's own API key.")
+    @Option(
+        help: ArgumentHelp(
+            "The account whose events are sent. Not needed with that account's own API key. "
+                + "A platform leaves it out to get the events of all its accounts."))
     var account: String?
     @OptionGroup var options: WebhookOptions
 

@@ -1,6 +1,6 @@
 // Sign-in, and the frame around the views. See Docs/Internals/Access.md#console.
 
-import { Refusal, hasOnlyInbox, isSignedInByProxy, may, request, session } from "./api.js";
+import { ALL_ACCOUNTS, Refusal, actFor, hasOnlyInbox, isSignedInByProxy, isWholePlatform, may, request, session } from "./api.js";
 import { fill, h } from "./dom.js";
 import { sentence } from "./format.js";
 import { button, card, empty, field, form, heading, icon, link, notice, toast, toasts } from "./parts.js";

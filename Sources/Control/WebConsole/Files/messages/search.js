@@ -1,6 +1,6 @@
 // The history: recipients with their outcomes, the newest first. Only `follow=on` polls.
 
-import { Refusal, may, session } from "../core/api.js";
+import { Refusal, isWholePlatform, may, session } from "../core/api.js";
 import { fill, h, update } from "../core/dom.js";
 import { counted, sentence, time } from "../core/format.js";
 import { button, card, empty, field, form, link, notice, stateBadge, table } from "../core/parts.js";
