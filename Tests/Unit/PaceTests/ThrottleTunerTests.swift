@@ -257,4 +257,16 @@ struct ThrottleTunerTests {
         site.refuse(.slower, perSecond: pacer.used(at: now) / 3600)
         #expect(site.perSecond == 5)
     }
+
+    @Test func `the quiet time before a rate was reduced does not make the rate seem idle`() {
+        var pacer = Pacer()
+        pacer.answered(isAccepted: true, at: .zero)
+        let rate = Settings.Rate(count: 3600, per: .seconds(3600))
+        for second in 20..<25 {
+            let now = Instant.zero + .seconds(second)
+            pacer.use(rate, stated: nil, parts: Pacer.parts, nodes: 1, at: now)
+            pacer.answered(isAccepted: true, at: now)
+        }
+        #expect(pacer.used(at: Instant.zero + .seconds(25)) == 3600)
+    }
 }

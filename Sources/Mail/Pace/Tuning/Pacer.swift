@@ -41,6 +41,9 @@ package struct Pacer: Sendable {
     private var last: (at: Instant, window: Duration) = (.zero, .zero)
     private var acceptances = RecentRate()
     private var answers = RecentRate()
+    private var answersSinceReduction = RecentRate()
+    /// The rate puts this time between two messages of the whole cluster.
+    private var spacingSeconds = 0.0
 
     package init() {}
 
@@ -54,6 +57,8 @@ package struct Pacer: Sendable {
         _ rate: Settings.Rate?, stated: Settings.Rate?, parts: Int, nodes: Int, at now: Instant
     ) {
         var seconds = rate.map { $0.per.inSeconds / Double($0.count) } ?? 0
+        if seconds > self.spacingSeconds { self.answersSinceReduction = RecentRate() }
+        self.spacingSeconds = seconds
         self.last.window = rate.map { max($0.per, Self.leastWindow) } ?? .zero
         if let stated {
             let window = max(stated.per, Self.leastWindow)
@@ -95,6 +100,7 @@ package struct Pacer: Sendable {
     /// The site has answered a transaction, and has not refused the source address.
     package mutating func answered(isAccepted: Bool, at now: Instant) {
         self.answers.count(at: now)
+        self.answersSinceReduction.count(at: now)
         if isAccepted { self.acceptances.count(at: now) }
     }
 
@@ -105,7 +111,11 @@ package struct Pacer: Sendable {
     ///
     /// A greylisted message takes a turn too. If only accepted mail counted, a fully used rate
     /// would seem idle during greylisting, and each refusal would divide it by eight, not by two.
-    package func used(at now: Instant) -> Double { self.answers.hourly(at: now) }
+    /// The pause after a refusal and the quiet time before a burst would have the same effect, so
+    /// the use since the rate's last reduction applies if it is higher.
+    package func used(at now: Instant) -> Double {
+        max(self.answers.hourly(at: now), self.answersSinceReduction.hourly(at: now))
+    }
 }
 
 /// Counts the events of this half minute and of the one before.
