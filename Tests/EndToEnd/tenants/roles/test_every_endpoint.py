@@ -27,6 +27,10 @@ PLATFORM = [
     "rotateDomain", "removeDomain", "createKey", "listKeys", "revokeKey", "addSuppressions",
     "updateKey", "createWebhook", "updateWebhook", "deleteWebhook", "rotateWebhook", "testWebhook",
     "replayWebhook", "skipWebhookEvent"]
+# Those of the lists above at which a platform may leave the account out.
+SPANNING = [
+    "listEvents", "traceMessages", "searchMail", "showStats", "getMessage", "showDNSPlan",
+    *(name for name in BOTH + PLATFORM if "Webhook" in name or "Domain" in name)]
 # Only for a platform, about its accounts themselves.
 ACCOUNTS = [
     "listAccounts", "createAccount", "showAccount", "updateAccount", "pauseAccount",
@@ -120,13 +124,16 @@ def test_platform(rig: RoleRig) -> None:
     for account in ("", "shop"):
         world.check_closed(mall, BOTH + PLATFORM + ACCOUNTS, account)
     for name in BOTH + PLATFORM:
-        for account in ("", "rival", "plain", "filed", "nobody"):
+        for account in ("", "rival", "plain", "filed", "nobody", "platform:fair"):
+            if not account and name in SPANNING:
+                continue
             with rig.case(f"{name} for {account!r}"):
                 answer = mall.call(*next(world.requests(name, "1-1", "")), account)
                 rig.refused(answer, *(404, "no_such_account") if account else (400, "one account"))
     mall.address = rig.relay.api
     world.check_foreign(mall, BOTH + PLATFORM, "shop")
     world.check_foreign(mall, ACCOUNTS)
+    world.check_foreign(mall, SPANNING)
     world.check_own(mall, BOTH + PLATFORM, "shop")
     world.shop.vouch_for("shop.test")
     world.check_own(mall, ACCOUNTS)

@@ -4,8 +4,9 @@ import json
 import socket
 from concurrent.futures import ThreadPoolExecutor
 
+from kit.application import Application
 from kit.system import LOOPBACK, PATIENCE_SECONDS
-from tenants.feedback.marks_rig import RETURN_DOMAIN, MarksRig, link
+from tenants.feedback.marks_rig import RETURN_DOMAIN, MarksRig, link, return_domain
 from tenants.roles.role_rig import Key, RoleRig
 from tenants.statistics.stats_rig import StatsRig
 from tenants.statistics.test_brake import start
@@ -92,6 +93,24 @@ def test_name_of_a_removed_account(rig: MarksRig) -> None:
             word for word in (*readers, "weekly") if word in answer.text]), (200, []))
     rig.equal("content", mall.call("GET", f"/v1/messages/{sent}/raw", None, "shop").status, 404)
     rig.check("the wishes to hold", all(is_stopped(rig, to, WEEKLY) for to in readers[:2]))
+
+
+def test_feedback_at_a_shared_domain(rig: MarksRig) -> None:
+    rig.start()
+    node, mall = rig.relay, Key(rig.relay, "mall", "platform")
+    domain = SENDER.partition("@")[2]
+    records = node.ask(f"domain add {domain} --account platform:mall --verified")["records"]
+    (alias,) = (record for record in records if record["type"] == "CNAME")
+    rig.dns.put(alias["name"], "CNAME", f"{alias['value']}.")
+    mall.call("POST", f"/v1/domains/{domain}/verify")
+    mall.call("POST", "/v1/accounts", {"name": "cafe", "senders": [f"cafe@{domain}"]})
+    app, to = Application(node, "cafe"), rig.reader()
+    letter = {"from": f"cafe@{domain}", "list": "weekly"}
+    mail = rig.send(app, to, **letter)
+    rig.equal("the platform's return domain", return_domain(mail), alias["name"])
+    rig.click(link(mail))
+    rig.check("that the customer's mail stops", rig.is_stopped(app, to, **letter))
+    rig.check("that the operator's mail from the domain goes on", not is_stopped(rig, to, WEEKLY))
 
 
 def test_limits(rig: RoleRig) -> None:
