@@ -43,6 +43,24 @@ package enum EventKind: UInt8, Hashable, Sendable, CaseIterable {
         self = kind
     }
 
+    /// The name in output for people. The labels of the two bounces are easy to confuse.
+    package var title: String {
+        self == .returned ? "hard bounce" : self == .bounced ? "late bounce" : self.label
+    }
+
+    /// Replaces the titles in a user's filter with labels. A title may have `-` or `_` for its
+    /// space.
+    package static func replacingTitles(in text: String) -> String {
+        var text = text.lowercased()
+        for kind in [Self.returned, Self.bounced] {
+            for space in [" ", "-", "_"] {
+                let title: String = kind.title.replacing(" ", with: space)
+                text = text.replacing(title, with: kind.label)
+            }
+        }
+        return text
+    }
+
     package static var labels: String { Self.allCases.map(\.label).joined(separator: ", ") }
 
     /// Webhooks and readers of the stream get it only if they name it.

@@ -116,7 +116,8 @@ def accounts(rig: ConsoleRig) -> None:
     page.use("[name=reason]", MARKUP, Keys.ENTER)
     page.shows("#alarm", "Paused by operate", MARKUP)
     rig.open("senders?state=paused", "operate").shows("#accounts", "1 account", OWN)
-    for tab, verb in (("keys", "Create an API key"), ("domains", "Add a"), ("suppressions", "Add a")):
+    for tab, verb in (("keys", "Create an API key"), ("domains", "Add a"),
+                      ("suppressions", "Add a")):
         text = rig.open(f"senders/account/{OWN}/{tab}", "read").text()
         rig.check(f"no {verb!r} for the role read", OWN in text and verb not in text, text)
     rig.open("senders/keys").shows("tbody", "yours", "operate")

@@ -21,7 +21,7 @@ extension ProcessTests {
             #expect(try says("2 deliveries wait: ", "queue", "retry", "--all", "--yes"))
             #expect(try says("posthouse provider resume", "queue", "retry", "--all", "--yes"))
             #expect(try says("due 0   sending 0   deferred 2", "cluster", "status"))
-            #expect(try says("due 0   leased 0   deferred 2", "why", "dest.example"))
+            #expect(try says("due 0   sending or waiting 0   deferred 2", "why", "dest.example"))
             #expect(try relay.command("cluster", "health").status == 0)
             #expect(try relay.get("/readyz").status == 200)
             #expect(try says("is paused after", "events", "--since", "1h", "--event", "deferred"))

@@ -38,7 +38,7 @@ struct ClusterCommandTests {
                 Cluster  of one   HEALTHY   can lose 0 more
                 Leader   a   term 4
                 Queue    18,204 messages to 18,300 recipients   1.1 GB stored   oldest 41m
-                         due 212   leased 3   deferred 17,000   held 9   (deliveries)
+                         due 212   sending 3   deferred 17,000   held 9   (deliveries)
                 Traffic  accepted 238/s   delivered 9.0/s   deferred 0/s   \
                 failed 0.4/s   (this node, last 60 s)
                 Possible duplicates: 1
@@ -136,8 +136,8 @@ struct ClusterCommandTests {
                 *  a     10.0.0.1:7650  voter   ready        now        -
                    b     10.0.0.2:7650  voter   unreachable  1m 34s     connection refused
                    d     -              worker  unreachable  2d 4h      -
-                New mail is answered 451 4.3.2. This disk keeps its share of the mail: \
-                applied 12, committed 13.
+                New mail is refused with 451 4.3.2. Queued mail is still stored on this disk. \
+                Log entries: applied 12, committed 13.
                 Next: start b
                 Next: if their disks survive, start the nodes elsewhere with the same node.name
                 Next: if they are permanently lost, stop this node and run posthouse cluster recover

@@ -57,9 +57,9 @@ struct PaceCommandTests {
         let node = FakeNode { _ in .init(status: 200, body: body) }
         #expect(
             run("why", "a+b@gmail.com", "--server", node.url).out == """
-                Site     google   (its name)
-                Waiting  due 1,200   leased 0   deferred 0   held 0
-                         whole site: due 1,300   leased 0   deferred 0   held 0
+                Provider google   (its name)
+                Waiting  due 1,200   sending or waiting 0   deferred 0   held 0
+                         whole provider: due 1,300   sending or waiting 0   deferred 0   held 0
                 Source   192.0.2.1   paused until 2026-09-04T08:47:30Z (in 12m)
                          connections 2 of 5:   a 2 of 3
                          messages per hour 9 (no limit)   per connection 20
@@ -82,10 +82,10 @@ struct PaceCommandTests {
         let node = FakeNode { _ in .init(status: 200, body: body) }
         #expect(
             run("queue", "summary", "--server", node.url).out == """
-                SITE       RECIPIENTS  <5m  OLDER    DUE  LEASED  DEFERRED  HELD  LAST REPLY
-                google          1,200  200  1,000  1,000      20       180     0  421 4.7.28 slow?
-                b.example           1    1      0      0       0         0     1  -
-                (total)         1,201  201  1,000  1,000      20       180     1
+                PROVIDER   RECIPIENTS  <5m  OLDER    DUE  SENDING  DEFERRED  HELD  LAST REPLY
+                google          1,200  200  1,000  1,000       20       180     0  421 4.7.28 slow?
+                b.example           1    1      0      0        0         0     1  -
+                (total)         1,201  201  1,000  1,000       20       180     1
 
                 """)
     }

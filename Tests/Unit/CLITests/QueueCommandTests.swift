@@ -26,7 +26,7 @@ struct QueueCommandTests {
                 TRIES  NEXT  NODE  LAST REPLY
                 1-2  3h 2m  48 KB  billing@a.example  jo@corp.example +1  deferred   \
                     6   12m  -     421 4.7.0 ?[2J later
-                1-3    now    9 B  <>                 x@b.example         leased     \
+                1-3    now    9 B  <>                 x@b.example         sending    \
                     0     -  a     -
                 1-4    now    9 B  c@a.example        -                   reporting  \
                     -     -  -     -

@@ -44,7 +44,8 @@ struct HealthReasonsTests {
         #expect(reason.sentence == "voter b is unreachable: connection refused")
         #expect(
             reason.remedy
-                == "start b, or make it reachable; use an empty data directory if its disk is lost; if it is permanently lost: posthouse cluster remove b"
+                == "start b, or make it reachable; use an empty data directory if its disk "
+                + "is lost; if it is permanently lost: posthouse cluster remove b"
         )
         facts.voters[1].desired = .leaving
         #expect(try self.only(facts.reasons).remedy.contains("posthouse cluster undrain b"))
@@ -107,7 +108,7 @@ struct HealthReasonsTests {
         facts.voters[2].presence = .absent
         #expect(facts.reasons[0].remedy == "start c")
         facts.voters[2].presence = .replaced
-        #expect(facts.reasons[0].remedy.hasPrefix("restore the last data directory of b or c back"))
+        #expect(facts.reasons[0].remedy.hasPrefix("restore the last data directory of b or c,"))
         #expect(!facts.reasons.contains { $0.remedy.hasPrefix("wait") })
     }
 
@@ -158,26 +159,27 @@ struct HealthReasonsTests {
         let cases: [(Copies, ProblemKind, String)] = [
             (
                 Copies(reached: 1, placed: 2, wanted: 2, needed: 2, absent: ["d"], takers: 3),
-                .copiesUnreachable, "some mail has 1 copy within reach, others are on d"
+                .copiesUnreachable, "some mail has 1 reachable copy; the other copies are on d"
             ),
             (
                 Copies(
                     reached: 0, placed: 2, wanted: 2, needed: 2, absent: ["d", "e"], takers: 3),
                 .copiesUnreachable,
-                "some mail has no copy within reach, others are on d and e"
+                "some mail has no reachable copy; its copies are on d and e"
             ),
             (
                 Copies(reached: 1, placed: 1, wanted: 1, needed: 2, absent: [], takers: 3),
-                .copiesSetting, "some mail has 1 copy within reach, since cluster.copies is 1"
+                .copiesSetting, "some mail has 1 reachable copy, since cluster.copies is 1"
             ),
             (
                 Copies(reached: 2, placed: 2, wanted: 3, needed: 3, absent: [], takers: 2),
                 .copiesNodes,
-                "some mail has 2 copies within reach: each message needs 3; nodes that accept copies: 2"
+                "some mail has 2 reachable copies: each message needs 3; "
+                    + "nodes that accept copies: 2"
             ),
             (
                 Copies(reached: 1, placed: 1, wanted: 2, needed: 2, absent: [], takers: 2),
-                .copiesUnderWay, "some mail has 1 copy within reach of 2; more are being created"
+                .copiesUnderWay, "some mail has 1 reachable copy of 2; more are being created"
             ),
         ]
         for (copies, label, sentence) in cases {
@@ -267,7 +269,7 @@ struct HealthReasonsTests {
         facts.levelReadiness?.lacking = []
         facts.levelWait = .seconds(3601)
         let waiting = try self.only(facts.notes)
-        #expect(waiting.sentence.contains("for 2 h more"))
+        #expect(waiting.sentence.contains("for another 2 h"))
         #expect(waiting.remedy.hasSuffix("posthouse cluster finalize"))
         facts.isAlone = true
         #expect(facts.notes == [waiting])

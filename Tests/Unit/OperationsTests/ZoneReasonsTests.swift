@@ -83,6 +83,6 @@ struct ZoneReasonsTests {
         inputs.copies = .init(
             reached: 0, placed: placed, wanted: 2, needed: 2, absent: ["d"], takers: 3)
         #expect(inputs.reasons.map(\.label) == [placed == 0 ? .copiesLost : .copiesUnreachable])
-        #expect(inputs.reasons.allSatisfy { !($0.sentence + $0.remedy).contains("made") })
+        #expect(inputs.reasons.allSatisfy { !($0.sentence + $0.remedy).contains("created") })
     }
 }

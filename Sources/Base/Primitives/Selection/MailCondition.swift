@@ -36,6 +36,9 @@ package enum MailCondition: UInt8, CaseIterable, Sendable {
         "mailru": "mail.ru", "tencent": "qq",
     ]
 
+    /// The words that people see for the states, with the names that JSON has for them.
+    package static let stateAliases = ["due": "queued", "sending": "leased", "waiting": "leased"]
+
     /// The name of the command's option.
     package var name: String { "\(self)" }
 
@@ -58,7 +61,7 @@ package enum MailCondition: UInt8, CaseIterable, Sendable {
         case .tag: "NAME=VALUE, or NAME for any value"
         case .incoming: "true or false"
         case .older, .newer: "a time in milliseconds"
-        case .state: "one of due, leased, deferred, held, scheduled, held-report"
+        case .state: "one of due, sending, waiting, deferred, held, scheduled, held-report"
         }
     }
 

@@ -48,7 +48,8 @@ package struct FilterRequest: Document {
             visitor.visitAge("newer_ms", &self.newerMilliseconds, "Mail of at most this age.")
             visitor.visitIfPresent(
                 "state", &self.state,
-                "`due` (or `queued`), `leased`, `deferred`, `held`, `scheduled` or `held-report`.")
+                "`due` (or `queued`), `sending` (or `waiting` or `leased`), `deferred`, `held`, "
+                    + "`scheduled` or `held-report`.")
         }
         visitor.visitIfPresent("account", &self.account, "An account's mail.")
         visitor.visitIfPresent("tag", &self.tag, "`NAME=VALUE`, or `NAME` for any value.")

@@ -1,5 +1,7 @@
 // QueueActionDocuments.swift - `POST /v1/queue/VERB`: what an operator does to chosen mail.
 
+import Primitives
+
 /// The last part of the path, and the command.
 package enum QueueVerb: String, CaseIterable, Sendable {
     case retry, hold, release, bounce, drop, move, limit
@@ -15,10 +17,14 @@ package enum QueueState: String, CaseIterable, Sendable {
     case heldReport = "held-report"
 
     /// What people read. Documents have the raw value, which is older.
-    package var name: String { self == .queued ? "due" : self.rawValue }
+    package var name: String {
+        self == .queued ? "due" : self == .leased ? "sending" : self.rawValue
+    }
 
-    /// By `name` or by the raw value.
-    package init?(name: String) { self.init(rawValue: name == "due" ? "queued" : name) }
+    /// Accepts the raw value, and every word that is shown for the state.
+    package init?(name: String) {
+        self.init(rawValue: MailCondition.stateAliases[name] ?? name)
+    }
 }
 
 /// The query of `GET /v1/queue`.

@@ -162,7 +162,8 @@ struct Bottleneck: Equatable {
         case .limits(let addresses):
             self.blame(
                 .addresses,
-                "addresses: \(waits), whose limits apply to each address; its mail has \(addresses)",
+                "addresses: \(waits), whose limits apply to each address; "
+                    + "its mail has \(addresses)",
                 remedy:
                     "add an address to the [[pool]]; another node helps only if it adds an address")
         }

@@ -46,7 +46,7 @@ package final class SealKeyService: Sendable {
         }
         if !request.isForced, let absent = holders.first(where: { $0.hasKey == nil }) {
             throw .conflict(
-                "\(absent.name) is not reached, and may have the key; start it, or add --force")
+                "\(absent.name) is unreachable, and may have the key; start it, or add --force")
         }
         try await self.node.seal.reset(lost: request.key, isSupplied: request.isSupplied)
     }

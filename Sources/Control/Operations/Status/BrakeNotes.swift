@@ -36,7 +36,9 @@ extension StatusReason {
         let now = SystemClock.wallTime()
         var (paused, others) = ([Self](), [Self]())
         for (name, account, finding) in queue.existingReportedAccounts(settings, at: now) {
-            let sentence = "account \(name) has too many \(finding.text)"
+            // The finding's text is part of the replicated state, so its wording cannot change.
+            let text = finding.text.replacing("bad mailboxes", with: "hard bounces")
+            let sentence = "account \(name) has too many \(text)"
             if account?.pause != nil {
                 let remedy =
                     "posthouse account show \(name); drop the unwanted mail in the queue, then run "

@@ -92,7 +92,7 @@ extension StatusService {
         let refused = loaded.rejections.map {
             StatusReason(
                 .reloadRefused,
-                "\(name) is still using an old certificate, and would not start again: \($0.detail)",
+                "\(name) still uses an old certificate, and would not start again: \($0.detail)",
                 remedy: $0.remedy)
         }
         self.node.report(

@@ -198,7 +198,7 @@ extension EventsQuery {
 
     static func kinds(in text: String) -> [EventKind]? {
         // Counts and rates call both of these events "failed".
-        let words = text.split { $0 == "," || $0 == " " }
+        let words = EventKind.replacingTitles(in: text).split { $0 == "," || $0 == " " }
             .flatMap { word -> [Substring] in word == "failed" ? ["returned", "expired"] : [word] }
         let kinds = words.compactMap { EventKind(label: $0) }
         return kinds.count == words.count ? kinds : nil

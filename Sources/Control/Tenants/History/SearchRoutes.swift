@@ -116,9 +116,13 @@ extension SearchQuery {
                 as: "some of waiting, failed, \(labels)"
             ) { text in
                 let passing = EventKind.outcomes.filter(\.isPassing).map(\.label)
-                return EventsQuery.kinds(
-                    in: text.replacing("waiting", with: passing.joined(separator: ","))
-                ).flatMap { $0.allSatisfy(EventKind.outcomes.contains) ? $0 : nil }
+                // A search shows these states too, but no event tells them apart.
+                var text = text
+                for state in ["waiting", "sending", "due", "scheduled"] {
+                    text = text.replacing(state, with: passing.joined(separator: ","))
+                }
+                return EventsQuery.kinds(in: text)
+                    .flatMap { $0.allSatisfy(EventKind.outcomes.contains) ? $0 : nil }
             } ?? []
         filter.since = try StatedTime.read(self.since, named: "since", at: SystemClock.wallTime())
     }

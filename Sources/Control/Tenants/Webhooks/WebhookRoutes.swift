@@ -248,7 +248,7 @@ extension WebhookChange {
 
     private func apply(to filter: inout WebhookFilter) throws(APIError) {
         try Self.read("events", self.kinds, "some of \(EventKind.labels)", into: &filter.kinds) {
-            EventKind(label: $0)?.label
+            EventKind(label: EventKind.replacingTitles(in: $0))?.label
         }
         try Self.read("tags", self.tags, "NAME or NAME=VALUE", into: &filter.tags) { text in
             let isPlain = !text.unicodeScalars.contains(where: \.isControlling)

@@ -39,7 +39,7 @@ extension ProblemKind {
     package static let mailStuck = ProblemKind(
         "mail_stuck", .warning, .critical, about: .cluster, traits: [.outage], settings: ["route"],
         meaning: "New mail is waiting, and is not delivered. See [Mail flow](#mail-flow).",
-        remedy: "see where it waits: `posthouse queue summary`; then `posthouse why PROVIDER`")
+        remedy: "run `posthouse queue summary`, and then `posthouse why PROVIDER`")
 
     package static let mailFailing = ProblemKind(
         "mail_failing", .warning, .critical, about: .cluster, traits: [.outage],

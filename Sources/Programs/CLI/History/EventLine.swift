@@ -14,6 +14,7 @@ struct EventLine {
     }
 
     var kind: EventKind? { self["event"].flatMap { EventKind(label: $0) } }
+    var title: String { self.kind?.title ?? self["event"] ?? "-" }
     var wallTime: Int64 { self["time"].flatMap { milliseconds(ofRFC3339: $0) } ?? 0 }
     var time: String { Self.time(self["time"]) }
 

@@ -88,7 +88,7 @@ package struct EventsCommand: CLICommand {
             return ([event.time, "-"] + words.compactMap { $0 }).joined(separator: "  ") + "\n"
         case .table:
             let route = "<\(event["from"] ?? "")> -> <\(event["to"] ?? "")>"
-            return [event.time, event["id"] ?? "-", event["event"] ?? "-", route, event.details]
+            return [event.time, event["id"] ?? "-", event.title, route, event.details]
                 .joined(separator: "  ") + "\n"
         }
     }
@@ -96,7 +96,7 @@ package struct EventsCommand: CLICommand {
 
 extension EventsCommand: CommandWithExamples {
     package static let examples = [
-        CommandExample("Watch hard bounces as they occur.", "events --follow --event returned"),
+        CommandExample("Watch hard bounces as they occur.", "events --follow --event hard-bounce"),
         CommandExample(
             "Export the events of the last two hours as JSON.", "events --since 2h -o json"),
     ]

@@ -136,7 +136,7 @@ package struct TraceCommand: CLICommand {
 
     private static func cause(_ waiting: EventLine) -> String {
         let next = waiting["next_attempt"].map { ", next at \(EventLine.time($0))" } ?? ""
-        let state = QueueState.text(waiting["state"] ?? "queued") + next
+        let state = QueueState.text(waiting["state"] ?? "queued", cause: waiting["cause"]) + next
         if let reply = waiting["last_reply"] { return "\(state): \(reply)" }
         if waiting["state"] == QueueState.scheduled.rawValue { return state }
         let domain = waiting["to"]?.split(separator: "@").last ?? ""
@@ -162,7 +162,7 @@ package struct TraceCommand: CLICommand {
         var table = TextTable([
             ("TIME", .left), ("EVENT", .left), ("TO", .left), ("DETAILS", .left),
         ])
-        table.rows = events.map { [$0.time, $0["event"] ?? "-", $0["to"] ?? "-", $0.details] }
+        table.rows = events.map { [$0.time, $0.title, $0["to"] ?? "-", $0.details] }
         let waiting = (message["waiting"]?.asList ?? []).map(EventLine.init)
         table.rows += waiting.map { ["now", "waiting", $0["to"] ?? "-", Self.cause($0)] }
         let ended = Set(events.filter { $0.kind?.isFinal == true }.map { $0["to"] })

@@ -98,11 +98,13 @@ struct TraceSearch: ParsableArguments {
         var table = TextTable(titles.map { ($0, .left) })
         table.rows = rows.reversed().map { json in
             let (row, event) = (EventLine(json: json), EventLine(json: json["event"] ?? .null))
+            let cause = row["waiting", "cause"]
+            let state = row["waiting", "state"].map { QueueState.text($0, cause: cause) }
             let details = row["waiting", "last_reply"] ?? event.reply ?? event["reason"]
             let cells: [String] = [
                 event.time, event["id"] ?? "-", event["from"].map { $0.isEmpty ? "<>" : $0 } ?? "-",
                 event["to"] ?? "-",
-                row["waiting", "state"].map(QueueState.text) ?? event["event"] ?? "-",
+                state ?? event.title,
             ]
             let subject = Human.safe(json["event"]?["subject"]?.asText ?? "-", limit: 50)
             return cells + extra.map { _ in subject } + [details ?? ""]

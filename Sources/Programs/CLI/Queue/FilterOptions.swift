@@ -10,9 +10,11 @@ extension QueueState: ExpressibleByArgument {
 
     package static var allValueStrings: [String] { Self.allCases.map(\.name) }
 
-    /// A document's state, for people.
-    static func text(_ state: String?) -> String {
-        Human.safe(state.flatMap { QueueState(rawValue: $0)?.name } ?? state ?? "-")
+    /// Returns a document's state for people. Leased mail is "waiting" while its node holds it
+    /// back, for example for a provider's rate.
+    static func text(_ state: String?, cause: String? = nil) -> String {
+        if state == Self.leased.rawValue, let cause, cause != "sending" { return "waiting" }
+        return Human.safe(state.flatMap { QueueState(rawValue: $0)?.name } ?? state ?? "-")
     }
 }
 

@@ -110,7 +110,7 @@ struct QueueShow: APICommand {
             for recipient in delivery.recipients {
                 text += "  To         \(Human.safe(recipient))\n"
             }
-            text += "  State      \(QueueState.text(delivery.state))\n"
+            text += "  State      \(QueueState.text(delivery.state, cause: delivery.cause))\n"
             if let cause = delivery.cause { text += "  Cause      \(Human.safe(cause))\n" }
             for rule in delivery.rules ?? [] {
                 let label = rule.steering.rate == nil ? "Moved  " : "Limited"
@@ -204,7 +204,7 @@ struct MessageTable {
             self.table.rows.append(
                 head + [
                     first + more,
-                    QueueState.text(delivery.state), "\(delivery.attempts)",
+                    QueueState.text(delivery.state, cause: delivery.cause), "\(delivery.attempts)",
                     next.map { Human.span(milliseconds: max(0, $0 - self.now)) } ?? "-",
                     Human.safe(delivery.node ?? "-"),
                     Human.safe(delivery.lastReply ?? "-", limit: 60),

@@ -119,6 +119,8 @@ extension FilterRequest {
             case .incoming: return "from clients that may \(text == "true" ? "not " : "")relay"
             case .older: return "accepted more than \(Quantity.print(.milliseconds(number))) ago"
             case .newer: return "accepted in the last \(Quantity.print(.milliseconds(number)))"
+            case .state where QueueState(name: text) == .leased:
+                return "in the state sending or waiting"
             case .state: return "in the state \(QueueState.text(text))"
             }
         }

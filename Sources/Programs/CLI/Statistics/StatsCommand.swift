@@ -143,7 +143,8 @@ extension StatsDocument {
         let title = self.by == "site" ? "PROVIDER" : self.by?.uppercased()
         let keys = [title, self.step == nil ? nil : "TIME"].compactMap { $0 }
         let titles = [
-            "ACCEPTED", "DELIVERED", "DEFERRED", "HARD BOUNCES", "EXPIRED", "BOUNCED", "COMPLAINED",
+            "ACCEPTED", "DELIVERED", "DEFERRED", "HARD BOUNCES", "EXPIRED", "LATE BOUNCES",
+            "COMPLAINED",
             "UNSUBSCRIBED", "BOUNCE RATE", "SPAM", "95% IN",
         ]
         var table = TextTable(keys.map { (Human.safe($0), .left) } + titles.map { ($0, .right) })

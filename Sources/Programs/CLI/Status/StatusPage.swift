@@ -116,7 +116,7 @@ struct StatusPage {
         text += "\(Human.plural(queue.recipients, "recipient"))   "
         text += "\(Human.bytes(queue.storedBytes)) stored   oldest \(oldest)\n"
         text += "         due \(Human.count(queue.due))   "
-        text += "\(self.isSimple ? "sending" : "leased") \(Human.count(queue.leased))   "
+        text += "sending \(Human.count(queue.leased))   "
         text += "deferred \(Human.count(queue.deferred))   held \(Human.count(queue.held))"
         if queue.scheduled > 0 { text += "   scheduled \(Human.count(queue.scheduled))" }
         text += "   (deliveries)\n"

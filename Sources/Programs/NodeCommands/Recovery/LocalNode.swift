@@ -124,7 +124,7 @@ struct LocalNode {
         for (name, answer) in try PeerSurvey.run(self.settings, members: node.members, on: loop) {
             let name = Human.safe(name)
             switch answer {
-            case .unreachable(let why): tell("\(name) is not reached: \(Human.safe(why))")
+            case .unreachable(let why): tell("\(name) is unreachable: \(Human.safe(why))")
             case .running(let hello) where hello.cluster.raw == 0:
                 tell("\(name) runs with an empty disk")
             case .running(let hello):

@@ -54,7 +54,7 @@ extension QueueFilter {
             case .newer: self.newer = Int64(text ?? "").map { Duration.milliseconds($0) }
             case .state:
                 self.isHeldReport = text == Self.heldReport
-                let name = text == "due" ? "queued" : text
+                let name = text.map { MailCondition.stateAliases[$0] ?? $0 }
                 self.state = self.isHeldReport ? .held : Self.states.first { "\($0)" == name }
             }
         }

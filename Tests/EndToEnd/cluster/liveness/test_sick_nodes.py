@@ -227,7 +227,7 @@ def test_distant_leader_hands_over(rig: SickRig) -> None:
     rig.machines[far].seem_distant(0.3)
     wait_for("the leader to notice its distance", has_led_from_afar)
     rig.wait_for_hand_over(far, near[0])
-    rig.wait_until_named(far, "led from far away")
+    rig.wait_until_named(far, "was the leader while far")
     rig.wait_until_well()
 
 

@@ -65,7 +65,7 @@ def test_a_rolled_back_node_does_not_count(rig: Rig) -> None:
     wait_for_answers([a, b], "c")
     restarts, told = package_restarts(a)
     rig.check("the package to keep the old version",
-              not restarts and "c is not reached" in told and "keeps running" in told, told)
+              not restarts and "c is unreachable" in told and "keeps running" in told, told)
     refusal = drain(a, "b")
     rig.check("a refused drain", refusal.returncode == 75 and "majority" in refusal.stderr, refusal)
     snapshot = rig.folder / "snapshot"

@@ -70,7 +70,8 @@ def test_two_zones(rig: ZoneRig) -> None:
         for recipient in backlog:
             a.send(recipient)
         status = a.get("/v1/cluster")
-        rig.check("20 at risk", "20 messages have no reachable copy" in said(status, "zone_at_risk"), status)
+        rig.check("20 at risk",
+                  "20 messages have no reachable copy" in said(status, "zone_at_risk"), status)
         rig.equal("a promise of copies", said(status, "zone_copies_under_way"), "")
         start_all(rig.zone("b"))
         wait_for("20 more copies", lambda: rig.copies_made() == 20)

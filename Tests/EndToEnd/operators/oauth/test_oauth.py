@@ -366,7 +366,7 @@ def test_routes(rig: OAuthRig) -> None:
             ("password.test", 0, "> AUTH PLAIN (secret)", "< 235"),
             ("untrusted.test", 65, "certificate"),
             ("moved.test", 65, "refuses mail"),
-            ("'no domain'", 65, "is no domain"),
+            ("'no domain'", 65, "is not a domain"),
             ("two.test --account nobody", 65, "no account")):
         with rig.case(words):
             rig.ends(node.call(f"check route {words}"), code, *lines)

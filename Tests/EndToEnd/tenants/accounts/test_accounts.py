@@ -122,7 +122,7 @@ def test_commands(rig: AccountRig) -> None:
         node.reload()
         (file := rig.folder / "shared.toml").write_text('[[account]]\nname = "free"\nusers = ["x"]')
         ended = node.run("config", "apply", str(file), "--yes")
-        rig.check("a refusal", ended.returncode == 78 and "keeps an" in ended.stderr,
+        rig.check("a refusal", ended.returncode == 78 and "a managed account is" in ended.stderr,
                   (ended.returncode, ended.stdout, ended.stderr))
         node.settings["account"].append({"name": "shop", "networks": [LOOPBACK]})
         node.reload()

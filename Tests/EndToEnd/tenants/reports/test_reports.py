@@ -24,7 +24,7 @@ def test_bounces(rig: ReportRig) -> None:
     rig.equal("the event", [event[name] for name in ("event", "seq", "final", "class", "smtp")],
               ["bounced", 3, False, "bad_mailbox",
                {"code": 550, "enhanced": "5.1.1", "text": "No such user"}])
-    rig.check("it in the trace", "bounced" in rig.relay.command("trace", event["id"]))
+    rig.check("it in the trace", "late bounce" in rig.relay.command("trace", event["id"]))
     for app, count in ((shop, 1), (club, 0)):
         rig.equal(f"the events of {app.account}",
                   len(app.get("/v1/events?event=bounced")["events"]), count)

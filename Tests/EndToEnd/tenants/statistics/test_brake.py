@@ -32,7 +32,7 @@ def test_bad_list(rig: StatsRig) -> None:
     rig.equal("notes below 5 %", node.notes("account_reported"), "")
     rig.send(shop, "gone")
     rig.equal("the note", node.notes("account_reported"),
-              "account shop has too many bad mailboxes: 2 of 22 recipients (9.09%) today")
+              "account shop has too many hard bounces: 2 of 22 recipients (9.09%) today")
     rig.equal("the state", account(rig, shop)["state"], "active")
     rig.send(shop, *["ok", "gone"] * 8)
     pause = account(rig, shop)["pause"] or {}

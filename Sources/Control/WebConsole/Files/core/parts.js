@@ -98,9 +98,11 @@ export const badge = (text, tone = "plain") => h(`span.badge.${tone}`, text);
 
 /**
  * A state or an event, in the console's word and colour for it.
- * @param {string} state
+ * Leased mail is "waiting" while its node holds it back, for example for a provider's rate.
+ * @param {string} state @param {string} [cause]
  */
-export const stateBadge = state => badge(stateWord(state), stateTone(state));
+export const stateBadge = (state, cause = "sending") =>
+  badge(state === "leased" && cause && cause !== "sending" ? "waiting" : stateWord(state), stateTone(state));
 
 /** @param {Tone} tone @param {...Child} children */
 export const notice = (tone, ...children) =>
@@ -200,7 +202,7 @@ async function copy(text, source) {
     const isCopied = document.execCommand("copy");
     area.remove();
     source.focus();
-    if (!isCopied) return toast("The browser does not allow this page to copy. Select the text and copy it yourself.", "bad");
+    if (!isCopied) return toast("The browser does not allow this page to copy. Select the text instead.", "bad");
   }
   toast("Copied");
 }

@@ -84,7 +84,7 @@ function recipientsCard(rows, about, waiting) {
     const { recipient, to, event } = row.event;
     const isShown = recipient === about.recipient;
     return h("li", isShown ? h("b", { "aria-current": true }, to) : link(url(["messages", about.id], { recipient }), to),
-      stateBadge((isShown ? waiting : row.waiting)?.state ?? event));
+      stateBadge((isShown ? waiting : row.waiting)?.state ?? event, (isShown ? waiting : row.waiting)?.cause));
   })));
 }
 

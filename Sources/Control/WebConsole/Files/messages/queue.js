@@ -17,7 +17,7 @@ const SITES_MAX = 8;
 /** Of each message. Mass mail has a thousand, at as many domains. */
 const RECIPIENTS_MAX = 3;
 /** @type {[string, string][]} */
-const STATES = [["", "Any"], ["due", "Due"], ["leased", "Sending"], ["deferred", "Deferred"],
+const STATES = [["", "Any"], ["due", "Due"], ["leased", "Sending or waiting"], ["deferred", "Deferred"],
   ["held", "Held"], ["held-report", "Held reports"], ["scheduled", "Scheduled"]];
 /** @type {[string, string][]} */
 const AGES = [["", "Any"], ["600000", "Over 10 minutes"], ["3600000", "Over 1 hour"], ["86400000", "Over 1 day"]];
@@ -31,7 +31,7 @@ const replyCell = reply => reply && h("span.clipped", reply);
  */
 const columns = rows => [
   { title: "To", cell: ({ recipients, more }) => [recipients.join(", "), more > 0 && ` and ${count(more)} more`] },
-  { title: "State", kind: "tight", cell: row => stateBadge(row.state) },
+  { title: "State", kind: "tight", cell: row => stateBadge(row.state, row.cause) },
   { title: "Accepted", kind: "tight", cell: row => ago(row.message.accepted_at) },
   { title: "Next attempt", kind: "tight", cell: row => ago(row.next_attempt) },
   // The queue's filter and actions go by the envelope's sender, so that is the one shown.
@@ -44,7 +44,7 @@ function sitesCard({ ages, sites }) {
   /** @param {string} site */
   const target = site => isOperator ? url(["providers", site]) : url(["messages", "queue"], { domain: site });
   return sites.length > 0 && card({ id: "sites", title: "Where mail waits",
-    hint: sites.length > SITES_MAX ? `Recipients at the ${SITES_MAX} destinations with the most queued mail` : "Recipients" },
+    hint: sites.length > SITES_MAX ? `Recipients at the ${SITES_MAX} destinations with the most mail` : "Recipients" },
   table([
     { title: isOperator ? "Provider" : "Domain",
       cell: ({ site }) => site.startsWith("(") ? site : link(target(site), site.replace(/^smtps?:|;.*/g, "")) },

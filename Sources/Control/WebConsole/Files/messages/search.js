@@ -35,7 +35,7 @@ let left;
 const columns = rows => [
   { title: "To", cell: (/** @type {any} */ { event }) => event.to ?? (event.event === "refused" ? "(none named)" : event.id) },
   { title: "Outcome", kind: "tight",
-    cell: (/** @type {any} */ row) => stateBadge(row.waiting?.state ?? row.event.event) },
+    cell: (/** @type {any} */ row) => stateBadge(row.waiting?.state ?? row.event.event, row.waiting?.cause) },
   { title: "Time", kind: "tight", cell: (/** @type {any} */ { event }) => time(event.time) },
   ...isWholePlatform() ? [{ title: "Account", cell: (/** @type {any} */ { event }) => event.account }] : [],
   mailColumn(rows, row => row.event),

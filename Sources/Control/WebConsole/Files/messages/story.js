@@ -64,14 +64,15 @@ const WAITS = {
   limited: ["The message is waiting for its turn.", "An operator has limited the rate of such mail."],
   account_rate: ["The message is waiting for its turn.", "Its account may send only at a limited rate."],
   throttled: ["The message is waiting for its turn.", "Mail to this provider is throttled."],
-  unreachable: ["The message is waiting for another attempt.", "The next hop is not accepting mail, so all mail for it is "
-    + "waiting."],
+  unreachable: ["The message is waiting for another attempt.",
+    "The next hop is not accepting mail, so all mail for it is waiting."],
   provider_paused: ["The message is waiting because mail to its provider is paused."],
   source_paused: ["The message is waiting because the addresses that could send it are paused."],
   domain_limited: ["The message is waiting for its turn.", "The provider limits mail from the sender's domain."],
   dkim_record_lost: ["The message is waiting because the DKIM record of its domain is missing or wrong.",
     "It is sent when the record is published again."],
-  no_source: ["The message is waiting because no node can send it.", "The operator must check the nodes and the IP pool."],
+  no_source: ["The message is waiting because no node can send it.",
+    "The operator must check the nodes and the IP pool."],
 };
 
 /** @param {any[]} events @param {(event: any) => boolean} test */
@@ -168,6 +169,6 @@ export function timeline(events, waiting) {
   return h("ol.timeline", runs.map(run => run.length < 4 ? steps(run) : [steps(run.slice(0, 1)),
     h("li.warn", h("details", h("summary", counted(run.length - 2, "more deferral")),
       h("ol.timeline", steps(run.slice(1, -1))))), steps(run.slice(-1))]),
-  waiting && h(`li.now.${stateTone(waiting.state)}`, h("div.row", stateBadge(waiting.state), "now"),
+  waiting && h(`li.now.${stateTone(waiting.state)}`, h("div.row", stateBadge(waiting.state, waiting.cause), "now"),
     waiting.next_attempt && h("p.quiet", "next attempt at ", time(waiting.next_attempt))));
 }

@@ -29,7 +29,8 @@ export async function show(view) {
     update(list, siteTable(sites));
   });
   fill(view.root,
-    heading("Providers", { below: "A provider is a group of domains that share one mail service's limits.", actions: lookUp }),
+    heading("Providers", { below: "A provider is a group of domains that share one mail service's limits.",
+      actions: lookUp }),
     providerTabs("Providers"), silent, card({ id: "sites", title: "All providers", hint }, list));
 }
 

@@ -30,7 +30,8 @@ export function showUsers(owner) {
     update(list, warnings.map(text => notice("warn", capitalized(text))), table([
       { title: "Name", kind: "text", cell: user => [user.name, " ", (!user.usable || user.hash_fault)
         && badge("cannot authenticate", "bad")] },
-      { title: "Stream", kind: "tight", cell: user => user.stream ? badge(user.stream) : h("span.quiet", "set by each message") },
+      { title: "Stream", kind: "tight",
+        cell: user => user.stream ? badge(user.stream) : h("span.quiet", "set by each message") },
       { title: "Password", kind: "text", cell: user => user.source === "file"
         ? h("span.quiet", "in this node's file ", h("code", file)) : user.changed && ["set ", time(user.changed)] },
       { title: "", kind: "actions", cell: user => mayChange && user.source === "cluster" && [

@@ -52,8 +52,9 @@ export function showKeys(owner) {
       { title: "State", cell: key => stateBadge(key.state) },
       { title: "Ends", kind: "tight", cell: key => key.revoked || key.expires
         ? time(key.revoked ?? key.expires) : "never" },
-      { title: "Last used", kind: "tight", cell: key => key.last_used ? time(key.last_used) : h("span.quiet", "no recorded use") },
-      { title: "Made", kind: "text", cell: key => [time(key.created), ` by ${key.created_by}`] },
+      { title: "Last used", kind: "tight",
+        cell: key => key.last_used ? time(key.last_used) : h("span.quiet", "no recorded use") },
+      { title: "Created", kind: "text", cell: key => [time(key.created), ` by ${key.created_by}`] },
       { title: "", kind: "actions", cell: key => key.state === "active" && (key.test || !session.caller.test)
         && [key.id !== session.caller.key && about(button("Networks", () => limit(owner, key), "small"), key.name),
           about(button("Revoke", () => revoke(owner, key), "small.danger"), key.name)] },
