@@ -45,9 +45,14 @@ struct ErasureFilter {
     /// The messages that the erasures list. Their events need not name the erased author.
     private let authored: Set<QueueID>
     private let copyAddresses: Set<String>
+    private let accounts: HistoryErasure.AccountLookup
     private var related: [ClusterID: [QueueID: Loss]] = [:]
 
-    init(_ erasures: [HistoryErasure], copyAddresses: [String]) {
+    init(
+        _ erasures: [HistoryErasure], copyAddresses: [String],
+        accounts: @escaping HistoryErasure.AccountLookup = { _ in nil }
+    ) {
+        self.accounts = accounts
         let keys = erasures.compactMap { $0.searchKey.map { UInt64($0) << 32 } }
         self.authored = Set(erasures.flatMap(\.messages))
         let isIndexed = keys.count == erasures.count && self.authored.count <= Self.lookupsMax
@@ -151,21 +156,26 @@ struct ErasureFilter {
     private func withoutOwn(_ old: Message, at index: UInt64) throws(CodecError) -> (Message, Loss)
     {
         let details = try old.readDetails()
-        func isErased(_ bytes: some Collection<UInt8>) -> Bool {
-            self.covers(String(decoding: bytes, as: UTF8.self), details.account.name, at: index)
+        func isErased(_ bytes: some Collection<UInt8>, isHidden: Bool = false) -> Bool {
+            let address = String(decoding: bytes, as: UTF8.self)
+            return self.covers(address, details.account, at: index, isHidden: isHidden)
         }
         var new = old
         new.records = []
         var loss = Loss()
         for record in old.records {
             let original = new.records.last.flatMap { $0.kind == EventRecord.original ? $0 : nil }
-            guard record.isEvent, isErased(record.address) || isErased(original?.address ?? [])
+            let hasRole = record.isEvent && !details.roles.bytes.isEmpty
+            let role = hasRole ? details.roles[record.event?.recipient ?? 0] : .given
+            let isOwn = record.isEvent && isErased(record.address, isHidden: role != .given)
+            guard record.isEvent,
+                isOwn || isErased(original?.address ?? [], isHidden: role == .copy)
             else {
                 new.records.append(record)
                 continue
             }
             if original != nil { new.records.removeLast() }
-            let name = isErased(record.address) ? record.address : original?.address ?? []
+            let name = isOwn ? record.address : original?.address ?? []
             loss.addresses.insert(String(decoding: name, as: UTF8.self))
             loss.addresses.insert(String(decoding: record.address, as: UTF8.self))
             // Readers take the recipient's number from the details before they know the kind.
@@ -188,7 +198,7 @@ struct ErasureFilter {
             }
         }
         for name in details.replyTo
-        where self.covers(name, details.account.name, at: index, inReplyToOf: old.id) {
+        where self.covers(name, details.account, at: index, inReplyToOf: old.id) {
             loss.add(Loss(addresses: [name], includesDetails: true))
         }
         return (new, loss)
@@ -202,14 +212,20 @@ struct ErasureFilter {
     }
 
     /// - Parameter id: the message, if the address stands in its Reply-To.
+    /// - Parameter isHidden: the operator has added the address, so no customer can erase it.
     private func covers(
-        _ address: String, _ account: String, at index: UInt64, inReplyToOf id: QueueID? = nil
+        _ address: String, _ account: AccountID, at index: UInt64, inReplyToOf id: QueueID? = nil,
+        isHidden: Bool = false
     ) -> Bool {
         guard !address.isEmpty else { return false }
         return self.addressKeys.contains { key in
             self.byHash[key.hash(of: address), default: []].contains { row in
-                guard index <= row.index, row.account.isEmpty || row.account == account.lowercased()
-                else { return false }
+                guard index <= row.index else { return false }
+                if let scope = row.scope(in: self.accounts) {
+                    guard !isHidden, scope.includes(account) else { return false }
+                } else if !row.account.isEmpty, row.account != account.name.lowercased() {
+                    return false
+                }
                 guard let id else { return !row.isOnlyMessages }
                 return row.includesReplyTo || row.messages.contains(id)
             }

@@ -3,6 +3,7 @@
 // Durable   the file CLUSTER.erased names the log index up to which all erasures are done. It
 //           rises after the files are synced, and falls before an older event is stored.
 // Limits    each call reads or rewrites one segment, since new events wait meanwhile.
+// Rule      a customer's erasure blocks no reader, and gets a quarter of the thread's time.
 // See       ErasureFilter; Docs/Internals/Storage.md#erasing-an-address.
 
 package import MailQueue
@@ -28,15 +29,23 @@ struct ErasureProgress {
     var done: UInt64 = 0
     var pass: Pass?
     var copyAddresses: [String] = []
+    var accounts: HistoryErasure.AccountLookup = { _ in nil }
+    /// The index of the newest erasure that an operator has asked for.
+    var lastByOperator: UInt64 = 0
+    /// Until this monotonic time, the erasures of customers wait.
+    var restEnd = Duration.zero
 
     mutating func findAnnounced() {
+        self.lastByOperator = self.all.last { !$0.isByCustomer }?.index ?? 0
         guard let key = self.all.last?.addressKey else {
             self.announced = 0
             return
         }
-        let hashes = self.requests.map { (key.hash(of: $0.person.address), $0.index) }
+        let hashes = self.requests.filter { !$0.person.isConfined }
+            .map { (key.hash(of: $0.person.address), $0.index) }
         let requested = Dictionary(hashes, uniquingKeysWith: min)
-        self.announced = self.all.last { $0.index < requested[$0.hash] ?? .max }?.index ?? 0
+        let last = self.all.last { !$0.isByCustomer && $0.index < requested[$0.hash] ?? .max }
+        self.announced = last?.index ?? 0
     }
 }
 
@@ -44,7 +53,10 @@ extension EventStore {
     package var isErasing: Bool { self.erasure.all.last?.index ?? 0 > self.erasure.done }
 
     /// - Parameter erasures: all that the cluster knows, ascending.
-    package func use(erasures: [HistoryErasure]) {
+    package func use(
+        erasures: [HistoryErasure], accounts: @escaping HistoryErasure.AccountLookup = { _ in nil }
+    ) {
+        self.erasure.accounts = accounts
         self.erasure.all = erasures
         self.erasure.findAnnounced()
     }
@@ -70,6 +82,22 @@ extension EventStore {
 
     /// - Parameter copyAddresses: the targets of all `[[copy]]` tables.
     package func use(copyAddresses: [String]) { self.erasure.copyAddresses = copyAddresses }
+
+    /// After a step for customers, the erasures rest for this multiple of the step's time.
+    private static let restFactor = 3
+
+    /// Takes a step if one is due. Returns the time until the next step, or nil if there is none.
+    func eraseIfDue() -> Duration? {
+        guard self.isErasing, self.erasure.lastByOperator <= self.erasure.done else {
+            return self.continueErasing() ? Duration.zero : nil
+        }
+        let began = monotonicNow()
+        guard began >= self.erasure.restEnd else { return self.erasure.restEnd - began }
+        guard self.continueErasing() else { return nil }
+        let ended = monotonicNow()
+        self.erasure.restEnd = ended + (ended - began) * Self.restFactor
+        return self.erasure.restEnd - ended
+    }
 
     /// Takes one step. Returns false if there is none to take now.
     package func continueErasing() -> Bool {
@@ -106,8 +134,11 @@ extension EventStore {
     private func newPass(upTo last: UInt64) -> ErasureProgress.Pass {
         let open = self.erasure.all.filter { $0.index > self.erasure.done }
         return ErasureProgress.Pass(
-            filter: ErasureFilter(open, copyAddresses: self.erasure.copyAddresses), last: last,
-            segments: self.segments, transcriptFilter: TranscriptErasure(open),
+            filter: ErasureFilter(
+                open, copyAddresses: self.erasure.copyAddresses, accounts: self.erasure.accounts),
+            last: last,
+            segments: self.segments,
+            transcriptFilter: TranscriptErasure(open, accounts: self.erasure.accounts),
             transcriptFiles: self.transcripts.files.map(\.name))
     }
 

@@ -59,7 +59,8 @@ extension EventStore {
             var found: [Event] = []
             try self.visitEvents(near: People([person]), in: part) { events in
                 found += events.reversed().filter { event in
-                    (event.parties + event.message.replyTo).contains(where: person.has)
+                    (event.parties(isConfined: person.isConfined) + event.message.replyTo).contains(
+                        where: person.has)
                 }
                 return found.count < limit
             }
@@ -75,7 +76,7 @@ extension EventStore {
             var found = known
             try self.visitEvents(near: people, in: part) { events in
                 for event in events {
-                    for person in people.indexes(of: event.parties) {
+                    for person in people.indexes(of: event.parties(isConfined: people.isConfined)) {
                         found[person].add(own: event)
                     }
                     for person in people.indexes(of: event.message.replyTo) {
@@ -143,7 +144,8 @@ extension EventStore {
                     isWanted = body(
                         events.filter {
                             $0.index > part.range.after && $0.index <= part.range.last
-                                && people.covers(account: $0.message.account.name)
+                                && people.covers(mailOf: $0.message.account)
+                                && !(people.isConfined && $0.recipientRole == .copy)
                         })
                     return isWanted
                 }
@@ -153,7 +155,15 @@ extension EventStore {
 }
 
 extension Event {
-    fileprivate var parties: [String] { [self.address, self.original] + self.senders }
+    fileprivate var recipientRole: RecipientRoles.Role {
+        self.message.roles[self.details.recipient]
+    }
+
+    /// A customer does not see the target of an alias.
+    fileprivate func parties(isConfined: Bool) -> [String] {
+        let isHidden = isConfined && self.recipientRole != .given
+        return (isHidden ? [self.original] : [self.address, self.original]) + self.senders
+    }
 }
 
 extension RecordReader {

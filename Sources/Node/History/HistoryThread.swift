@@ -159,9 +159,9 @@ package final class HistoryThread: Sendable {
 
     /// Returns false after the last round.
     private func work(_ store: EventStore, _ spare: inout ByteWriter) -> Bool {
-        let isErasing = store.continueErasing()
-        _ = self.inbox.wait(timeout: Self.upkeepInterval) { inbox in
-            isErasing || inbox.isClosed || !inbox.jobs.isEmpty
+        let rest = min(store.eraseIfDue() ?? Self.upkeepInterval, Self.upkeepInterval)
+        _ = self.inbox.wait(timeout: rest) { inbox in
+            rest == .zero || inbox.isClosed || !inbox.jobs.isEmpty
                 || inbox.entries.count >= Self.batchBytes
                 ? true : nil
         }

@@ -56,6 +56,7 @@ package struct AccountRequest: Document {
     package var keepContent: String?
     package var keepContentBytes: Int?
     package var usesDefaultHistory: Bool?
+    package var handlesPersonalData: Bool?
     package var senders: [String]?
     package var platform: String?
 
@@ -112,6 +113,9 @@ package struct AccountRequest: Document {
             "senders", &self.senders,
             "The addresses at its platform's domains from which the account may send, such as "
                 + "`shop@example.com` or `*@shop.example.com`. The list replaces the previous one.")
+        visitor.visitIfPresent(
+            "personal_data", &self.handlesPersonalData,
+            "Whether its `manage` keys may show and erase addresses in its own data.")
         visitor.visitIfPresent(
             "platform", &self.platform, "The platform that it belongs to. Empty: none.")
     }
@@ -184,6 +188,7 @@ package struct AccountDocument: Document {
     package var platform: String?
     package var senders: [String] = []
     package var hasFixedLimits = false
+    package var handlesPersonalData = false
     package var pause: Pause?
     package var results = Results()
 
@@ -217,6 +222,9 @@ package struct AccountDocument: Document {
         visitor.visit(
             "fixed_limits", &self.hasFixedLimits,
             "An operator has set its limits, so its platform cannot change them.")
+        visitor.visit(
+            "personal_data", &self.handlesPersonalData,
+            "Whether its `manage` keys may show and erase addresses in its own data.")
         visitor.visit("pause", &self.pause)
         visitor.visit("results", &self.results, "What the automatic pause goes by.")
     }

@@ -30,6 +30,7 @@ package struct PlatformRequest: Document {
     package var priority: String?
     package var messagesMax: Int?
     package var bytesMax: Int?
+    package var handlesPersonalData: Bool?
 
     package init() {}
 
@@ -43,6 +44,9 @@ package struct PlatformRequest: Document {
             "max_queued_messages", &self.messagesMax, in: AccountRequest.quotas,
             "The most for each account.")
         visitor.visitIfPresent("max_queued_bytes", &self.bytesMax, in: AccountRequest.quotas)
+        visitor.visitIfPresent(
+            "personal_data", &self.handlesPersonalData,
+            "Whether its keys may show and erase addresses in its own data.")
     }
 }
 
@@ -56,6 +60,7 @@ package struct PlatformDocument: Document {
     package var priority = ""
     package var messagesMax: UInt64?
     package var bytesMax: UInt64?
+    package var handlesPersonalData = false
 
     package init() {}
 
@@ -71,6 +76,9 @@ package struct PlatformDocument: Document {
             "max_queued_messages", &self.messagesMax,
             "The most for each account. Null: an account's default.")
         visitor.visit("max_queued_bytes", &self.bytesMax)
+        visitor.visit(
+            "personal_data", &self.handlesPersonalData,
+            "Whether its keys may show and erase addresses in its own data.")
     }
 }
 

@@ -1,19 +1,32 @@
 // AddressEndpoints.swift - the endpoints that show and erase what is kept about addresses.
 
 extension API {
+    private static let personalDataGrant = """
+        A platform, or an account's `manage` key, needs the operator's grant `personal_data`. See \
+        [Personal data](../Guides/PersonalData.md#let-customers-show-and-erase).
+        """
+
     package static let showAddress = HTTPEndpoint(
         .get, "/v1/address", name: "showAddress", topic: "Personal data", permission: .readContent,
+        isForAccounts: true, spansAccounts: true,
         summary: "Lists all that is kept about an address.", query: AddressRequest.self,
         answer: AddressDocument.self, errors: [.noSuchAccount, .disk] + .ofReading,
-        details: "See [Personal data](../Guides/PersonalData.md).")
+        details: Self.personalDataGrant)
 
     package static let eraseAddress = HTTPEndpoint(
         .post, "/v1/address/erase", name: "eraseAddress", topic: "Personal data",
-        permission: .erase, summary: "Erases addresses on all nodes.",
+        permission: .erase, isForAccounts: true, spansAccounts: true,
+        summary: "Erases addresses on all nodes.",
         request: EraseAddressRequest.self, answer: ErasureDocument.self,
-        errors: [.noSuchAccount, .disk] + .ofChanging,
+        errors: [.noSuchAccount, .tooManyErasures, .disk] + .ofChanging,
         details: "Once begun, an erasure is finished even if this node dies. It may be repeated. "
-            + "If the answer has `complete: false`, its other members say what is left.")
+            + "If the answer has `complete: false`, its other members say what is left. "
+            + Self.personalDataGrant)
+}
+
+extension ErrorCode {
+    package static let tooManyErasures = Self(
+        "too_many_erasures", 429, "The platform or account has reached a limit on its erasures.")
 }
 
 package struct EraseAddressRequest: Document {

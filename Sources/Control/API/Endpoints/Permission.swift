@@ -52,7 +52,7 @@ package enum Permission: String, CaseIterable, Sendable {
         case .manageKeys: "Making, listing and revoking keys."
         case .administer: "Changing members, settings and users; secrets, backup and recovery."
         case .resend: "Resending a message. Once it has left the queue, only with `read_kept`."
-        case .erase: "Exporting a list with erased addresses. Only for `admin`: erasing an address."
+        case .erase: "Exporting erased addresses. Erasing an address, if granted or for `admin`."
         case .liftBounces: "Lifting a suppression that came from bounces."
         }
     }

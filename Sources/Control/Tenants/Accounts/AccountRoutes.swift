@@ -17,6 +17,7 @@ extension RouteList<AccountService> {
         }
         routes.add(API.createAccount) { service, call, input in
             try await call.checkSenders(in: input.body.limits)
+            try await call.checkPersonalData(in: input.body.limits)
             return try await call.change(
                 "account created", input.body.limits.facts(of: input.body.name)
             ) {
@@ -29,6 +30,7 @@ extension RouteList<AccountService> {
         }
         routes.add(API.updateAccount) { service, call, input in
             let name = input.parameters.name
+            try await call.checkPersonalData(in: input.body)
             // A platform can make keys for the accounts that it is given.
             if input.body.platform != nil, await !call.has(.administer) {
                 throw APIError(.forbidden, "platform: to assign an account needs the role admin")
@@ -101,6 +103,12 @@ extension Call {
     fileprivate func checkSenders(in request: AccountRequest) async throws(APIError) {
         guard request.senders != nil, !self.isConfined, await !self.has(.administer) else { return }
         throw APIError(.forbidden, "only the platform and the role admin can set senders")
+    }
+
+    /// Only somebody who may erase any address may pass that right on.
+    fileprivate func checkPersonalData(in request: AccountRequest) async throws(APIError) {
+        guard request.handlesPersonalData != nil, await !self.has(.administer) else { return }
+        throw APIError(.forbidden, "only the role admin can set personal_data")
     }
 
     /// Neither an account nor a platform learns the names of operators.

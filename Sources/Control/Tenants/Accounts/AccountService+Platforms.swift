@@ -189,6 +189,7 @@ extension AccountService {
             document.priority = row.priority.label
             document.messagesMax = row.messagesMax
             document.bytesMax = row.bytesMax
+            document.handlesPersonalData = row.handlesPersonalData
             return document
         }
     }
@@ -198,6 +199,10 @@ extension AccountService {
         for _ in 0..<Self.attemptsMax {
             let found = try await self.current(platform: name)
             let platform = try self.changed(found.row, by: request)
+            let level = await self.node.peek { queue, _ in queue.level }
+            if platform.handlesPersonalData, level < FeatureLevel.customerErasure {
+                throw NodeError.notFinalized
+            }
             var batch = TableBatch()
             batch.put(platform, if: .version(found.version))
             let result = try await self.node.tables.change(batch, audit: audit)
@@ -236,6 +241,7 @@ extension AccountService {
         try self.apply(limits, to: &largest)
         if request.rate != nil { platform.rate = largest.rate }
         if request.priority != nil { platform.priority = largest.priority }
+        if let grant = request.handlesPersonalData { platform.handlesPersonalData = grant }
         if let most = request.accountsMax { platform.accountsMax = most }
         if let most = request.messagesMax { platform.messagesMax = UInt64(most) }
         if let most = request.bytesMax { platform.bytesMax = UInt64(most) }

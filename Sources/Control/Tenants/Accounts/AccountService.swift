@@ -280,6 +280,7 @@ package final class AccountService: Sendable {
         if let choice = request.suppressesBadMailboxes { account.suppressesBadMailboxes = choice }
         if let choice = request.replacesSender { account.replacesSender = choice }
         if let choice = request.forwardsBounces { account.forwardsBounces = choice }
+        if let grant = request.handlesPersonalData { account.handlesPersonalData = grant }
         try account.options.apply(request)
     }
 }
@@ -313,6 +314,7 @@ extension AccountDocument {
         (self.replacesSender, self.forwardsBounces) = (row.replacesSender, row.forwardsBounces)
         self.hasFixedLimits = row.hasFixedLimits
         self.senders = row.senders.entries
+        self.handlesPersonalData = row.handlesPersonalData
         row.options.describe(in: &self)
         self.platform = row.platform.isEmpty ? nil : row.platform
         self.pause = row.pause.map {

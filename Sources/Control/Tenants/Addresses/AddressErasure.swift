@@ -4,10 +4,12 @@
 //           last, when the nodes have cleaned their histories. From then on the erasure counts as
 //           announced, and a node that has not finished it gives out no old events.
 // Rule      every step may be repeated, by any node. The leader does so after a kill.
+// Never     changes the audit log, the annotations or the providers' replies for a customer.
 // See       ErasureRuns, ErasedSuppressions; Docs/Internals/Storage.md#erasing-an-address.
 
 import API
 import Cluster
+import Directories
 import HTTPServer
 import History
 import MailQueue
@@ -96,7 +98,7 @@ extension AddressService {
     private static let reportRounds = 3
 
     func erase(_ requests: [ErasureRequest], _ run: ErasureRun) async throws {
-        let people = People(requests.map(\.person))
+        let people = People(requests.map { self.scoped($0.person) })
         let key = try await self.node.addressKey(of: AddressKeys.cluster)
         let level = try await self.node.read { queue, _ in queue.level }
         let queued = try await self.queued(for: people, before: requests[0].index)
@@ -237,7 +239,9 @@ extension AddressService {
                 }
                 guard !ids.isEmpty else { continue }
                 try await self.commit(
-                    ErasureStep(person.address, messages: ids, isByReplyTo: isByReplyTo))
+                    ErasureStep(
+                        person.address, messages: ids, isByReplyTo: isByReplyTo,
+                        isConfined: person.isConfined))
                 for one in some {
                     let waits = try await self.node.read { queue, _ in
                         queue.needsFurtherStep(erasing: person, in: one.id)
@@ -266,6 +270,7 @@ extension AddressService {
         let reports = try await self.keptReports(about: people)
         known.formUnion(reports.flatMap(\.people))
         try await self.reports.drop(reports.map(\.report))
+        guard !people.isConfined else { return known }
         // A hash loses nothing, so the rows of all accounts get it.
         let audit = try await self.rows(AuditRow.self) { row in
             row.facts.contains { !people.mentioned(in: Array($0.value.utf8)).isEmpty }
@@ -293,7 +298,7 @@ extension AddressService {
         guard !stored.isEmpty else { return try await self.waitForHistories() }
         try await self.commitHistoryRows(plan, key: key)
         let notes = try await self.rows(Annotation.self) {
-            !plan.people.mentioned(in: Array($0.sentence.utf8)).isEmpty
+            !plan.people.isConfined && !plan.people.mentioned(in: Array($0.sentence.utf8)).isEmpty
         }
         try await self.change(notes) { $1.delete(Annotation.self, $0.row.key) }
         let unconfirmed = try await self.waitForHistories()
@@ -325,7 +330,7 @@ extension AddressService {
         try await self.commit(listed: overflow, key: key)
         let replies = try await self.node.read { queue, _ in queue.sharedReplies }
         let text = Array(Set(replies).joined(separator: "\n").utf8)
-        let named = people.filter { $0.masked(text) != text }.map(\.address)
+        let named = people.filter { !$0.isConfined && $0.masked(text) != text }.map(\.address)
         try await self.commit(ErasureStep(histories: rows, inSharedReplies: named))
     }
 
@@ -371,8 +376,11 @@ extension ContentService {
         }
         let envelope = try await self.find(id, for: call).envelope
         let requests = await self.node.peek { $0.tables.rows(ErasureRequest.self, at: $1) }.all()
-        let account = envelope.facts[text: .account] ?? ""
-        let people = People(requests.map(\.person).filter { $0.covers(account: account) })
+        let asked = requests.map { $0.person.scoped(in: self.messages.accounts) }
+        // The requests have different reaches, and `People` takes that of its first person.
+        let people = People(
+            asked.filter { $0.covers(mailOf: envelope.facts.account) }
+                .sorted { !$0.isConfined && $1.isConfined })
         // The envelope of a resend does not say whom its original has named.
         let isConcerned =
             !people.parties(to: envelope).isEmpty || !people.inReplyTo(of: envelope).isEmpty

@@ -81,7 +81,7 @@ extension AddressService {
         let account = try reader.string()
         var people: [Person] = []
         while reader.remaining > 0 { people.append(Person(try reader.string(), account: account)) }
-        let found = try await self.searchHistory(for: People(people))
+        let found = try await self.searchHistory(for: People(people.map(self.scoped)))
         var writer = ByteWriter()
         writer.varint(UInt64(clamping: found.oldEventsUntil?.milliseconds ?? 0))
         for one in found.people {

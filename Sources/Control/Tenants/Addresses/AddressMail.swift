@@ -152,7 +152,9 @@ extension AddressService {
                 try await self.node.openBody(of: id)
             }
             for person in named ?? [] {
-                let mail = await self.node.peek { queue, _ in queue.mail(id, of: person) }
+                let mail = await self.node.peek { queue, _ in
+                    queue.mail(id, of: person, isConfined: people.isConfined)
+                }
                 survey.findings[person].add(unrecorded: id, queued: mail)
             }
             // A message that has left meanwhile is among the kept ones, or is gone.
@@ -185,7 +187,7 @@ extension AddressService {
         if let original = envelope.facts[text: .resendOf] {
             survey.keptResends[original, default: []].append(row.id)
         }
-        guard people.covers(account: envelope.facts[text: .account] ?? "") else { return }
+        guard people.covers(mailOf: envelope.facts.account) else { return }
         let parties = people.parties(to: envelope)
         for person in parties where survey.findings[person].kept.count < extent.keptMax {
             survey.findings[person].kept.append(row.id)

@@ -16,11 +16,13 @@ extension RouteList<AddressService> {
     package static var addresses: Self {
         var routes = Self()
         routes.add(API.showAddress) { service, call, input in
-            try await service.show(
-                service.people([input.query.address], of: input.query.account), call)
+            try await service.inTurn(of: call) {
+                try await service.show(
+                    service.people([input.query.address], of: input.query.account, call), call)
+            }
         }
         routes.add(API.eraseAddress) { service, call, input in
-            try await service.erase(input.body, call)
+            try await service.inTurn(of: call) { try await service.erase(input.body, call) }
         }
         return routes
     }
@@ -35,12 +37,16 @@ extension AddressService {
     /// The hashes of so many addresses fit into one fact of an audit entry.
     private static let tokensPerFact = 100
 
-    fileprivate func people(_ addresses: [String], of name: String?) async throws -> People {
-        let account = name?.lowercased()
+    fileprivate func people(_ addresses: [String], of name: String?, _ call: Call) async throws
+        -> People
+    {
+        if self.node.isClustered { _ = await self.node.tryReadBarrier() }
+        let account = try await self.reach(of: call, naming: name)
         var people: [Person] = []
         for given in addresses {
             let pasted = Path.pastedAddress(given)
             let address = pasted ?? given
+            if pasted == nil, call.isConfined { throw NodeError.badAddress(given) }
             // Mail to joe@localhost may be stored without a domain.
             if pasted == nil, try await !self.hasEvents(Person(address, account: nil)) {
                 throw NodeError.badAddress(given)
@@ -48,11 +54,8 @@ extension AddressService {
             guard !address.hasSuffix("erased.invalid") else {
                 throw APIError.invalid("this name stands for an address that is erased already")
             }
-            people.append(Person(address, account: account))
+            people.append(self.scoped(Person(address, account: account)))
         }
-        guard account != "" else { throw APIError.invalid("account takes a name") }
-        if let account { try await self.accounts.require(account) }
-        if self.node.isClustered { _ = await self.node.tryReadBarrier() }
         return People(people)
     }
 
@@ -62,8 +65,9 @@ extension AddressService {
         let person = people.all[0]
         var answer = AddressDocument()
         answer.address = person.address
+        let customer = ErasingCustomer(text: person.account ?? "")
         answer.isErasing = await self.unfinishedRequests().contains {
-            person.has($0.person.address)
+            person.has($0.person.address) && customer?.hasAsked(for: $0.person.account) != false
         }
         let queued = try await self.queued(for: people, limit: limit)
         let survey = try await self.survey(
@@ -79,17 +83,23 @@ extension AddressService {
         answer.replyTo = found.replyToIDs.count
         answer.unchecked = survey.unchecked(
             at: try await self.node.read { queue, _ in queue.level })
+        answer.unchecked.nodes = people.shown(nodes: answer.unchecked.nodes)
         answer.similar = try await self.addresses(similarTo: person)
         answer.events = await self.history.documents(
-            of: try await self.events(of: person, limit: limit), for: nil, call)
+            of: try await self.events(of: person, limit: limit), for: person.scope, call)
         if self.node.history != nil {
-            let extent = try await self.history.historyExtent(since: nil, of: people.account)
+            let extent = try await self.history.historyExtent(
+                since: nil, of: call.account ?? people.account)
             answer.gaps = extent.gaps.map { GapDocument($0, of: extent.cluster) }
         }
         answer.suppressions = try await self.stops(for: person)
         answer.rules = try await self.rules(for: people)
         answer.tables = try await self.lookupTables(naming: people)
-        answer.reports = try await self.keptReports(about: people).map { ReportDocument($0.report) }
+        answer.reports = try await self.keptReports(about: people).map { found in
+            var report = ReportDocument(found.report)
+            if people.isConfined { report.client = nil }
+            return report
+        }
         answer.audit = try await self.auditRows(about: person, limit: limit).map { found in
             var change = AddressDocument.Change()
             change.time = found.row.time.rfc3339
@@ -130,13 +140,14 @@ extension AddressService {
             throw APIError.invalid(
                 "a request takes an address, or 1 to \(ErasureStep.addressesMax) addresses")
         }
-        let people = try await self.people(addresses, of: body.account)
+        let people = try await self.people(addresses, of: body.account, call)
         let confirms = body.confirmsReplyTo == true
         try await self.node.awaitQuorum()
         let level = try await self.node.read { queue, _ in queue.level }
         guard level >= (confirms ? FeatureLevel.thoroughErasure : FeatureLevel.erasure) else {
             throw NodeError.notFinalized
         }
+        try await self.checkLimits(erasing: people)
         let rules = try await self.rules(for: people)
         let similar = await self.hints(for: people)
         var batch = TableBatch()
@@ -150,7 +161,8 @@ extension AddressService {
         answer.tables = try await self.lookupTables(naming: people)
         answer.similar = similar
         let behind = await self.node.waitUntilPeersApply()
-        answer.nodesBehind = Set(answer.nodesBehind + behind).sorted()
+        answer.nodesBehind = people.shown(nodes: Set(answer.nodesBehind + behind).sorted())
+        answer.unchecked.nodes = people.shown(nodes: answer.unchecked.nodes)
         answer.isUnknown = !answer.addresses.isEmpty && answer.addresses.allSatisfy(\.isUnknown)
         return answer
     }
@@ -174,7 +186,7 @@ extension AddressService {
             let tokens = some.map { key.token(of: $0.address) }.joined(separator: " ")
             facts[index == 0 ? "address" : "address_\(index + 1)"] = .string(tokens)
         }
-        facts["account"] = people.account.map { .string($0) }
+        facts["account"] = (people.all[0].scope?.owner ?? people.account).map { .string($0) }
         if confirmsReplyTo { facts["confirm_reply_to"] = "true" }
         return facts
     }

@@ -20,6 +20,8 @@ package final class AddressService: Sendable {
     let reports: ReportService
     /// The requests that this node works on, by their log indexes.
     let running = Mutex<[UInt64: ErasureRun]>([:])
+    /// Each platform or account has one request at a time.
+    let turns = KeyedLock()
 
     package init(
         _ node: NodeAccess, accounts: ManagedAccounts, history: HistoryService,
@@ -74,9 +76,14 @@ package final class AddressService: Sendable {
         let user = person.address[..<at].prefix { $0 != "+" }.lowercased()
         let domain = person.address[at...].lowercased()
         var found: Set<String> = []
-        let search = MailSearch(SearchText(user + "+*"), EventFilter(), limit: 500)
-        for event in try await self.history.run(search, for: nil).rows
-        where person.covers(account: event.message.account.name) {
+        var filter = EventFilter()
+        if let scope = person.scope { filter.confine(to: scope) }
+        let search = MailSearch(SearchText(user + "+*"), filter, limit: 500)
+        for row in try await self.history.run(search, for: person.scope?.owner).rows
+        where person.covers(mailOf: row.message.account) {
+            guard let event = person.isConfined ? row.shown(to: row.message.account) : row else {
+                continue
+            }
             let names = [event.address, event.original, event.sender].map { $0.lowercased() }
             found.formUnion(names.filter { $0.hasPrefix(user + "+") && $0.hasSuffix(domain) })
         }
@@ -85,7 +92,7 @@ package final class AddressService: Sendable {
             user + domain, local?.recipient(person.address), local?.sender(person.address),
         ]
         for case let form? in forms where !person.has(form) {
-            if try await self.hasEvents(Person(form, account: person.account)) {
+            if try await self.hasEvents(self.scoped(Person(form, account: person.account))) {
                 found.insert(form)
             }
         }
@@ -131,11 +138,12 @@ package final class AddressService: Sendable {
     }
 
     func rules(for people: People) async throws -> [String] {
-        try await self.node.read { $0.standingRules(at: $1) }.filter { row in
+        guard !people.isConfined else { return [] }
+        return try await self.node.read { $0.standingRules(at: $1) }.filter { row in
             let filter = row.rule.filter
             let tagged = filter.tag?.split(separator: "=", maxSplits: 1).last.map { String($0) }
             let texts = [filter.from, filter.to, filter.user, tagged].map { $0 ?? "" }
-            return filter.account.map(people.covers) != false
+            return filter.account.map(people.covers(account:)) != false
                 && !people.indexes(of: texts).isEmpty
         }.map { "\($0.id)" }
     }
@@ -163,15 +171,17 @@ package final class AddressService: Sendable {
         for report in try await self.reports.reportsForReview()
         where people.covers(account: report.pool) {
             let content = try await self.node.tables.row(ReportForReviewContent.self, report.key)
+            // A customer cannot read a report's text, which may name the operator's addresses.
+            let text: [UInt8] = people.isConfined ? [] : content?.row.bytes ?? []
             let named =
-                people.indexes(of: [report.recipient, report.sender])
-                + people.mentioned(in: content?.row.bytes ?? [])
+                people.indexes(of: [report.recipient, report.sender]) + people.mentioned(in: text)
             if !named.isEmpty { found.append((report, named)) }
         }
         return found
     }
 
     func auditRows(about person: Person, limit: Int = .max) async throws -> [Versioned<AuditRow>] {
+        guard !person.isConfined else { return [] }
         let key = await self.node.addressKeys(of: AddressKeys.cluster).first
         let token = key?.token(of: person.address)
         let people = People([person])

@@ -33,6 +33,10 @@ final class ErasureRun: Sendable {
     private let handled = Atomic(0)
     private let state = Mutex((phase: Phase.searching, answer: ErasureDocument()))
 
+    private let isConfined: Bool
+
+    init(isConfined: Bool) { self.isConfined = isConfined }
+
     /// The answer has all that is known so far.
     var progress: (phase: Phase, answer: ErasureDocument) { self.state.withLock { $0 } }
 
@@ -41,7 +45,8 @@ final class ErasureRun: Sendable {
 
     static func count(_ records: Int) {
         guard let run = Self.current.get() else { return }
-        run.handled.add(records, ordering: .relaxed)
+        // A customer's progress counts steps, since most of the records belong to others.
+        run.handled.add(run.isConfined ? 1 : records, ordering: .relaxed)
     }
 
     func publish(_ answer: ErasureDocument) { self.state.withLock { $0 = (.erasing, answer) } }
@@ -107,7 +112,7 @@ extension AddressService {
     @discardableResult
     func begin(_ requests: [ErasureRequest]) -> ErasureRun {
         let index = requests[0].index
-        let new = ErasureRun()
+        let new = ErasureRun(isConfined: requests[0].person.isConfined)
         let run = self.running.withLock { running in
             if running[index] == nil { running[index] = new }
             return running[index] ?? new

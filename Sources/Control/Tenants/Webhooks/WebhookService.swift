@@ -54,18 +54,30 @@ package final class WebhookService: Sendable {
             let id = String(decoding: request.bytes, as: UTF8.self)
             var answer = WebhookAttemptsDocument()
             let attempts = self.attempts.withLock { $0.young[id] ?? $0.old[id] ?? [] }
-            answer.attempts = await self.withoutErasedAddresses(attempts)
+            answer.attempts = await self.withoutErasedAddresses(attempts, ofHook: id)
                 .map(WebhookAttemptDocument.init)
             return answer.json.bytes
         }
     }
 
     /// An endpoint's answer may repeat an address from the request.
-    private func withoutErasedAddresses(_ attempts: [WebhookAttempt]) async -> [WebhookAttempt] {
+    private func withoutErasedAddresses(_ attempts: [WebhookAttempt], ofHook id: String) async
+        -> [WebhookAttempt]
+    {
         guard attempts.contains(where: { $0.answer.contains("@") }) else { return attempts }
         let rows = await self.node.peek { $0.tables.rows(HistoryErasure.self, at: $1) }.all()
         guard let key = rows.last?.addressKey else { return attempts }
-        let hashes = Set(rows.map(\.hash))
+        let hooks = await self.node.peek { $0.tables.rows(AccountWebhook.self, at: $1) }.all()
+        let owner = hooks.first { $0.id == id }?.account ?? ""
+        let own = self.accounts.scope(ofOwner: owner)
+        // A masked answer must not tell a customer whom another customer has erased.
+        let related = rows.filter { row in
+            guard let holder = ErasingCustomer(text: row.account)?.holder else { return true }
+            if case .account(let account) = holder { return own?.includes(account) == true }
+            return holder == own?.holder
+                || holder == .platform(self.accounts.platform(ofAccount: owner))
+        }
+        let hashes = Set(related.map(\.hash))
         return attempts.map { attempt in
             var masked = attempt
             masked.answer = AddressScanner.replacing(in: attempt.answer) {

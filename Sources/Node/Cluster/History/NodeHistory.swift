@@ -85,8 +85,11 @@ final class NodeHistory: @unchecked Sendable {
                 self.useTranscriptRules()
             }
             self.context.node?.tables.watch(HistoryErasure.table) { [unowned self] view in
-                self.thread?.runForErasures {
-                    $0.use(erasures: ResidentRows<HistoryErasure>(view).all())
+                let accounts = self.context.machine.queue.tables.rows(
+                    ManagedAccount.self, at: .zero)
+                self.thread?.runForErasures { store in
+                    let rows = ResidentRows<HistoryErasure>(view).all()
+                    store.use(erasures: rows, accounts: { accounts[RowKey($0)] })
                 }
             }
             self.context.node?.tables.watch(ManagedAccount.table) { [unowned self] view in

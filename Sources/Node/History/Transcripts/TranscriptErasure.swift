@@ -25,9 +25,18 @@ struct TranscriptErasure {
     private let keys: Set<AddressKey>
     private let byHash: [UInt64: [HistoryErasure]]
     private let messages: Set<QueueID>
+    private let isByOperator: Bool
+    private let scopes: Set<AccountScope>
     private let lastIndex: UInt64
+    private let accounts: HistoryErasure.AccountLookup
 
-    init(_ erasures: [HistoryErasure]) {
+    init(
+        _ erasures: [HistoryErasure],
+        accounts: @escaping HistoryErasure.AccountLookup = { _ in nil }
+    ) {
+        self.accounts = accounts
+        self.isByOperator = erasures.contains { !$0.isByCustomer }
+        self.scopes = Set(erasures.compactMap { $0.scope(in: accounts) })
         self.keys = Set(erasures.map(\.addressKey))
         self.byHash = Dictionary(grouping: erasures, by: \.hash)
         self.messages = Set(erasures.flatMap(\.messages))
@@ -45,6 +54,11 @@ struct TranscriptErasure {
     func deletes(_ transcript: Transcript) -> Bool {
         guard transcript.logIndex < self.lastIndex else { return false }
         if let id = transcript.id, self.messages.contains(id) { return true }
+        let account = transcript.account.lowercased()
+        func isIncluded(in scope: AccountScope) -> Bool {
+            scope.includedRow(named: account).map { $0.createdIndex <= transcript.logIndex } == true
+        }
+        guard self.isByOperator || self.scopes.contains(where: isIncluded) else { return false }
         var addresses = Set(transcript.recipients + transcript.parties)
         let limit = Self.candidatesMax + Self.candidatesPerAddress * addresses.count
         addresses.insert(transcript.owner.member)
@@ -52,12 +66,13 @@ struct TranscriptErasure {
             Self.findAddresses(in: Array(line.text.utf8), &addresses)
             if addresses.count > limit { return true }
         }
-        let account = transcript.account.lowercased()
         let rows = self.keys.flatMap { key in
             addresses.flatMap { self.byHash[key.hash(of: $0), default: []] }
         }
         return rows.contains { row in
-            transcript.logIndex < row.index && (row.account.isEmpty || row.account == account)
+            guard transcript.logIndex < row.index else { return false }
+            if let scope = row.scope(in: self.accounts) { return isIncluded(in: scope) }
+            return row.account.isEmpty || row.account == account
         }
     }
 

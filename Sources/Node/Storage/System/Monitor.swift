@@ -135,7 +135,7 @@ package struct StorageThread: Sendable {
 }
 
 /// CLOCK_MONOTONIC, for the times of syncs.
-func monotonicNow() -> Duration {
+package func monotonicNow() -> Duration {
     if let scheduler = StorageThreads.scheduler { return scheduler.now }
     var time = timespec()
     clock_gettime(CLOCK_MONOTONIC, &time)

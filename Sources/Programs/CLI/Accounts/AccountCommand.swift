@@ -50,6 +50,8 @@ struct AccountLimitOptions: ParsableArguments {
     var replaceSender: Bool?
     @Flag(inversion: .prefixedNo, help: "Forward late bounces to the sender. Enabled by default.")
     var forwardBounces: Bool?
+    @Flag(inversion: .prefixedNo, help: "Let the account show and erase addresses in its own data.")
+    var personalData: Bool?
     @Option(help: "How bounces and delays are reported: mail, or events to send no mail.")
     var reports: String?
     @Option(help: "How SMTP handles a suppressed recipient: refuse or skip.")
@@ -100,6 +102,7 @@ struct AccountLimitOptions: ParsableArguments {
         request.keepsSubjects = self.subjects
         request.keepContent = self.keepContent
         request.keepContentBytes = self.keepContentBytes.flatMap { Quantity.bytes($0) ?? Int($0) }
+        request.handlesPersonalData = self.personalData
         request.platform = self.platform
         request.senders = self.senders?.split { $0 == "," || $0.isWhitespace }.map { String($0) }
         return request
@@ -279,6 +282,7 @@ extension AccountDocument {
         if let most = self.keepContentBytes { lines.append("Content   up to \(Human.bytes(most))") }
         if let platform = self.platform { lines.append("Platform  \(platform)") }
         lines += self.senders.map { "Sender    \($0)" }
+        if self.handlesPersonalData { lines.append("Granted   showing and erasing addresses") }
         lines += self.results.lines
         if let pause = self.pause {
             let reason = pause.reason.isEmpty ? "" : ": \(pause.reason)"

@@ -45,6 +45,9 @@ struct PlatformUpdate: APICommand {
     var maxQueuedMessages: Int?
     @Option(help: "The maximum size of each account's queued mail, such as 1GB.")
     var maxQueuedBytes: String?
+    @Flag(
+        inversion: .prefixedNo, help: "Let the platform show and erase addresses in its accounts.")
+    var personalData: Bool?
 
     func perform(_ api: APISession) throws(CommandFailure) {
         var (path, request) = (AccountPath(), PlatformRequest())
@@ -52,6 +55,7 @@ struct PlatformUpdate: APICommand {
         request.accountsMax = self.maxAccounts
         request.pools = self.pool.isEmpty ? nil : self.pool
         request.rate = self.rate == "none" ? "" : self.rate
+        request.handlesPersonalData = self.personalData
         request.priority = self.priority
         request.messagesMax = self.maxQueuedMessages
         request.bytesMax = self.maxQueuedBytes.flatMap { Quantity.bytes($0) ?? Int($0) }
@@ -66,7 +70,7 @@ struct PlatformUpdate: APICommand {
 }
 
 private func table(of platforms: [PlatformDocument]) -> String {
-    let titles = ["NAME", "ACCOUNTS", "POOLS", "RATE", "PRIORITY", "MESSAGES", "BYTES"]
+    let titles = ["NAME", "ACCOUNTS", "POOLS", "RATE", "PRIORITY", "MESSAGES", "BYTES", "ERASES"]
     var table = TextTable(titles.map { ($0, .left) })
     for platform in platforms {
         let pools = platform.pools.map { $0.isEmpty ? "(default)" : $0 }.joined(separator: ", ")
@@ -75,6 +79,7 @@ private func table(of platforms: [PlatformDocument]) -> String {
         let cells = [
             platform.name, "\(platform.accounts) of \(platform.accountsMax)", pools,
             platform.rate ?? "-", platform.priority, messages, bytes,
+            platform.handlesPersonalData ? "yes" : "no",
         ]
         table.rows.append(cells.map { Human.safe($0) })
     }

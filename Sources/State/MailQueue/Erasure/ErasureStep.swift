@@ -1,7 +1,8 @@
 // ErasureStep.swift - the content of the command `erase`, and its bytes.
 //
 // Format    address, an optional `HistoryErasure`, [queue id]. From level 6 on, there follow:
-//           bool `isByReplyTo`, [a `HistoryErasure` with its additions], [address].
+//           a byte of flags (1 for `isByReplyTo`, 2 for `isConfined`),
+//           [a `HistoryErasure` with its additions], [address].
 
 package import Primitives
 
@@ -16,6 +17,8 @@ package struct ErasureStep: Hashable, Sendable {
     let history: HistoryErasure?
     /// The proposer has found the address in the Reply-To of these messages.
     private(set) var isByReplyTo = false
+    /// See `Person.isConfined`.
+    private(set) var isConfined = false
     /// The last step has the rows for all addresses, so that each history needs only one pass.
     private(set) var histories: [HistoryErasure] = []
     /// The addresses of `histories` that occur in `MailQueue.sharedReplies`.
@@ -23,12 +26,13 @@ package struct ErasureStep: Hashable, Sendable {
 
     package init(
         _ address: String, messages: [QueueID] = [], history: HistoryErasure? = nil,
-        isByReplyTo: Bool = false
+        isByReplyTo: Bool = false, isConfined: Bool = false
     ) {
         self.address = address
         self.messages = messages
         self.history = history
         self.isByReplyTo = isByReplyTo
+        self.isConfined = isConfined
     }
 
     /// The last step of an erasure, from `FeatureLevel.thoroughErasure` on.
@@ -47,7 +51,7 @@ package struct ErasureStep: Hashable, Sendable {
         writer.varint(self.messages.count)
         for id in self.messages { id.encode(into: &writer) }
         guard level >= FeatureLevel.thoroughErasure else { return }
-        writer.bool(self.isByReplyTo)
+        writer.u8((self.isByReplyTo ? 1 : 0) | (self.isConfined ? 2 : 0))
         writer.varint(self.histories.count)
         for row in self.histories {
             row.encodeStart(into: &writer)
@@ -65,7 +69,10 @@ package struct ErasureStep: Hashable, Sendable {
             self.messages.append(try QueueID(from: &reader))
         }
         guard level >= FeatureLevel.thoroughErasure else { return }
-        self.isByReplyTo = try reader.bool()
+        let flags = try reader.u8()
+        guard flags < 4 else { throw .outOfRange("flags of an erasure") }
+        self.isByReplyTo = flags & 1 != 0
+        self.isConfined = flags & 2 != 0
         for _ in 0..<(try reader.count(atMost: Self.addressesMax)) {
             var row = try HistoryErasure(from: &reader)
             try row.readAdditions(from: &reader)

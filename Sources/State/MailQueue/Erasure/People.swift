@@ -23,6 +23,10 @@ package struct People: Sendable {
 
     package var account: String? { self.all.first?.account }
 
+    package var isConfined: Bool { self.all.first?.isConfined == true }
+
+    package func covers(mailOf id: AccountID) -> Bool { self.all.first?.covers(mailOf: id) == true }
+
     package func covers(account name: String) -> Bool {
         self.all.first?.covers(account: name) == true
     }
@@ -38,11 +42,8 @@ package struct People: Sendable {
     /// The people who have sent or who receive the message.
     package func parties(to envelope: Envelope) -> [Int] {
         var names = [envelope.sender] + MessageFact.authors.compactMap { envelope.facts[text: $0] }
-        for recipient in envelope.recipients {
-            names.append(recipient.address)
-            if let original = recipient.original { names.append(original) }
-        }
-        return self.indexes(of: names + envelope.hiddenAliases.values)
+        names += envelope.recipientNames(isConfined: self.isConfined).joined()
+        return self.indexes(of: names)
     }
 
     /// The people whom the message's recorded Reply-To names.
@@ -75,14 +76,18 @@ package struct PersonalMail: Equatable, Sendable {
     package var owesReport: Bool
     /// The message that it sends again.
     package var resendOf: String?
+    /// For a customer, `others` leaves out the operator's copies.
+    fileprivate let isConfined: Bool
 
     /// Whether the message's text will still go to somebody else.
     package var staysForOthers: Bool { self.others > 0 || self.owesReport }
 
     /// - Parameter erased: the recipients that stand for any of the people.
-    fileprivate init(_ row: MessageRow, person: Int = 0, erased: Set<Int> = []) {
+    fileprivate init(_ row: MessageRow, person: Int = 0, erased: Set<Int> = [], isConfined: Bool) {
         let head = row.head
         let facts = head.envelope.facts
+        let roles = isConfined ? RecipientRoles(in: facts) : RecipientRoles()
+        self.isConfined = isConfined
         self.id = row.queueID
         self.account = facts[text: .account] ?? facts[text: .reportsOnAccount]
         self.sender = head.envelope.sender
@@ -91,7 +96,7 @@ package struct PersonalMail: Equatable, Sendable {
         self.isRecipient = !erased.isEmpty
         self.isReport = row.flags.contains(.isReport)
         self.others = (0..<row.recipientCount).count {
-            !erased.contains($0) && row.status($0) == .pending
+            !erased.contains($0) && row.status($0) == .pending && roles[$0] != .copy
         }
         self.owesReport = !row.reports.isEmpty
         self.resendOf = facts[text: .resendOf]
@@ -133,6 +138,12 @@ extension MailQueue {
         self.walk(QueueFilter(), &cursor, steps: 1000) { slot in
             let row = self.messages[slot]
             found.searched += 1
+            // This runs on the node's loop, so a customer's search skips the others' mail early.
+            if people.isConfined, !row.flags.contains(.isReport),
+                !people.covers(mailOf: row.head.envelope.facts.account)
+            {
+                return true
+            }
             if row.order < index { found.add(row, of: people) }
             return true
         }
@@ -142,29 +153,34 @@ extension MailQueue {
     /// The messages that are still queued, as they are now that the people have been taken out.
     package func remaining(of erased: [PersonalMail]) -> [PersonalMail] {
         erased.compactMap { old in
-            var new = self.mail(old.id, of: old.person)
+            var new = self.mail(old.id, of: old.person, isConfined: old.isConfined)
             new?.isRecipient = old.isRecipient
             return new
         }
     }
 
     /// Returns nil if the message has left the queue.
-    package func mail(_ id: QueueID, of person: Int) -> PersonalMail? {
+    package func mail(_ id: QueueID, of person: Int, isConfined: Bool = false) -> PersonalMail? {
         let slot = self.queueIDs.find(id, in: self.messages)
-        return slot == Slot.none ? nil : PersonalMail(self.messages[slot], person: person)
+        guard slot != Slot.none else { return nil }
+        return PersonalMail(self.messages[slot], person: person, isConfined: isConfined)
     }
 }
 
 extension PersonalQueue {
     fileprivate mutating func add(_ row: MessageRow, of people: People) {
         let envelope = row.contents.envelope
-        let isCovered = people.covers(account: envelope.facts[text: .account] ?? "")
+        let isCovered = people.covers(mailOf: envelope.facts.account)
+        let isConfined = people.isConfined
         let parties = isCovered ? people.parties(to: envelope) : []
         let erased = parties.isEmpty ? [] : Self.recipients(of: people, in: envelope)
-        self.own += parties.map { PersonalMail(row, person: $0, erased: erased) }
+        self.own += parties.map {
+            PersonalMail(row, person: $0, erased: erased, isConfined: isConfined)
+        }
         if isCovered {
             for person in people.inReplyTo(of: envelope) where !parties.contains(person) {
-                self.byReplyTo.append(PersonalMail(row, person: person, erased: erased))
+                self.byReplyTo.append(
+                    PersonalMail(row, person: person, erased: erased, isConfined: isConfined))
             }
             if !envelope.facts.has(.replyTo), !row.flags.contains(.isReport) {
                 self.unrecorded.append(row.queueID)
@@ -172,19 +188,14 @@ extension PersonalQueue {
         }
         guard parties.isEmpty else { return }
         if envelope.facts.has(.resendOf) {
-            self.resends.append(PersonalMail(row))
+            self.resends.append(PersonalMail(row, isConfined: isConfined))
         } else if row.flags.contains(.isReport) {
-            self.reports.append(PersonalMail(row))
+            self.reports.append(PersonalMail(row, isConfined: isConfined))
         }
     }
 
     private static func recipients(of people: People, in envelope: Envelope) -> Set<Int> {
-        let hidden = envelope.hiddenAliases
-        return Set(
-            envelope.recipients.indices.filter { index in
-                let recipient = envelope.recipients[index]
-                let names = [recipient.address, recipient.original, hidden[index]]
-                return !people.indexes(of: names.compactMap(\.self)).isEmpty
-            })
+        let names = envelope.recipientNames(isConfined: people.isConfined)
+        return Set(names.indices.filter { !people.indexes(of: names[$0]).isEmpty })
     }
 }

@@ -2,7 +2,7 @@
 //
 // Never     depends on the runtime's Unicode version where `apply` calls it.
 
-import Primitives
+package import Primitives
 package import SMTP
 
 package struct Person: Hashable, Sendable {
@@ -10,13 +10,18 @@ package struct Person: Hashable, Sendable {
     package static let placeholder = "erased@erased.invalid"
 
     package let address: String
-    /// In lower case. Nil: all mail.
+    /// An account's name in lower case, the text of an `ErasingCustomer`, or nil for all mail.
     package let account: String?
+    /// A customer asks, who does not see the recipients that the operator has added.
+    package internal(set) var isConfined: Bool
+    /// The customer's accounts. Until this is set, a customer's search covers nothing.
+    package var scope: AccountScope?
     private let folded: [UInt8]
 
     package init(_ address: String, account: String?) {
         self.address = address
         self.account = account == "" ? nil : account
+        self.isConfined = ErasingCustomer.isText(account ?? "")
         self.folded = Array(Suppression.folded(address).utf8)
     }
 
@@ -28,7 +33,13 @@ package struct Person: Hashable, Sendable {
     }
 
     package func covers(account name: String) -> Bool {
-        self.account == nil || self.account == name.lowercased()
+        if let scope { return scope.includedRow(named: name)?.life == .active }
+        return self.account == nil || self.account == name.lowercased()
+    }
+
+    /// Mail outlives its account, so a customer must not reach it by the name alone.
+    package func covers(mailOf id: AccountID) -> Bool {
+        self.scope?.includes(id) ?? self.covers(account: id.name)
     }
 
     package func receives(as recipient: Recipient) -> Bool {
@@ -37,10 +48,8 @@ package struct Person: Hashable, Sendable {
 
     /// The indexes of the recipients that stand for this person.
     package func recipients(in envelope: Envelope) -> [Int] {
-        let hidden = envelope.hiddenAliases
-        return envelope.recipients.indices.filter {
-            self.receives(as: envelope.recipients[$0]) || hidden[$0].map(self.has) == true
-        }
+        let names = envelope.recipientNames(isConfined: self.isConfined)
+        return names.indices.filter { names[$0].contains(where: self.has) }
     }
 
     package func hasSent(_ envelope: Envelope) -> Bool {
@@ -82,5 +91,18 @@ package struct Person: Hashable, Sendable {
         var masked = reply
         masked.lines = reply.lines.map { self.masked(text: $0) }
         return masked
+    }
+}
+
+extension Envelope {
+    /// For each recipient, the addresses by which an erasure finds that recipient.
+    func recipientNames(isConfined: Bool) -> [[String]] {
+        let hidden = self.hiddenAliases
+        let roles = isConfined ? RecipientRoles(in: self.facts) : RecipientRoles()
+        return self.recipients.enumerated().map { index, recipient -> [String] in
+            guard roles[index] != .copy else { return [] }
+            let address: String? = roles[index] == .given ? recipient.address : nil
+            return [address, recipient.original, hidden[index]].compactMap { $0 }
+        }
     }
 }

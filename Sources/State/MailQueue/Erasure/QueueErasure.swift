@@ -21,7 +21,8 @@ import Tables
 
 extension MailQueue {
     mutating func erase(_ step: ErasureStep, _ effects: inout [Effect]) -> CommandResult {
-        let person = Person(step.address, account: nil)
+        var person = Person(step.address, account: nil)
+        person.isConfined = step.isConfined
         for id in step.messages {
             self.erase(person, in: id, isByReplyTo: step.isByReplyTo, &effects)
         }

@@ -39,6 +39,11 @@ package struct AccountScope: Hashable, Sendable {
         }
     }
 
+    /// Returns the row that has this name now, if the scope includes its account.
+    package func includedRow(named name: String) -> ManagedAccount? {
+        self.row(name).flatMap { self.includes($0.id) ? $0 : nil }
+    }
+
     /// The name under which the holder's webhooks and domains are stored, or nil for operators.
     package var owner: String? {
         switch self.holder {

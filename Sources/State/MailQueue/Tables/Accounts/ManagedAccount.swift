@@ -75,6 +75,8 @@ package struct ManagedAccount: Equatable, Sendable {
     package var hasFixedLimits = false
     /// A platform has chosen its name, so it is no successor of an `[[account]]` of that name.
     package var isMadeByPlatform = false
+    /// The operator lets its `manage` keys show and erase addresses; see `ErasingCustomer`.
+    package var handlesPersonalData = false
     package var senders = AllowedSenders()
     package private(set) var expiry: QueueTime?
 
@@ -84,6 +86,7 @@ package struct ManagedAccount: Equatable, Sendable {
 
     /// The feature level from which every node stores all that this row has.
     package var level: UInt8 {
+        if self.handlesPersonalData { return FeatureLevel.customerErasure }
         if !self.senders.entries.isEmpty { return FeatureLevel.platformRows }
         return self.options == AccountOptions() && self.platform.isEmpty && !self.keepsSuppressions
             ? FeatureLevel.managedAccounts : FeatureLevel.accountOptions
@@ -113,6 +116,7 @@ extension ManagedAccount: TableRow {
         case keepContentBytes, platform
         case hasFixedLimits = 40, pauseIsByPlatform, keepsSuppressions, isMadeByPlatform
         case senders = 44
+        case handlesPersonalData = 50
     }
 
     package var key: RowKey { RowKey(self.name) }
@@ -150,6 +154,7 @@ extension ManagedAccount: TableRow {
         facts[number: .hasFixedLimits] = self.hasFixedLimits ? 1 : nil
         facts[number: .isMadeByPlatform] = self.isMadeByPlatform ? 1 : nil
         facts[number: .pauseIsByPlatform] = self.pause?.isByPlatform == true ? 1 : nil
+        facts[number: .handlesPersonalData] = self.handlesPersonalData ? 1 : nil
         facts[number: .expiry] = self.expiry?.milliseconds
         let options = self.options
         facts[number: .reportsAsEvents] = options.reportsAsEvents ? 1 : nil
@@ -202,6 +207,7 @@ extension ManagedAccount: TableRow {
         self.hasFixedLimits = facts.has(.hasFixedLimits)
         self.isMadeByPlatform = facts.has(.isMadeByPlatform)
         self.pause?.isByPlatform = facts.has(.pauseIsByPlatform)
+        self.handlesPersonalData = facts.has(.handlesPersonalData)
         self.expiry = number(.expiry).map { QueueTime(milliseconds: UInt64($0)) }
     }
 

@@ -22,6 +22,8 @@ package struct Platform: Equatable, Sendable {
     package var bytesMax: UInt64?
     /// Each new account changes the row, so two requests cannot both take the last place.
     package var accountsMade: UInt64 = 0
+    /// The operator lets its keys show and erase addresses; see `ErasingCustomer`.
+    package var handlesPersonalData = false
 
     package init(name: String) { self.name = name }
 
@@ -57,6 +59,7 @@ extension Platform: TableRow {
     private enum Member: UInt8 {
         case accountsMax = 1, pools, rateCount, rateSpan, priority, messagesMax, bytesMax
         case accountsMade
+        case handlesPersonalData = 20
     }
 
     package var key: RowKey { RowKey(self.name) }
@@ -71,6 +74,7 @@ extension Platform: TableRow {
         facts[number: .messagesMax] = self.messagesMax
         facts[number: .bytesMax] = self.bytesMax
         facts[number: .accountsMade] = self.accountsMade
+        facts[number: .handlesPersonalData] = self.handlesPersonalData ? 1 : nil
         facts.encode(into: &writer)
     }
 
@@ -90,6 +94,7 @@ extension Platform: TableRow {
         }
         self.messagesMax = facts[number: .messagesMax]
         self.bytesMax = facts[number: .bytesMax]
+        self.handlesPersonalData = facts.has(.handlesPersonalData)
         self.accountsMade = facts[number: .accountsMade] ?? 0
     }
 

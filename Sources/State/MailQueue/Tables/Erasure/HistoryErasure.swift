@@ -10,6 +10,8 @@ package import Primitives
 package import Tables
 
 package struct HistoryErasure: Hashable, Sendable {
+    package typealias AccountLookup = @Sendable (String) -> ManagedAccount?
+
     package static let messagesMax = 1000
 
     /// Events up to this log index are meant, and all from before a recovery.
@@ -17,7 +19,7 @@ package struct HistoryErasure: Hashable, Sendable {
     var madeAt = QueueTime.zero
     package let addressKey: AddressKey
     package let hash: UInt64
-    /// In lower case; empty for all mail.
+    /// See `Person.account`. It is empty for all mail.
     package let account: String
     /// What the history's index knows the address by. Nil: all events must be read.
     package let searchKey: UInt32?
@@ -30,6 +32,13 @@ package struct HistoryErasure: Hashable, Sendable {
     package var messages: [QueueID] = []
     /// The row only adds `messages` to an erasure. A later row covers the person's own events.
     package var isOnlyMessages = false
+
+    package var isByCustomer: Bool { ErasingCustomer.isText(self.account) }
+
+    /// The accounts that a customer's erasure covers, or nil for an operator's erasure.
+    package func scope(in accounts: @escaping AccountLookup) -> AccountScope? {
+        ErasingCustomer(text: self.account).map { AccountScope($0.holder, row: accounts) }
+    }
 
     private var hasAdditions: Bool {
         self.place > 0 || self.includesReplyTo || self.isOnlyMessages || !self.messages.isEmpty
@@ -87,7 +96,9 @@ extension HistoryErasure: TableRow {
         RowKey(number: self.index)
             + (self.place > 0 ? RowKey(number: UInt64(self.place)) : RowKey())
     }
-    package var expiry: QueueTime? { self.madeAt + AuditRow.lifetime }
+    package var expiry: QueueTime? {
+        self.madeAt + (self.isByCustomer ? ErasingCustomer.Limit.rowLifetime : AuditRow.lifetime)
+    }
     package var evictionOrder: QueueTime? { self.madeAt }
 
     package func encode(into writer: inout ByteWriter) {
