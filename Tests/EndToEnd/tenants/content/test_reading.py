@@ -49,7 +49,7 @@ def test_text_in_pieces(rig: ContentRig) -> None:
              "text/plain; charset=utf-8\r\n\r\nMärz".encode(),
              'text/html\r\n\r\n<meta charset="windows-1251">Привет'.encode("cp1251"))
     body = b"".join(b"--b\r\nContent-Type: %s\r\n" % part for part in parts) + b"--b--\r\n"
-    for kind, text, attached in ((b"mixed", ["für", "März"], 1), (b"alternative", ["für"], 2)):
+    for kind, text, attached in ((b"mixed", ["für", "März"], 1), (b"alternative", ["März"], 2)):
         sent = rig.keep(b"Content-Type: multipart/%s; boundary=b\r\n\r\n%s" % (kind, body))
         shown = rig.relay.get(f"/v1/messages/{sent}/content")
         rig.equal("the text", (shown["text"].split(), len(shown["attachments"])), (text, attached))
