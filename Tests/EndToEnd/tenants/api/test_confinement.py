@@ -19,7 +19,7 @@ LATER = "451 4.2.0 Greylisted"
 # What an operation needs in its body to get as far as the id in its path, or the account.
 BODIES: dict[str, Table] = {
     "createKey": {"name": "new", "role": "send"}, "addDomain": {"domain": "new.test"},
-    "updateKey": {"networks": ["192.0.2.0/24"]},
+    "updateKey": {"networks": ["192.0.2.0/24"]}, "eraseAddress": {"address": "gone@far.test"},
     "addSuppressions": {"addresses": ["a@far.test"]},
     "removeSuppressions": {"addresses": ["reader@rival.test"]},
     "createWebhook": {"url": "https://hook.shop.test/", "enabled": False},
@@ -51,7 +51,7 @@ def belongings(rig: Rig, app: Application) -> dict[str, str]:
     tomorrow = datetime.datetime.now(datetime.UTC) + datetime.timedelta(days=1)
     ids = [deferred(rig, app, "reader@rival.test"),
            send(app, "planned@rival.test", send_at=tomorrow.isoformat())]
-    app.request("/v1/suppressions/add", {"addresses": ["gone@rival.test"]})
+    app.request("/v1/suppressions/add", {"addresses": ["gone@rival.test", "gone@far.test"]})
     hook = {"url": "https://hook.rival.test/", "enabled": False}
     others = [app.id, app.request("/v1/webhooks", hook).json["id"]]
     return {"rival.test": "other.test",
@@ -74,6 +74,10 @@ def variants(method: str, path: str, operation: Table, value: str, account: str,
         yield target, {"filter": {"id" if "-" in value else "domain": value}}, False
         yield target, {"filter": {"account": account}}, True
         yield target, {"filter": {"all": True}}, False
+        return
+    if operation["operationId"] == "showAddress":
+        yield f"{target}?address=gone@far.test", None, False
+        yield f"{target}?address=gone@far.test&account={account}", None, True
         return
     yield target, body, False
     if "account" in members:

@@ -71,7 +71,8 @@ def test_bounce_and_refusal(rig: RoleRig) -> None:
     rig.refused(node.request("/v1/messages", {"from": sender, "to": "other@far.test",
                                               "message": wrong.decode()}), 400, "yes or no")
     wait_for("the refusals", lambda: len(node.events(event="refused")) == 2)
-    rig.equal("their subjects", [one["subject"] for one in node.events(event="refused")], [None] * 2)
+    rig.equal("their subjects",
+              [one["subject"] for one in node.events(event="refused")], [None] * 2)
     path = f"/v1/messages/{node.wait_for_event(to=sender, event='deferred')['id']}/raw"
     rig.refused(Key(node, "anna", "support").call("GET", path), 403, "not to keep")
     report = node.request(path).text

@@ -37,7 +37,8 @@ def test_choice(rig: ContentRig) -> None:
     flowed = part("text/plain; format=flowed; delsp=yes",
                   b"a  \r\nb\r\n> c \r\n> d\r\n-- \r\n e")
     for message, expected in (
-            (multi("mixed", part("text", b"text"), part("text/html,", b"html")), ("text", "html", 0)),
+            (multi("mixed", part("text", b"text"), part("text/html,", b"html")),
+             ("text", "html", 0)),
             (multi("alternative", text, other, html, blank), ("text", "html", 1)),
             (multi("mixed", blank, multi("alternative", text, html), text),
              ("text\r\ntext", "html", 0)),
@@ -79,7 +80,8 @@ def cost_of_downloads(rig: ContentRig, count: int, size: int) -> float:
     """Each node downloads all attachments in a random order. Returns the CPU seconds."""
     dice = random.Random(count)
     files = [(number + 1, dice.randbytes(size)) for number in range(count)]
-    sent = rig.keep(multi("mixed", *(encoded("application/pdf", one) for _, one in files)) + b"\r\n")
+    parts = [encoded("application/pdf", one) for _, one in files]
+    sent = rig.keep(multi("mixed", *parts) + b"\r\n")
     before = sum(node.cpu_seconds() for node in rig.relays)
     for node in rig.relays:
         for number, content in dice.sample(files, count):

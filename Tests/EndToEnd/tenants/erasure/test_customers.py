@@ -119,6 +119,17 @@ def test_operators_recipients_and_former_account(rig: RoleRig) -> None:
     rig.equal("the events of the alias", {one["to"] for one in node.events(id=sent)}, {vault})
 
 
+def test_removal_beyond_one_batch(rig: RoleRig) -> None:
+    """With two keys of hashes, these addresses leave a batch no room for the key's condition."""
+    rig.start()
+    shop = rig.customer()
+    imported = [f"{'0' * 32}@{digit * 32}.erased.invalid" for digit in "12"]
+    shop.request("/v1/suppressions/add", {"addresses": [*imported, DANA]})
+    addresses = [*(f"r{number}@far.test" for number in range(1999)), DANA]
+    answer = shop.request("/v1/suppressions/remove", {"addresses": addresses})
+    rig.equal("the removal", answer.json.get("changed"), 1)
+
+
 @pytest.mark.long
 def test_node_that_was_down(rig: RoleRig) -> None:
     rig.cluster()
@@ -145,7 +156,7 @@ def test_limit(rig: RoleRig) -> None:
     erase(rival)
 
 
-@pytest.mark.long
+@pytest.mark.release("0.4.0")
 def test_before_finalize(rig: RoleRig) -> None:
     node = rig.relay
     node.program = releases.program("0.4.0")

@@ -26,10 +26,11 @@ PLATFORM = [
     "releaseMail", "retryMail", "bounceMail", "dropMail", "addDomain", "verifyDomain",
     "rotateDomain", "removeDomain", "createKey", "listKeys", "revokeKey", "addSuppressions",
     "updateKey", "createWebhook", "updateWebhook", "deleteWebhook", "rotateWebhook", "testWebhook",
-    "replayWebhook", "skipWebhookEvent"]
+    "replayWebhook", "skipWebhookEvent", "showAddress", "eraseAddress"]
 # Those of the lists above at which a platform may leave the account out.
 SPANNING = [
     "listEvents", "traceMessages", "searchMail", "showStats", "getMessage", "showDNSPlan",
+    "showAddress", "eraseAddress",
     *(name for name in BOTH + PLATFORM if "Webhook" in name or "Domain" in name)]
 # Only for a platform, about its accounts themselves.
 ACCOUNTS = [
@@ -46,8 +47,7 @@ NEITHER = [
     "listConfigVersions", "compareConfigVersions", "exportConfig", "applyConfig", "rollBackConfig",
     "adoptConfig", "listAudit", "getBackup", "dropDelivered", "getSeal", "exportSealKeys",
     "importSealKeys", "rotateSealKey", "resetSealKey", "drainNode", "undrainNode", "removeNode",
-    "transferLeader", "promoteNode", "demoteNode", "finalizeUpgrade", "clearKeptMessages",
-    "eraseAddress"]
+    "transferLeader", "promoteNode", "demoteNode", "finalizeUpgrade", "clearKeptMessages"]
 
 
 class World:
@@ -57,6 +57,7 @@ class World:
         rig.start()
         self.rig, self.node = rig, rig.relay
         self.mall, other = Key(self.node, "mall", "platform"), Key(self.node, "fair", "platform")
+        self.node.command("platform", "update", "mall", "--personal-data")
         self.mall.call("POST", "/v1/accounts", {"name": "shop"})
         other.call("POST", "/v1/accounts", {"name": "rival"})
         self.shop, self.rival = rig.customer("shop"), rig.customer("rival")
@@ -78,6 +79,8 @@ class World:
     def check_closed(self, key: Key, allowed: list[str], account: str = "") -> None:
         for name in sorted(self.operations.keys() - {*allowed, *OPEN}):
             method, path, _ = self.operations[name]
+            if name == "showAddress":
+                path += "?address=gone@far.test"
             answer = key.call(method, re.sub(r"\{\w+\}", "shop", path), None, account)
             self.rig.equal(f"the status of {name}", answer.status, 403)
 
