@@ -112,6 +112,15 @@ def test_domain_limit(rig: PaceRig) -> None:
             wait_for("the same cause in why", lambda node=node: [
                 one["cause"] for one in node.get("/v1/why?domain=slow.test")["causes"]
             ] == ["throttled"])
+        for word in ("waiting", "sending", "leased"):
+            wait_for(f"only waiting mail for --state {word}", lambda word=word: (
+                {"waiting", "sending", "leased", "due"} & set(rig.relay.run(
+                    "queue", "list", "--domain", "slow.test", "--state", word).stdout.split())
+            ) == {"waiting"})
+            wait_for(f"the name in JSON for state={word}", lambda word=word: {
+                mail["deliveries"][0]["state"]
+                for mail in rig.relay.get(f"/v1/queue?state={word}").get("messages", [])
+            } == {"leased"})
 
 
 def test_lost_record(rig: PaceRig) -> None:

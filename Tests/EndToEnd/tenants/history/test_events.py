@@ -33,6 +33,13 @@ def test_way(rig: HistoryRig) -> None:
 
     rig.equal("the events", kinds("later@x.test"), ["accepted", "deferred", "delivered"])
     rig.equal("the events", kinds("unknown@x.test"), ["accepted", "returned", "report_sent"])
+    for word in ("hard bounce", "Hard-Bounce", "late_bounce,hard_bounce", "returned"):
+        for command in (("events", "--event", word), ("trace", "--outcome", word)):
+            text = node.command(*command, "--since", "1h")
+            rig.check(f"only the hard bounce for {command}",
+                      "  hard bounce  " in text and "good@x.test" not in text, text)
+    text = node.command("trace", "--outcome", "hard-bounce,sending,due", "-o", "csv")
+    rig.check("the event's name in CSV", "returned" in text and "hard bounce" not in text, text)
     rig.equal("the last events", kinds("busy@x.test")[-2:], ["held", "dropped"])
     deferred = node.wait_for_event(to="later@x.test", event="deferred")
     rig.equal("the whole reply", deferred["smtp"],
