@@ -247,7 +247,7 @@ extension Logger {
     func warn(of faults: [SettingsFault]) {
         for fault in faults {
             self.warning(
-                "a setting is allowed and dangerous",
+                "a setting is valid, but may need attention",
                 metadata: [
                     "reason": "\(fault.what)", "remedy": "\(fault.remedy)", "line": "\(fault.line)",
                     "file": "\(fault.file ?? "")",

@@ -14,7 +14,9 @@ from kit.node import Table
 from kit.system import LOOPBACK, wait_for
 
 LISTED_ADDRESS, CLEAN_ADDRESS = "127.0.0.2", "127.0.0.3"
-BLOCK = f"554 5.7.1 Client host [{LISTED_ADDRESS}] blocked using zen.spamhaus.org {HOSTILE}"
+DELISTING = "https://bigmail.test/x"
+BLOCK = (f"554 5.7.1 Client host [{LISTED_ADDRESS}] blocked using zen.spamhaus.org {DELISTING}, "
+         f"{HOSTILE}")
 GREYLISTED = f"450 4.2.0 Greylisted, try again later {HOSTILE}"
 
 
@@ -106,6 +108,8 @@ def blocked(rig: ConsoleRig) -> None:
     page = rig.open("", "read")
     page.shows("#flow", "A problem needs attention")  # No outage: the other address delivers.
     page.shows("#problems li:first-child", f"bigmail blocks {LISTED_ADDRESS}")
+    page.shows(f"#problems h3 a[href='{DELISTING}']", DELISTING)
+    page.shows("#problems li:first-child p code", "posthouse provider resume bigmail")
     page.choose("See the provider", "#problems li:first-child")
     page.shows("#why", f"bigmail blocks {LISTED_ADDRESS}", "zen.spamhaus.org", "delisted")
     page.shows("#addresses tbody tr:first-child", LISTED_ADDRESS, "blocked")

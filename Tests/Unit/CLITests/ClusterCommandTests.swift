@@ -156,7 +156,7 @@ struct ClusterCommandTests {
         #expect(outcome.status == 11)
         #expect(
             outcome.out == """
-                Cluster  mail   NO QUORUM   not founded yet   (local view of a)
+                Cluster  mail   NO QUORUM   not formed yet   (local view of a)
 
                    NODE  ADDRESS  ROLE   STATE     LAST SEEN  LAST ERROR
                 *  a     -        voter  starting  now        -

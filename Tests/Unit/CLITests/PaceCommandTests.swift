@@ -10,7 +10,7 @@ struct PaceCommandTests {
     private static let lines = """
         Rule     812: hold --from 'o'\\''b@a.example'   ends in 2h   caught 1,204 new messages
                  set by jo: loops?
-                 to end it: posthouse queue rule cancel 812
+                 to cancel the rule: posthouse queue rule cancel 812
                  held mail then still needs: posthouse queue release --all
 
         """

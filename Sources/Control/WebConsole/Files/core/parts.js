@@ -104,6 +104,16 @@ export const badge = (text, tone = "plain") => h(`span.badge.${tone}`, text);
 export const stateBadge = (state, cause = "sending") =>
   badge(state === "leased" && cause && cause !== "sending" ? "waiting" : stateWord(state), stateTone(state));
 
+/** A command in a remedy ends at punctuation, or at a word with which the sentence continues. */
+const COMMAND = /\b(posthouse .+?)(?=[;,)`]|$| \(| (?:and|as|for|on|there|with|cancels|checks|ends|prints|sends|shows|still)(?: |$))/;
+
+/**
+ * A remedy, with its commands set as code.
+ * @param {string} remedy
+ */
+export const remedyText = remedy =>
+  remedy.split(COMMAND).map((part, at) => at % 2 ? h("code", part) : part.replace(/`/g, ""));
+
 /** @param {Tone} tone @param {...Child} children */
 export const notice = (tone, ...children) =>
   h(`div.notice.${tone}`, h("span.sign", icon(tone)), h("div", children));

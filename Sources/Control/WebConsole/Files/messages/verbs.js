@@ -4,7 +4,7 @@ import { may, post, request } from "../core/api.js";
 import { fill, h } from "../core/dom.js";
 import { dialog } from "../core/dialog.js";
 import { count, counted, sentence, shellWord, steeringWords } from "../core/format.js";
-import { button, field, notice, toast } from "../core/parts.js";
+import { button, field, notice, remedyText, toast } from "../core/parts.js";
 
 /** @typedef {Record<string, string | number | boolean>} Selection a filter of the queue */
 
@@ -36,7 +36,7 @@ function commandLine(verb, filter) {
  * @param {{sentence: string, remedy: string}} reason
  */
 export const reasonText = reason => [h("p", sentence(reason.sentence)),
-  reason.remedy !== "-" && h("p.quiet", h("b", "Next: "), reason.remedy)];
+  reason.remedy !== "-" && h("p.quiet", h("b", "Next: "), remedyText(reason.remedy))];
 
 /** @param {any} found the dry run */
 function named(found) {

@@ -4,7 +4,7 @@ import { may, post } from "../core/api.js";
 import { dialog } from "../core/dialog.js";
 import { h, update } from "../core/dom.js";
 import { NOTHING, count, counted, percent, sentence, shellWord, span, time } from "../core/format.js";
-import { badge, button, card, meter, notice, stateBadge, table, tiles, toast } from "../core/parts.js";
+import { badge, button, card, meter, notice, remedyText, stateBadge, table, tiles, toast } from "../core/parts.js";
 
 /** @typedef {import("../core/view.js").View} View */
 
@@ -47,7 +47,7 @@ export async function nodesPage(view) {
 }
 
 /** @param {any} problem */
-const advice = problem => [h("p", h("b", sentence(problem.sentence))), h("p", "Next: ", problem.remedy)];
+const advice = problem => [h("p", h("b", sentence(problem.sentence))), h("p", "Next: ", remedyText(problem.remedy))];
 
 /** @param {any} cluster */
 function summaryTiles(cluster) {

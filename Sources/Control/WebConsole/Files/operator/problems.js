@@ -4,7 +4,7 @@ import { may, post } from "../core/api.js";
 import { dialog } from "../core/dialog.js";
 import { h } from "../core/dom.js";
 import { capital, counted, time, withLocalTime } from "../core/format.js";
-import { button, copyable, icon, link, toast } from "../core/parts.js";
+import { button, copyable, icon, link, remedyText, toast } from "../core/parts.js";
 import { url } from "../core/view.js";
 
 /** @typedef {import("../core/view.js").View} View */
@@ -40,12 +40,25 @@ function place({ subject, area, label }) {
 async function take(view, problem, { title, command, request }) {
   const isDone = await dialog({
     title: `${title}?`, verb: title, command,
-    body: [h("p", capital(withLocalTime(problem.sentence))), h("p.quiet", h("b", "Advice: "), problem.remedy)],
+    body: [h("p", capital(withLocalTime(problem.sentence))),
+      h("p.quiet", h("b", "Advice: "), remedyText(problem.remedy))],
     act: () => post(request.path, request.body),
   });
   if (!isDone) return;
   toast(`Done: ${title}`);
   view.refresh();
+}
+
+/**
+ * A problem's sentence, with a link to the provider's delisting page. Any server can put an address
+ * into its reply, but a block is critical only at a provider that is built in or in the settings.
+ * @param {any} problem
+ */
+function headline(problem) {
+  const text = capital(withLocalTime(problem.sentence));
+  if (problem.label !== "source_blocked" || problem.severity !== "critical") return text;
+  return text.split(/(https:\/\/[\w./?=&%#~+-]*[\w/])/).map((part, at) =>
+    at % 2 ? h("a", { href: part, target: "_blank", rel: "noopener noreferrer" }, part) : part);
 }
 
 /** @param {View} view @param {any} problem */
@@ -63,12 +76,12 @@ function item(view, problem) {
   return h(`li.problem.${tone}`,
     h("span.sign", { role: "img", "aria-label": severity, title: severity }, icon(tone)),
     h("div.problem-text",
-      h("h3", capital(withLocalTime(problem.sentence))),
+      h("h3", headline(problem)),
       problem.effects && h("p", h("b", "Effects: "), withLocalTime(problem.effects.join("; "))),
       suspect && h("p", "The cause may be ", link(links[0][1], `version ${suspect.version} of the settings`),
         `, by ${suspect.by} at `, time(suspect.time), "."),
       h("p.quiet", waiting > 0 && !hasCount && `${counted(waiting, "delivery waits", "deliveries wait")}. `,
-        h("b", "Next: "), remedy),
+        h("b", "Next: "), remedyText(remedy)),
       commands.length > 0 && (links.length
         ? h("details", h("summary", "Command line"), h("div.problem-text", commands)) : commands)),
     h("div.row",

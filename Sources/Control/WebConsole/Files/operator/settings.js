@@ -14,7 +14,10 @@ const VALUE_CHARACTERS = 2000;
 /** @type {[string, string][]} */
 export const ABOVE = [["Cluster", url(["cluster"])], ["Settings", url(["cluster", "settings"])]];
 
-/** The API reports renamed settings under their former names. @param {string} key */
+/**
+ * The API reports renamed settings under their former names.
+ * @param {string} key
+ */
 const currentName = key => key.replace(/^(brake\.reporting_)?site/, "$1provider");
 
 /** @param {number | string} version */

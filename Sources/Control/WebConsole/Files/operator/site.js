@@ -5,7 +5,7 @@ import { Chart } from "../core/chart.js";
 import { dialog } from "../core/dialog.js";
 import { fill, h, update } from "../core/dom.js";
 import { ago, count, counted, sentence, operand, stateWord, time, withLocalTime, stateTitle } from "../core/format.js";
-import { button, card, heading, link, meter, notice, stateBadge, table, tiles, toast } from "../core/parts.js";
+import { button, card, heading, link, meter, notice, remedyText, stateBadge, table, tiles, toast } from "../core/parts.js";
 import { trafficCard } from "../core/traffic.js";
 import { url } from "../core/view.js";
 
@@ -85,7 +85,8 @@ function reasonList({ reasons }) {
   /** @param {any} reason */
   const item = ({ label, sentence: text, remedy }) =>
     notice(REASONS.find(([, labels]) => labels.split(" ").includes(label))?.[0] ?? "warn",
-      h("p", h("b", sentence(withLocalTime(text)))), remedy !== "nothing" && h("p", h("b", "Next: "), remedy));
+      h("p", h("b", sentence(withLocalTime(text)))),
+      remedy !== "nothing" && h("p", h("b", "Next: "), remedyText(remedy)));
   const rest = reasons.slice(SHOWN.reasons);
   return h("section.site-reasons", { id: "why", "aria-label": "Why" }, reasons.slice(0, SHOWN.reasons).map(item),
     rest.length > 0 && h("details", h("summary", counted(rest.length, "more reason")),

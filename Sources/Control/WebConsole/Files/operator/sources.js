@@ -4,7 +4,7 @@ import { may, post } from "../core/api.js";
 import { dialog } from "../core/dialog.js";
 import { fill, h, update } from "../core/dom.js";
 import { count, counted, operand, shellWord, time } from "../core/format.js";
-import { button, card, field, heading, link, stateBadge, table, tabs, toast } from "../core/parts.js";
+import { button, card, field, heading, link, remedyText, stateBadge, table, tabs, toast } from "../core/parts.js";
 import { url } from "../core/view.js";
 
 /** @typedef {import("../core/view.js").View} View */
@@ -59,7 +59,7 @@ function restrictions({ restrictions: all, restriction_count: total }) {
     h("div", one.sentence.replace(/^(an|it|its|mail|only) /, (/** @type {string} */ word) =>
       word[0].toUpperCase() + word.slice(1)), one.one_client && ", so far for the mail of one client", "."),
     one.reply && h("small.mono.sites-below", one.reply),
-    one.cause !== "operator" && h("small.sites-below", h("b", "Next: "), one.remedy),
+    one.cause !== "operator" && h("small.sites-below", h("b", "Next: "), remedyText(one.remedy)),
     h("small.quiet.sites-below", one.since && ["Since ", time(one.since), ". "],
       one.next_probe && ["A message may test the address from ", time(one.next_probe), "."]));
   return h("div.site-reasons", all.map(item),

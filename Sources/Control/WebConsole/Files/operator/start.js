@@ -2,7 +2,7 @@
 
 import { may, post, request } from "../core/api.js";
 import { fill, h } from "../core/dom.js";
-import { badge, button, card, copyable, empty, field, form, notice, table } from "../core/parts.js";
+import { badge, button, card, copyable, empty, field, form, notice, remedyText, table } from "../core/parts.js";
 import { go, url } from "../core/view.js";
 
 /** @typedef {import("../core/view.js").View} View */
@@ -66,5 +66,5 @@ const checkTable = checks => table([
   { title: "Result", cell: ({ level }) => badge(level, TONES[level]) },
   { title: "Finding", kind: "text", cell: ({ text, nodes, remedy, publish }) => h("div.problem-text",
     h("span", text, nodes.length > 0 && ` (on ${nodes.join(", ")})`),
-    remedy && h("span.quiet", `Next: ${remedy}`), publish && copyable(publish)) },
+    remedy && h("span.quiet", "Next: ", remedyText(remedy)), publish && copyable(publish)) },
 ], Object.keys(TONES).flatMap(level => checks.filter(one => one.level === level)));
