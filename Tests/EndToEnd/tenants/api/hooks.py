@@ -38,6 +38,9 @@ def before_load_schema(context, description) -> None:
     allow(message["tags"]["items"], text)
     allow(message["tags"], {"type": "object"})
     allow(schemas["InjectionTagRequest"]["properties"]["value"], {"type": ["number", "boolean"]})
+    values = schemas["InjectionRecipientValuesRequest"]["properties"]["values"]
+    allow(values["additionalProperties"], {"type": ["number", "boolean", "null"]})
+    allow(values, {"type": "array", "maxItems": 0})
     # The key is not a platform's, so a random account would keep requests from their handlers.
     for item in description["paths"].values():
         for method, operation in list(item.items()):
@@ -82,7 +85,10 @@ def filter_failure(context, failure, case, response) -> bool:
         return True
     if response.status_code != 207:
         return not is_about_absent_parameter(failure, case)
-    return all(result["status"] != 400 for result in json.loads(response.content)["results"])
+    answer = json.loads(response.content)
+    if "results" not in answer:
+        return all(entry.get("error") != "invalid" for entry in answer["messages"])
+    return all(result["status"] != 400 for result in answer["results"])
 
 
 @schemathesis.hook
