@@ -64,8 +64,7 @@ struct SettingsStatus: Sendable {
                 "this node's files or variables win over the cluster's settings",
                 metadata: [
                     "settings": "\(Self.list(self.overrides))",
-                    "remedy": "remove these settings from the node's files; to set a value for all "
-                        + "nodes, use posthouse config set KEY VALUE",
+                    "remedy": "remove them from the files; for all nodes, use posthouse config set",
                 ])
         }
         if !self.differing.isEmpty, self.differing != old.differing {
