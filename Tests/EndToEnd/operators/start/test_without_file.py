@@ -218,4 +218,4 @@ def test_grows_into_a_cluster_with_its_queue(rig: StartRig):
     rig.serve(**variables | {"POSTHOUSE_VIA_PASSWORD": "another"})
     wait_for("the note on b", lambda: "settings_overridden" in str(other.get("/v1/cluster")))
     rig.succeeds_soon("status", says="override the cluster's settings: route")
-    rig.relay.daemon.wait_for_line("override the cluster's settings")
+    rig.relay.daemon.wait_for_line("win over the cluster's settings")
