@@ -19,11 +19,17 @@ final class MessageTemplate: Sendable {
     /// The node supplies this value unless the request does.
     static let linkName = "unsubscribe_url"
 
+    /// In a field whose name begins like this, a value could add an option or an address.
+    private static let structuredFields = [
+        "posthouse-", "x-ses-", "cc", "sender", "reply-to", "resent-", "mail-reply-to",
+        "mail-followup-to", "disposition-notification-to", "return-receipt-to", "errors-to",
+    ]
+
     /// How often one name appears in each kind of text.
     struct Uses: Sendable {
         var inText = 0
         var inHTML = 0
-        var inHeader = 0
+        var inListField = 0
         var elsewhere = 0
     }
 
@@ -44,9 +50,9 @@ final class MessageTemplate: Sendable {
         guard mail.recipients.isEmpty else {
             throw .invalid("each excludes to, cc, bcc and a Bcc field")
         }
-        // These fields have a syntax of their own, in which a value would not remain text.
         for (name, value) in draft.headers
-        where ["posthouse-", "x-ses-"].contains(where: { name.lowercased().hasPrefix($0) }) {
+        where MessageTemplate.structuredFields.contains(where: { name.lowercased().hasPrefix($0) })
+        {
             guard value.firstRange(of: "{{") == nil else {
                 throw .invalid("the header field \(name) cannot contain a placeholder")
             }
@@ -64,7 +70,7 @@ final class MessageTemplate: Sendable {
                 switch place {
                 case .text: uses[name, default: Uses()].inText += 1
                 case .html: uses[name, default: Uses()].inHTML += 1
-                case .header: uses[name, default: Uses()].inHeader += 1
+                case .listField: uses[name, default: Uses()].inListField += 1
                 case .json, .other: uses[name, default: Uses()].elsewhere += 1
                 }
             }
@@ -108,14 +114,15 @@ final class MessageTemplate: Sendable {
         var result = draft
         result.from = try change(draft.from, .other)
         if let text = draft.returnPath { result.returnPath = try change(text, .other) }
-        if let text = draft.subject { result.subject = try change(text, .header) }
+        if let text = draft.subject { result.subject = try change(text, .other) }
         if let text = draft.text { result.text = try change(text, .text) }
         if let text = draft.html { result.html = try change(text, .html) }
         for (index, text) in draft.replyTo.enumerated() {
             result.replyTo[index] = try change(text, .other)
         }
         for (index, field) in draft.headers.enumerated() {
-            result.headers[index].value = try change(field.value, .header)
+            let isOfList = field.name.lowercased().hasPrefix("list-")
+            result.headers[index].value = try change(field.value, isOfList ? .listField : .other)
         }
         for (index, file) in draft.attachments.enumerated() {
             guard let name = file.filename else { continue }

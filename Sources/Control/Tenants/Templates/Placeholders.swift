@@ -16,8 +16,8 @@ enum Placeholders {
 
     /// The kind of text that contains a placeholder.
     enum Place {
-        case text, html, header, json
-        /// An address, a tag or a file's name.
+        case text, html, listField, json
+        /// Any other header field, an address, a tag or a file's name.
         case other
     }
 
@@ -72,7 +72,7 @@ enum Placeholders {
             out.append(contentsOf: literal)
             guard let name else { return }
             switch place {
-            case .text, .header, .other: out.append(contentsOf: value(name).utf8)
+            case .text, .listField, .other: out.append(contentsOf: value(name).utf8)
             case .json: out.append(contentsOf: JSON.text(value(name)).bytes.dropFirst().dropLast())
             case .html:
                 for byte in value(name).utf8 {

@@ -45,21 +45,22 @@ final class TemplateEntry: Sendable, Equatable {
             guard let uses = template.uses[name] else { continue }
             if let value = values[name] ?? defaults[name] {
                 bytes += uses.inText * value.textBytes + uses.inHTML * value.htmlBytes
-                fieldBytes += (uses.inHeader + uses.elsewhere) * value.textBytes
+                fieldBytes += (uses.inListField + uses.elsewhere) * value.textBytes
                 continue
             }
             guard name == MessageTemplate.linkName else {
                 throw .invalid("the value for {{\(name)}} is missing")
             }
+            // Errors and events quote other texts, even those of a message that is refused.
             guard recipients.count == 1, uses.elsewhere == 0 else {
                 throw .invalid(
-                    "{{\(name)}} works only in the body and the header fields of a message with "
+                    "{{\(name)}} works only in the body and the List- fields of a message with "
                         + "one recipient")
             }
             needsLink = true
             let linkBytes = Self.linkBytes + 2 * recipients[0].utf8.count
             bytes += (uses.inText + uses.inHTML) * linkBytes
-            fieldBytes += uses.inHeader * linkBytes
+            fieldBytes += uses.inListField * linkBytes
         }
         guard fieldBytes <= Limit.fieldBytes else {
             throw .invalid("the values outside the body have more than \(Limit.fieldBytes) bytes")
@@ -94,7 +95,7 @@ final class TemplateEntry: Sendable, Equatable {
         return mail
     }
 
-    /// Returns the envelope's sender, in the form in which it is queued.
+    /// Returns the envelope's sender, as the grammar gives it.
     func sender() throws(APIError) -> String {
         var draft = MessageDraft()
         let text = self.template.draft.returnPath ?? self.template.draft.from

@@ -230,7 +230,11 @@ struct TemplateExpansion: Sendable {
         var reader = Addressee(message: id, recipient: 0, account: facts.account, address: address)
         reader.list = list
         reader.acceptingCluster = mail.acceptingCluster
-        reader.sender = try mail.entry?.sender() ?? ""
+        // A click ties the account's suppression list to this sender's domain.
+        switch self.policy.sender(try mail.entry?.sender() ?? "", of: self.identified) {
+        case .success(let sender): reader.sender = sender
+        case .failure(let refusal): throw APIError(refusal, of: [])
+        }
         return start + String(buffer: FeedbackTokenWriter(key).sealed(reader))
     }
 }

@@ -87,6 +87,9 @@ def refusals(rig: MarksRig, app: Application) -> None:
         ({"subject": "{{name}} " * 9000}, "outside the body"),
         ({"text": "{{unsubscribe_url}}"}, "Posthouse-List"),
         ({"meta": {"a": "{{unsubscribe_url}}"}, "list": "news"}, "only in the body"),
+        ({"subject": "{{unsubscribe_url}}", "list": "news"}, "only in the body"),
+        ({"headers": {"Message-ID": "<{{unsubscribe_url}}>"}, "list": "news"}, "only in the body"),
+        ({"headers": {"Reply-To": "{{name}} <a@shop.test>"}}, "cannot contain a placeholder"),
         ({"each": [{"to": to}] * 1001}, "1 … 1000")]
     for members, words in wrong:
         rig.refused(app.request(SEND, mailing({to: "a\r\nX-B: c"}) | members), 400, words)
@@ -101,7 +104,8 @@ def refusals(rig: MarksRig, app: Application) -> None:
 def callers(rig: MarksRig, app: Application) -> None:
     rig.refused(rig.customer("rival").request(SEND, mailing({rig.reader(): "A"})), 403, "sender")
     forged = mailing({rig.reader(): "news@rival.test"}) | {"from": "{{name}}"}
-    rig.refused(app.request(SEND, forged), 403, "sender")
+    for members in ({}, {"text": "{{unsubscribe_url}}", "list": "news"}):
+        rig.refused(app.request(SEND, forged | members), 403, "sender")
     token = rig.relay.ask("key create saas --role platform")["token"]
     rig.refused(request(rig.relay.api, SEND, mailing({rig.reader(): "A"}), {
         "Authorization": f"Bearer {token}", "Posthouse-Account": "shop"}), 404, "no_such_account")

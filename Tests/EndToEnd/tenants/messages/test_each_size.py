@@ -102,12 +102,16 @@ def test_a_kill_and_a_repeat(rig: MailingRig, nodes: int, count: int) -> None:
     rig.equal("arrivals", len(rig.host.arrivals), count)
 
 
-@pytest.mark.parametrize(("requests", "count"), [(4, 20), pytest.param(100, 100, marks=LONG)])
-def test_a_neighbour(rig: MailingRig, requests: int, count: int) -> None:
+@pytest.mark.parametrize(("requests", "count", "megabytes"), [
+    (4, 20, 0), pytest.param(100, 20, 0, marks=LONG), pytest.param(100, 1, 20, marks=LONG)])
+def test_a_neighbour(rig: MailingRig, requests: int, count: int, megabytes: int) -> None:
     """One account sends many mailings at once, and another account's mail is still accepted."""
     rig.start()
     shop, bank = Application(rig.relay, "shop", "send", "--test"), rig.customer("bank")
     body, seconds = rig.mailing(count), []
+    if megabytes:
+        body["html"] = "{{name}}" * 100 * megabytes
+        body["each"][0]["values"]["name"] = "x" * 10_000
     with ThreadPoolExecutor(requests) as pool:
         jobs = [pool.submit(shop.request, "/v1/messages", body) for _ in range(requests)]
 
