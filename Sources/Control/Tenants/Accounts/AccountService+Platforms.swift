@@ -127,6 +127,7 @@ extension AccountService {
             if !entries.contains(entry) { entries.append(entry) }
         }
         account.senders = AllowedSenders(entries)
+        if !entries.isEmpty { account.hasHadSenders = true }
         guard account.senders.text.utf8.count <= AllowedSenders.bytesMax else { throw excess }
     }
 

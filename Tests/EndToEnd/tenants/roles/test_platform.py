@@ -110,6 +110,9 @@ def test_feedback_at_a_shared_domain(rig: MarksRig) -> None:
     rig.equal("the platform's return domain", return_domain(mail), alias["name"])
     rig.click(link(mail))
     rig.check("that the customer's mail stops", rig.is_stopped(app, to, **letter))
+    late = rig.send(app, **letter)
+    mall.call("PATCH", "/v1/accounts/cafe", {"senders": []})
+    rig.click(link(late))
     rig.check("that the operator's mail from the domain goes on", not is_stopped(rig, to, WEEKLY))
 
 

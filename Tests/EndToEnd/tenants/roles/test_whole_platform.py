@@ -30,7 +30,8 @@ class Platform(Key):
         self.rig, self.address, self.domain = rig, rig.relay.api, domain or f"{name}.test"
         self.hook = Endpoint(LOOPBACK)
         rig.callback(self.hook.listener.close)
-        made = self.post("/v1/webhooks", url=self.hook.url)
+        made = self.post("/v1/webhooks", url=self.hook.url,
+                         events=["delivered", "returned", "domain_verified"])
         self.hook.id, self.hook.secret = made["id"], made["secret"]
         rig.publish(self.post("/v1/domains", domain=self.domain))
         wait_for("a verified domain", lambda: self.get(f"/v1/domains/{self.domain}")["verified"])
@@ -150,12 +151,12 @@ def test_addresses(rig: PlatformRig) -> None:
         rig.refused(post(author, to), 403, "its platform allows")
         rig.fails("400 MessageRejected", "its platform allows", ses.send_email,
                   **simple(to, FromEmailAddress=author))
-        rig.begins(submit(f"From: {APP}", to, author), "550 5.7.1 Sender address")
+        rig.begins(submit(f"From: {APP}", to, author), "MAIL: 550 5.7.1 Sender address")
     for value in (boss, f"{APP}, {boss}", f"{APP}\r\nSender: {boss}", f"{boss} <{APP}>",
                   f'"<{boss}>" <{APP}>', f"my- {APP}", f"{APP}, my- {APP}",
                   f"=?utf-8?q?boss=40{SHOP}?= <{APP}>"):
         with rig.case(value):
-            rig.begins(submit(f"From: {value}", to), "550 5.7.1 Header")
+            rig.begins(submit(f"From: {value}", to), ".: 550 5.7.1 Header")
 
     path, many = "/v1/accounts/cafe", [f"a{number}@{SHOP}" for number in range(21)]
     for senders, words in (([SHOP], "NAME@DOMAIN"), ([f"a*b@{SHOP}"], "NAME@DOMAIN"),

@@ -78,6 +78,8 @@ package struct ManagedAccount: Equatable, Sendable {
     /// The operator lets its `manage` keys show and erase addresses; see `ErasingCustomer`.
     package var handlesPersonalData = false
     package var senders = AllowedSenders()
+    /// This stays true after `senders` is cleared, since unsubscribes can arrive at any later time.
+    package var hasHadSenders = false
     package private(set) var expiry: QueueTime?
 
     package init(name: String, createdAt: WallTime) {
@@ -115,7 +117,7 @@ extension ManagedAccount: TableRow {
         case reportsAsEvents = 30, skipsSuppressed, complaintsStopAll, keepsSubjects, keepContent
         case keepContentBytes, platform
         case hasFixedLimits = 40, pauseIsByPlatform, keepsSuppressions, isMadeByPlatform
-        case senders = 44
+        case senders = 44, hasHadSenders
         case handlesPersonalData = 50
     }
 
@@ -167,6 +169,7 @@ extension ManagedAccount: TableRow {
         facts[number: .keepContentBytes] = options.keepContentBytes
         facts[text: .platform] = self.platform.isEmpty ? nil : self.platform
         facts[text: .senders] = self.senders.entries.isEmpty ? nil : self.senders.text
+        facts[number: .hasHadSenders] = self.hasHadSenders ? 1 : nil
         facts.encode(into: &writer)
     }
 
@@ -204,6 +207,7 @@ extension ManagedAccount: TableRow {
             self.senders = AllowedSenders(
                 text.utf8.split(separator: 0x20).compactMap { String($0) })
         }
+        self.hasHadSenders = facts.has(.hasHadSenders)
         self.hasFixedLimits = facts.has(.hasFixedLimits)
         self.isMadeByPlatform = facts.has(.isMadeByPlatform)
         self.pause?.isByPlatform = facts.has(.pauseIsByPlatform)

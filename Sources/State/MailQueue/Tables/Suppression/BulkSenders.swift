@@ -67,7 +67,9 @@ extension MailQueue {
             return
         }
         // A customer that borrows a domain must not suppress the operator's mail from that domain.
-        if let managed = self.managedAccount(account), !managed.senders.entries.isEmpty {
+        if let managed = self.tables.row(ManagedAccount.self, RowKey(account.name), at: self.time),
+            managed.hasHadSenders, managed.id == account
+        {
             let domains = VerifiedDomains(self.tables.rows(SigningDomain.self, at: self.time))
             guard case .verified = domains.standing(of: domain[...], for: managed.name) else {
                 return
