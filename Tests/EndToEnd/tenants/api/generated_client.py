@@ -29,7 +29,7 @@ for _ in range(60):
     cursor = page.next
     if page.events:
         break
-seen["events"] = [[one.id, one.reply.code, one.meta, one.tags] for one in page.events]
+seen["events"] = [[one.id, one.smtp.code, one.meta, one.tags] for one in page.events]
 
 domains = posthouse.DomainsApi(client)
 added = domains.add_domain(posthouse.AddDomainRequest(domain="new.test"), **shop)

@@ -13,8 +13,8 @@ from tenants.api.api_rig import APIRig
 from tenants.api.test_confinement import operations
 from tenants.api.test_openapi import RUN_SECONDS, TOOLS
 
-# These header fields come from browsers and proxies.
-NO_PARAMETERS = {"Sec-Fetch-Site", "X-Forwarded-For"}
+# These header fields come from browsers, the console and proxies.
+NO_PARAMETERS = {"Sec-Fetch-Site", "Posthouse-Client", "X-Forwarded-For", "X-Forwarded-Proto"}
 
 
 def execute(rig: APIRig, *command: object) -> str:
@@ -100,7 +100,7 @@ def test_every_path(rig: APIRig) -> None:
     described = {(method, path): one for method, path, one in operations(rig.relay.api, True)}
     for method, path, _ in operations(rig.relay.admin):
         answer = request(rig.relay.api, re.sub(r"\{\w+\}", "1-1", path), None, fields, method)
-        is_served = answer.status != 405 and "no_such_path" not in answer.text
+        is_served = answer.status != 405 and '"error":"no_such_path"' not in answer.text
         rig.equal(f"whether {method} {path} is described", (method, path) in described, is_served)
         if answer.status == 400 and "Posthouse-Account" in answer.text:
             names = [one["name"] for one in described[method, path]["parameters"]]
@@ -123,6 +123,6 @@ def test_every_parameter(rig: APIRig) -> None:
     rig.equal("the header fields that are read, and those that are described",
               read | {"Posthouse-Account", "Posthouse-Progress"}, described)
     rig.equal("the files that read a raw query", files(r"\buri\.(query|string)|\.queryParameters"),
-              {"Call", "Dispatcher", "PlatformAccess", "RouteList"})
+              {"Call", "DevAccess", "Dispatcher", "PageRoutes", "PlatformAccess", "RouteList"})
     rig.equal("the files with routes that the description omits",
               files(r"permission: \.page\b|\.speaking\b"), {"HealthEndpoints", "FeedbackRoutes"})

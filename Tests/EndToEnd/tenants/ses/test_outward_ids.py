@@ -86,10 +86,11 @@ def test_restored_without_history(rig: IDRig) -> None:
     app, to, backup = rig.open_shop(), rig.reader(), str(rig.folder / "backup")
     sent = rig.send_by_ses(app, to)
     rig.relay.command("backup", "save", backup)
+    rig.relay.command("seal", "export", key := str(rig.folder / "seal.key"))
     rig.relay.stop()
     shutil.rmtree(rig.relay.data)
     run(rig.folder, rig.program, "backup", "restore", backup, "--yes", "--config",
-        str(rig.relay.path))
+        str(rig.relay.path), "--seal-key", key)
     rig.relay.start()
     rig.equal("the history", rig.relay.events(id=sent), [])
     rig.check_notifications(to, sent)
