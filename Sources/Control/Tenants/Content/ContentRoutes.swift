@@ -80,6 +80,7 @@ extension Response {
             "attachment; "
             + (escaped == name ? "filename=\"\(name)\"" : "filename*=UTF-8''\(escaped)")
         self.headers[.xContentTypeOptions] = "nosniff"
+        self.headers[named: "Cross-Origin-Resource-Policy"] = "same-origin"
         self.headers[.contentSecurityPolicy] = "default-src 'none'; sandbox"
     }
 }

@@ -10,6 +10,7 @@ import Cluster
 import HTTPServer
 import MailQueue
 import Primitives
+import SMTP
 import Tables
 
 extension ContentService {
@@ -20,7 +21,7 @@ extension ContentService {
         if call.rules.isDev { try await self.awaitAcceptedMail() }
         let ids = try await self.select(query, for: call)
         try await self.node.awaitQuorum()
-        if call.rules.isDev { try await self.forget(ids, by: await call.caller.name) }
+        if call.rules.isDev { try await self.forget(ids, for: call) }
         try await self.node.readBarrier()
         guard let sorted = ids?.sorted() else { return try await self.deleteRows(KeptMessage.self) }
         var count = 0
@@ -62,7 +63,8 @@ extension ContentService {
     }
 
     /// Removes what these messages, or all messages, have left in `posthouse dev` besides content.
-    private func forget(_ ids: Set<QueueID>?, by name: String) async throws {
+    private func forget(_ ids: Set<QueueID>?, for call: Call) async throws {
+        let name = await call.caller.name
         var filter = QueueFilter()
         if let ids {
             for id in ids.sorted() {
@@ -73,8 +75,12 @@ extension ContentService {
             }
         } else {
             try await self.messages.history.queue.drop(filter, reason: "cleared", by: name)
-            try await self.deleteRows(AccountSuppression.self)
-            try await self.deleteRows(Suppression.self)
+            // A remote caller without an API key may undo only what the mail's links have done.
+            let isAdmin = await call.has(.administer)
+            try await self.deleteRows(AccountSuppression.self) {
+                isAdmin || $0.cause == .unsubscribe
+            }
+            if isAdmin { try await self.deleteRows(Suppression.self) }
         }
         try await self.deleteRows(AccountIdempotencyRow.self) { ids?.contains($0.queueID) ?? true }
         try await self.deleteRows(OwnedIdempotencyRow.self) {

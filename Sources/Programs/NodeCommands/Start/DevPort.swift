@@ -37,6 +37,8 @@ struct DevPort {
         let (port, code) = Self.hold(self.address, port: self.port)
         guard code == 0 else { throw self.failure(code, at: self.endpoint) }
         let first = Endpoint(host: self.endpoint.host, port: port)
+        // An SMTP listener on `::` accepts only IPv6, but people expect all addresses.
+        if first.host == "::" { return [first, Endpoint(host: "0.0.0.0", port: port)] }
         guard first.host == "127.0.0.1" else { return [first] }
         let second = Endpoint(host: "::1", port: port)
         switch Self.hold(IPAddress(v6: 0, 1), port: port).code {

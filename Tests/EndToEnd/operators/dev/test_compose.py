@@ -4,6 +4,7 @@ import contextlib
 import http.server
 import json
 import re
+import shlex
 import smtplib
 import socket
 import socketserver
@@ -58,10 +59,13 @@ class ComposeRig(ContainerRig):
 class PublishedPort(socketserver.BaseRequestHandler):
     """Forwards a connection to the container, as Docker's proxy does."""
 
+    traffic: list[bytes] = []
+
     def handle(self) -> None:
         def copy(source: socket.socket, target: socket.socket) -> None:
             with contextlib.suppress(OSError):
                 while data := source.recv(65_536):
+                    self.traffic.append(data)
                     target.sendall(data)
                 target.shutdown(socket.SHUT_WR)
 
@@ -87,7 +91,7 @@ def test_service(rig: ComposeRig) -> None:
                 client.login(user, "anything")
             client.sendmail("app@localhost", "jo@far.test", "Subject: Hi\r\n\r\nHi.\r\n")
     ses = {"Authorization": "AWS4-HMAC-SHA256 Credential=any/20270101/eu-west-1/ses/aws4_request, "
-                            f"SignedHeaders=host, Signature={'0' * 64}",
+                            f"SignedHeaders=host;x-amz-date, Signature={'0' * 64}",
            "X-Amz-Date": "20270101T000000Z"}
     rig.equal("sending by SES", request(HTTP, "/v2/email/outbound-emails", {
         "FromEmailAddress": "a@shop.test", "Destination": {"ToAddresses": ["jo@far.test"]},
@@ -107,18 +111,26 @@ def test_service(rig: ComposeRig) -> None:
     made = rig.execute("key", "create", "me", "--role", "admin", "-o", "json", *SERVER)
     key = {"Authorization": f"Bearer {json.loads(made)['token']}"}
     rig.equal("with a key", request(HTTP, "/v1/accounts", None, key).status, 200)
-    rig.execute(*SERVICE["healthcheck"]["test"][2:], *SERVER)
+    rig.execute("suppress", "add", "kim@far.test", "--account", "dev", *SERVER)
+    for fields, stays in (({}, True), (key, False)):
+        request(HTTP, "/v1/messages", None, fields, "DELETE")
+        entries = request(HTTP, "/v1/suppressions?account=dev", None, key).text
+        rig.equal("whether a manual entry survives clearing", "kim@far.test" in entries, stays)
+    rig.shell(shlex.join(SERVICE["healthcheck"]["test"][1:]), rig.container)
+    rig.relay.stop()
 
 
 @pytest.mark.slow
 def test_volume(rig: ComposeRig) -> None:
+    address = "[::]:1025" if Path("/proc/sys/net/ipv6").exists() else "0.0.0.0:1025"
     for count, rights in enumerate((CAP_DROP_ALL, USER_1000), 1):
-        rig.up("--data", "/var/lib/posthouse", "--no-starttls", rights=rights)
+        rig.up("--data", "/var/lib/posthouse", "--no-starttls", "--smtp", address, rights=rights)
         rig.equal("user and capabilities", rig.identity(), ({1000}, 0))
         with connect() as client:
             client.sendmail("a@shop.test", "jo@far.test", "Subject: Hi\r\n\r\nHi.\r\n")
             rig.check("no STARTTLS", not client.has_extn("starttls"))
         rig.equal("the mail", len(request(HTTP, "/v1/messages").json["messages"]), count)
+    rig.relay.stop()
 
 
 @pytest.mark.slow
@@ -141,6 +153,8 @@ def test_browser(rig: ComposeRig) -> None:
         "from": "a@shop.test", "to": ["jo@far.test"], "subject": "Spring sale", "list": "news",
         "html": f"<h1>Tulips</h1><img src={site}/a.gif><script src={site}/a.js></script>"
                 f"<table background={site}/b.gif><td>Half price</table>"}).id
+    download = request(HTTP, f"/v1/messages/{sent}/raw")
+    rig.equal("who may embed it", download.headers["Cross-Origin-Resource-Policy"], "same-origin")
     page = rig.enter_context(chromium(rig.folder, rig.options.pictures))
     page.open(url, "messages/inbox?text=tulips")
     page.choose("Spring sale")
@@ -161,13 +175,15 @@ def test_browser(rig: ComposeRig) -> None:
                  lambda: "unsubscribed" in request("127.0.0.1:8025", "/v1/events").text)
 
     page.driver.get(site)
-    page.errors()
     for options in ({}, {"method": "DELETE"}, {"headers": {"Posthouse-Client": "console"}}):
         rig.equal(f"another site's {options}", page.value(
             "fetch(...arguments).then(() => 'answered', () => 'refused')", f"{url}v1/messages",
             options), "refused")
+    PublishedPort.traffic.clear()
     page.value("fetch(arguments[0], {mode: 'no-cors'}).catch(() => 0)", f"{url}v1/messages?text=T")
-    wait_for("the refusal", lambda: any("text=T" in one and "403" in one for one in page.errors()))
+    wait_for("the refusal", lambda: re.search(
+        rb"text=T.*only the console", b"".join(PublishedPort.traffic), re.S))
     page.open(url, f"messages/{sent}")
     page.choose("Delete")
     page.shows("#inbox", "No mail yet")
+    rig.relay.stop()

@@ -72,7 +72,7 @@ def test_unsubscribing(rig: DevRig) -> None:
         rig.equal("the click", node.request(path, b"List-Unsubscribe=One-Click").status, 200)
         rig.equal("the next issue", status(), "suppressed")
         delete(node)
-        rig.equal("the issue after clearing", status(), "queued")
+        rig.equal("the issue after clearing", status(), "accepted")
     node.wait_for_event(id=sent, event="unsubscribed")
 
 

@@ -106,7 +106,7 @@ function showFrame() {
     : isSignedInByProxy() ? [h("span", h("b", name), h("small", role), account && h("small", account)),
       button("Sign out", () => toast(`A proxy has signed you in as ${name}, so you must sign out there. `
         + "If your browser asked for a password, close the browser.", "info"), "small")]
-    : session.caller.dev ? [h("span", h("b", "Development"), h("small", "No mail is delivered.")),
+    : session.caller.dev ? [h("span", h("b", "Test mail"), h("small", "No mail is delivered.")),
       hasOnlyInbox() && button("Sign in", () => showDoor(""), "small")]
     : [h("span", h("b", "Not signed in"), h("small", "read-only")),
       button("Sign in", () => showDoor(""), "small")];

@@ -123,6 +123,7 @@ function loaded(content, about, waits) {
       session.caller.dev && (may("administer") || hasOnlyInbox()) && button("Delete", () => remove(content.id), "danger"),
       may("resend") && !waits && all.length > 0 && button("Resend…", () => resend(content, to, news), "main")] },
   news, facts([...["Subject", "From", "Reply-To", "To", "Cc"].map(pair),
+    ["Recipients", hasOnlyInbox() && content.to.join(", ")],
     ["Unsubscribe", unsubscribe && outsideLink(unsubscribe, "Open the link")],
     ["Attached", attached.length > 0 && files(content.id, attached, "Attachments")]]),
   cutNotice(content, "attachments"), forms(content),

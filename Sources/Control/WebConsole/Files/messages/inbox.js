@@ -35,7 +35,7 @@ async function clear(view) {
 
 /** @param {import("../core/view.js").View} view */
 export async function showInbox(view) {
-  const filter = pick({ ...view.query, text: view.query.text ?? view.query.q }, ["to", "from", "subject", "text"]);
+  const filter = pick({ [view.query.q?.includes("@") ? "to" : "text"]: view.query.q, ...view.query }, ["to", "from", "subject", "text"]);
   const list = h("div.stack", { id: "inbox" });
   fill(view.root, hasOnlyInbox() ? heading("Inbox") : top("Inbox", {}), card("", form(given => location.assign(url(["messages", "inbox"], given)),
     field("To", "to", { value: filter.to, placeholder: "dana@example.org" }),
