@@ -69,6 +69,10 @@ package final class UploadMemory: Sendable {
 
     var largestOwners: String { self.state.withLock { $0.table.bodies.summary } }
 
+    func release(_ bytes: Int, copies: Int, on connection: Connection) {
+        self.state.withLock { $0.table.release(bytes, copies: copies, on: connection) }
+    }
+
     func end(on connection: Connection) { self.state.withLock { $0.table.end(connection) } }
 
     private func measure(for piece: Piece, size: Int, now: Instant) {

@@ -126,6 +126,16 @@ struct UploadTable<ID: Hashable> {
         return .proceed(closing: closing)
     }
 
+    /// The handler has freed the piece that it added last.
+    mutating func release(_ bytes: Int, copies: Int, on id: ID) {
+        guard var upload = self.uploads[id], upload.stage == .complete else { return }
+        upload.bytes -= bytes
+        upload.reservedBytes -= bytes * (copies - 1)
+        self.reservedBytes -= bytes * (copies - 1)
+        self.bodies.add(-bytes, to: upload.account, of: upload.platform)
+        self.uploads[id] = upload
+    }
+
     /// The handler has ended, and no longer holds its body.
     mutating func end(_ id: ID) {
         guard let upload = self.uploads.removeValue(forKey: id) else { return }

@@ -111,7 +111,10 @@ extension Call {
         try self.count(bytes, of: bytes, copies: BodyForm.raw.rawValue, isLast: true)
     }
 
-    package var isConnected: Bool { self.port.clients.isOpen(self.context.channel) }
+    /// Undoes `countAsUpload` before the request ends.
+    package func releaseUpload(_ bytes: Int) {
+        self.port.uploads.release(bytes, copies: BodyForm.raw.rawValue, on: self.uploadConnection)
+    }
 
     /// Different names for the request's account and for its platform, if it has one. All
     /// operators have the same name.

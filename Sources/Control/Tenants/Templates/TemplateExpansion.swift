@@ -5,11 +5,11 @@
 // requests would occupy every core. Therefore:
 //
 // 1. The sizes are calculated from the template. The request is refused before anything is stored
-//    if its messages exceed the account's quota, or if the node lacks the memory for one window.
+//    if its messages exceed the account's quota.
 // 2. The messages are composed and admitted in windows of about 1 MiB, which is ten messages in the
-//    example. A window is durable and freed before the next one is composed.
+//    example. A window counts as upload memory, and is freed before the next one is composed.
 // 3. An account has one window in progress however many requests it sends, and so has a platform.
-//    One thread composes the windows of all senders in turn.
+//    One thread composes the windows of all senders in turn, and another the larger messages.
 //
 // Each message has its own idempotency key, as in a batch. If the node dies after 400 messages, the
 // repeated request finds 400 keys, and only the other 600 messages get here.
@@ -50,6 +50,7 @@ struct TemplateExpansion: Sendable {
     /// The stream and the list are predicted from this much of a header.
     private static let headerBytesMax = 64 << 10
     private static let thread = DedicatedThreads(count: 1)
+    private static let threadForLargeMessages = DedicatedThreads(count: 1)
 
     private let service: MessageService
     private let call: Call
@@ -85,7 +86,6 @@ struct TemplateExpansion: Sendable {
         let turns = largest > Limit.smallRequestBytes ? self.call.sharingOwners : []
         do throws(APIError) {
             try await self.checkQuota(for: open.map { batch[$0] })
-            try self.call.countAsUpload(largest)
             for (indexes, _) in windows {
                 for name in turns { await self.service.turns.begin(name) }
                 let done = await self.queue(indexes.map { batch[$0] }, indexes.map { keys[$0] })
@@ -174,7 +174,9 @@ struct TemplateExpansion: Sendable {
         _ window: [Injection], _ keys: [IdempotencyKey?]
     ) async -> Result<[InjectionResult], APIError> {
         do { try self.call.checkKey() } catch { return .failure(error) }
-        guard self.call.isConnected else { return .failure(APIError(.busy, "the client has left")) }
+        let bytes = window.reduce(0) { $0 + ($1.entry?.bytes ?? 0) }
+        do { try self.call.countAsUpload(bytes) } catch { return .failure(error) }
+        defer { self.call.releaseUpload(bytes) }
         let admission = self.service.admission
         var window = window
         // Releasing has no effect on an id that a message has used.
@@ -185,7 +187,8 @@ struct TemplateExpansion: Sendable {
             }
             window[index].reservedID = id
         }
-        let composed = await Self.thread.run { [window] in window.map { self.compose($0) } }
+        let thread = bytes > Limit.windowBytes ? Self.threadForLargeMessages : Self.thread
+        let composed = await thread.run { [window] in window.map { self.compose($0) } }
         var results = [InjectionResult?](repeating: nil, count: window.count)
         for (index, one) in composed.enumerated() {
             switch one {

@@ -103,7 +103,7 @@ def test_a_kill_and_a_repeat(rig: MailingRig, nodes: int, count: int) -> None:
 
 
 @pytest.mark.parametrize(("requests", "count", "megabytes"), [
-    (4, 20, 0), pytest.param(100, 20, 0, marks=LONG), pytest.param(100, 1, 20, marks=LONG)])
+    (4, 20, 0), pytest.param(100, 10, 0, marks=LONG), pytest.param(8, 1, 20, marks=LONG)])
 def test_a_neighbour(rig: MailingRig, requests: int, count: int, megabytes: int) -> None:
     """One account sends many mailings at once, and another account's mail is still accepted."""
     rig.start()
@@ -126,6 +126,7 @@ def test_a_neighbour(rig: MailingRig, requests: int, count: int, megabytes: int)
 
         wait_for("the mailings", send_invoice, 0.1)
     statuses = Counter(job.result().status for job in jobs)
-    rig.check("success or 503", statuses[202] and set(statuses) <= {202, 503}, statuses)
-    rig.figures.append(f"{dict(statuses)}; the neighbour waited {statistics.median(seconds):.3f} s "
+    # Only the request whose turn it is occupies the memory for its messages.
+    rig.equal("the statuses", statuses, {202: requests})
+    rig.figures.append(f"the neighbour waited {statistics.median(seconds):.3f} s "
                        f"in the median, and {max(seconds):.3f} s at most")
