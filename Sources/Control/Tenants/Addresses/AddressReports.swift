@@ -49,6 +49,12 @@ extension AddressService {
                 let source = try await self.node.openBody(of: report.id)
                 let text = try await self.start(of: source) { $0.count >= Self.reportBytesMax }
                 guard !people.mentioned(in: text).isEmpty else { continue }
+                // A customer must not confirm a guess at an address in the next host's reply.
+                if people.isConfined,
+                    people.indexes(of: ReportReading(text).recipients.map { $0.address }).isEmpty
+                {
+                    continue
+                }
                 let isInScope =
                     people.account == nil || report.account != nil || known.contains(report.id)
                 if isInScope, Self.isOnlyAbout(people, ReportReading(text)) {

@@ -24,6 +24,11 @@ package struct ErasingCustomer: Equatable, Sendable {
         package static let requestsPerHour = 120
         /// The most addresses within `rowLifetime`.
         package static let addresses = 10_000
+        /// This lower limit applies while customers fill half of the table, since a full table
+        /// evicts the operator's older rows.
+        static let addressesIfCrowded = 100
+        /// So many listed messages count as one address.
+        static let messagesPerAddress = 25
         static let rowLifetime = Duration.seconds(30 * 86_400)
     }
 
@@ -53,6 +58,9 @@ package struct ErasingCustomer: Equatable, Sendable {
         self.account.isManaged ? .account(self.account) : .platform(self.platform)
     }
 
+    /// The name to which the customer's rows are charged.
+    var owner: String { self.account.managedName ?? Platform.owner(self.platform) }
+
     /// Whether this customer has asked for the erasure that stores this text.
     package func hasAsked(for text: String?) -> Bool {
         guard let other = Self(text: text ?? ""), other.platform == self.platform else {
@@ -72,14 +80,22 @@ package struct ErasingCustomer: Equatable, Sendable {
         if Set(open.map(\.index)).count >= Limit.unfinishedRequests {
             return ("\(Limit.unfinishedRequests) unfinished erasures", .seconds(10))
         }
-        let own = finished.filter { !$0.isOnlyMessages && self.hasAsked(for: $0.account) }
-        let over = own.count + open.count + count - Limit.addresses
-        if over > 0, let last = own.prefix(over).last {
+        func weight(_ rows: [HistoryErasure]) -> Int {
+            rows.reduce(rows.count) { $0 + $1.messages.count / Limit.messagesPerAddress }
+        }
+        let all = finished.filter(\.isByCustomer)
+        let own = all.filter { self.hasAsked(for: $0.account) }
+        let isCrowded = weight(all) >= HistoryErasure.table.rowsMax / 2
+        let most = isCrowded ? Limit.addressesIfCrowded : Limit.addresses
+        let over = weight(own) + open.count + count - most
+        if over > 0, let last = own.prefix(over).last ?? all.first {
             let age: Duration = now - last.madeAt
-            return ("\(Limit.addresses) erased addresses in 30 days", Limit.rowLifetime - age)
+            return ("\(most) erased addresses in 30 days", Limit.rowLifetime - age)
         }
         let hour = Duration.seconds(3600)
-        let ages: [Duration] = own.filter { $0.place == 0 }.map { now - $0.madeAt }
+        let ages: [Duration] = own.filter { $0.place == 0 && !$0.isOnlyMessages }.map {
+            now - $0.madeAt
+        }
         let recent = ages.filter { $0 < hour }
         guard recent.count >= Limit.requestsPerHour else { return nil }
         return ("\(Limit.requestsPerHour) erasures in an hour", hour - recent[0])

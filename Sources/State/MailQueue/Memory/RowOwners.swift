@@ -36,7 +36,7 @@ extension APIKey {
 extension ErasureRequest {
     package static func holder(of key: RowKey, summary: [UInt64], row: (any TableRow)?)
         -> RowHolder?
-    { (row as? Self).map { RowHolder($0.person.account ?? "") } }
+    { (row as? Self).map { RowHolder($0.owner ?? "") } }
 }
 
 extension BulkSenders {

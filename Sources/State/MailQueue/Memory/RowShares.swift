@@ -370,7 +370,7 @@ package struct RowShares {
             return account.isEmpty ? nil : queue.owner(ofRowsOf: account)
         case ErasureRequest.table.id:
             // `try?`: `apply` refuses an invalid row.
-            guard let account = (try? ErasureRequest(key: key, value: value))?.person.account
+            guard let account = (try? ErasureRequest(key: key, value: value))?.owner
             else { return nil }
             return queue.owner(ofRowsOf: account)
         default:

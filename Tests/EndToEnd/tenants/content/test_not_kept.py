@@ -72,7 +72,7 @@ def test_bounce_and_refusal(rig: RoleRig) -> None:
                                               "message": wrong.decode()}), 400, "yes or no")
     wait_for("the refusals", lambda: len(node.events(event="refused")) == 2)
     rig.equal("their subjects",
-              [one["subject"] for one in node.events(event="refused")], [None] * 2)
+              [one.get("subject") for one in node.events(event="refused")], [None] * 2)
     path = f"/v1/messages/{node.wait_for_event(to=sender, event='deferred')['id']}/raw"
     rig.refused(Key(node, "anna", "support").call("GET", path), 403, "not to keep")
     report = node.request(path).text

@@ -29,4 +29,8 @@ import Testing
         #expect(self.isRefused(self.mall, requests: 10, of: 1000))
         #expect(!self.isRefused(ErasingCustomer(platform: nil, self.shop), requests: 120, of: 100))
     }
+
+    @Test func `a crowded table still admits a small customer`() {
+        #expect(!self.isRefused(ErasingCustomer(platform: nil, self.shop), requests: 50, of: 1000))
+    }
 }

@@ -23,6 +23,9 @@ package struct ErasureRequest: TableRow {
         self.confirmsReplyTo = confirmsReplyTo
     }
 
+    /// The account or platform that the row is charged to, or nil for the operator.
+    var owner: String? { self.person.account.map { ErasingCustomer(text: $0)?.owner ?? $0 } }
+
     package var key: RowKey { RowKey(self.person.address, self.person.account ?? "") }
 
     package func stored(over old: Self?, in entry: EntryStamp) -> Self? {
