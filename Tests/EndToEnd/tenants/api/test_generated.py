@@ -63,7 +63,8 @@ def test_python(rig: APIRig) -> None:
         rig.check(f"{part!r} in the message", part in rig.arrived(to).content)
 
 
-@pytest.mark.parametrize("port", ["api", pytest.param("admin", marks=pytest.mark.long)])
+@pytest.mark.long
+@pytest.mark.parametrize("port", ["api", "admin"])
 def test_typescript(rig: APIRig, port: str) -> None:
     need({"tsc": "node-typescript"})
     rig.start()
@@ -88,6 +89,8 @@ def test_one_form(rig: APIRig) -> None:
         for forms in (schema.get(key) for key in ("anyOf", "oneOf", "type")):
             if isinstance(forms, list):
                 rig.check("one form", forms[1:] in (["null"], [{"type": "null"}]), schema)
+        if further := schema.get("additionalProperties"):
+            rig.check("no members of the type null", further != {"type": "null"}, schema)
         return schema
 
     rig.start()
