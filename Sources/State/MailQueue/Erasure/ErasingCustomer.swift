@@ -16,6 +16,7 @@
 // See       Docs/Internals/Storage.md#erasing-an-address.
 
 package import Primitives
+import Tables
 
 package struct ErasingCustomer: Equatable, Sendable {
     /// Each erasure makes all nodes rewrite files of the history, and leaves rows in their memory.
