@@ -13,7 +13,7 @@ package protocol CommandWithExamples: ParsableCommand {
 
 package struct CommandExample: Sendable {
     /// The program's own help shows the first example of each of these commands.
-    private static let overview = ["setup", "status", "trace", "dev", "demo"]
+    private static let overview = ["setup", "status", "trace"]
 
     let purpose: String
     /// What follows `posthouse` in a shell.
