@@ -95,6 +95,8 @@ def calm(rig: ConsoleRig, host: NextHost) -> None:
     page.shows("#replies", "Greylisted", MARKUP, "2 deferred deliveries")
     rig.equal("the URL:", page.place, "providers/ann%40grey.test")
     page.check_looks("provider-deferring")
+    # On a slow machine, this mail would later count as stuck and change the overview.
+    rig.relay.command("queue", "drop", "--domain", "grey.test", "--yes")
     page = rig.open(f"providers/{HOSTILE}", "read")
     page.shows("h1", HOSTILE_SHOWN)
     page.shows("#stale", "is not a domain, address or provider")
