@@ -85,8 +85,9 @@ extension SettingsBundle {
                     throw .invalid("the file \(file.name.debugDescription) appears twice")
                 }
             }
-            self.init(text: text, files: files)
-            self.written = SavedText.readLeniently(Array(text.utf8))
+            let plain = SavedText.readLeniently(Array(text.utf8))
+            self.init(text: plain, files: files)
+            self.written = plain
         case (nil, let packed?) where request.files == nil:
             guard let bytes = Base64.decode(packed.utf8) else {
                 throw .invalid("bundle is not Base64")

@@ -321,9 +321,13 @@ extension ConfigChange {
     /// A value in a node's own files wins, so the stored change may have no effect there.
     private static func checkEffect(of change: ConfigChangeDocument) throws(CommandFailure) {
         guard change.isStored else { return }
-        let changed = Set(change.changes.map { $0.key.prefix { $0 != "[" } })
+        // A change has a setting's former name, and a node uses the name of its own release.
+        func setting(_ text: String) -> String {
+            FormerNames.current(String(text.prefix { $0 != "[" && $0 != " " }))
+        }
+        let changed = Set(change.changes.map { setting($0.key) })
         for node in change.nodes {
-            let own = node.overrides.first { changed.contains($0.prefix { $0 != " " }) }
+            let own = node.overrides.first { changed.contains(setting($0)) }
             guard let own else { continue }
             throw CommandFailure(
                 .degraded,

@@ -70,6 +70,22 @@ def test_both_names(rig: Rig) -> None:
         rig.check("the rule's action", "slower" in verdict, verdict)
 
 
+def test_own_file_wins(rig: Rig) -> None:
+    node = rig.relay
+    node.settings["site"] = [{"name": "yahoo", "connections": 2}]
+    node.start()
+    node.command("config", "apply", "-", "--yes", content='[[provider]]\nname = "yahoo"\n')
+    ended = node.call("config set provider[yahoo].connections 3")
+    rig.check("the command fails", ended.returncode != 0 and "not in force" in ended.stderr, ended)
+
+
+def test_byte_order_mark_in_a_request(rig: Rig) -> None:
+    node = rig.relay
+    node.start()
+    answer = node.request("/v1/config/apply", {"text": '\ufeff[[site]]\nname = "yahoo"\n'})
+    rig.check("the table is stored", "yahoo" in node.get("/v1/config")["text"], answer)
+
+
 @pytest.mark.release("0.4.0")
 def test_during_an_upgrade(rig: Rig) -> None:
     rig.cluster()
