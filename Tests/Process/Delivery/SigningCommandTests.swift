@@ -104,7 +104,7 @@ extension ProcessTests {
             try self.rig.folder.write("posthouse.toml", direct.text(folder: self.rig.folder.path))
             try self.expect(
                 check + " --from 192.0.2.1", 65, "relay.posthouse.example. A 192.0.2.1",
-                "1.2.0.192.in-addr.arpa. PTR relay.posthouse.example.", "dkim new news.a.example",
+                "1.2.0.192.in-addr.arpa. PTR relay.posthouse.example.", "domain add news.a.example",
                 "TXT \"v=spf1 ip4:192.0.2.1 ~all\"", "_dmarc.news.a.example. TXT")
             names.set("relay.posthouse.example", [.a("192.0.2.1")])
             names.set("1.2.0.192.in-addr.arpa", [.ptr("relay.posthouse.example")])

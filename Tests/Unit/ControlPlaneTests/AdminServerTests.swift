@@ -91,7 +91,7 @@ struct AdminServerTests {
         #expect(
             node.asked() == [
                 "list [id=1-12,from=,to=x+1@y.z,domain=y.z,older=5,newer=6,state=held] 2",
-                "show 1-12", "body 1-12", "list [] 1000",
+                "show 1-12", "show 1-12", "body 1-12", "list [] 1000",
             ])
     }
 

@@ -19,6 +19,7 @@ from kit.window import Window
 
 # No account of the demo gets that many complaints.
 RARE = ("Complaints of reported accounts",)
+BUSY_ROWS = ("", "Providers", "Accounts", "Zones")
 NOBODY = 65534
 
 
@@ -101,14 +102,14 @@ def other_user(rig: Rig, demo: Demo) -> None:
 
 
 def board(rig: Rig, prometheus: Prometheus) -> None:
-    """Each query runs. Those of sites, accounts and zones find something."""
+    """Each query runs. Those of providers, accounts and zones find something."""
     row = ""
     for panel in json.loads((ROOT / "Deploy/grafana/posthouse.json").read_text())["panels"]:
         row = panel["title"] if panel["type"] == "row" else row
         queries = [target["expr"] for target in panel.get("targets", [])]
         for query in queries:
             prometheus.ask(query)
-        if queries and row in ("", "Sites", "Accounts", "Zones") and panel["title"] not in RARE:
+        if queries and row in BUSY_ROWS and panel["title"] not in RARE:
             with rig.case(panel["title"]):
                 wait_for("a series", lambda: prometheus.ask(queries[0]))  # noqa: B023
     wait_for("the alert", lambda: prometheus.ask(
