@@ -9,6 +9,7 @@ import smtplib
 import socket
 import socketserver
 import ssl
+import time
 from pathlib import Path
 
 import pytest
@@ -42,8 +43,8 @@ class ComposeRig(ContainerRig):
         self.container = self.machine()
         add_bridge(self, self.container)
 
-    def up(self, *more: str, rights: tuple[str, ...] = USUAL) -> None:
-        command, *options = SERVICE["command"].split()
+    def up(self, *more: str, rights: tuple[str, ...] = USUAL, address: str = "0.0.0.0") -> None:
+        command, *options = SERVICE["command"].replace("0.0.0.0", address).split()
         with network_of(self.container):
             self.run_container(rights, command=command, options=(*options, *more),
                                last_step=READ_ONLY, TMPDIR="/tmp")
@@ -90,9 +91,11 @@ def test_service(rig: ComposeRig) -> None:
             if user:
                 client.login(user, "anything")
             client.sendmail("app@localhost", "jo@far.test", "Subject: Hi\r\n\r\nHi.\r\n")
-    ses = {"Authorization": "AWS4-HMAC-SHA256 Credential=any/20270101/eu-west-1/ses/aws4_request, "
+    now = time.strftime("%Y%m%dT%H%M%SZ", time.gmtime())
+    scope = f"{now[:8]}/eu-west-1/ses/aws4_request"
+    ses = {"Authorization": f"AWS4-HMAC-SHA256 Credential=any/{scope}, "
                             f"SignedHeaders=host;x-amz-date, Signature={'0' * 64}",
-           "X-Amz-Date": "20270101T000000Z"}
+           "X-Amz-Date": now}
     rig.equal("sending by SES", request(HTTP, "/v2/email/outbound-emails", {
         "FromEmailAddress": "a@shop.test", "Destination": {"ToAddresses": ["jo@far.test"]},
         "Content": {"Simple": {"Subject": {"Data": "Hi"}, "Body": {"Text": {"Data": "Hi."}}}},
@@ -122,9 +125,9 @@ def test_service(rig: ComposeRig) -> None:
 
 @pytest.mark.slow
 def test_volume(rig: ComposeRig) -> None:
-    address = "[::]:1025" if Path("/proc/sys/net/ipv6").exists() else "0.0.0.0:1025"
+    address = "[::]" if Path("/proc/sys/net/ipv6").exists() else "0.0.0.0"
     for count, rights in enumerate((CAP_DROP_ALL, USER_1000), 1):
-        rig.up("--data", "/var/lib/posthouse", "--no-starttls", "--smtp", address, rights=rights)
+        rig.up("--data", "/var/lib/posthouse", "--no-starttls", address=address, rights=rights)
         rig.equal("user and capabilities", rig.identity(), ({1000}, 0))
         with connect() as client:
             client.sendmail("a@shop.test", "jo@far.test", "Subject: Hi\r\n\r\nHi.\r\n")
