@@ -84,6 +84,23 @@ extension MessageDraft {
         }
     }
 
+    /// Reads an inline template, and returns its `TemplateData`, which may be empty.
+    mutating func readTemplate(_ template: inout Members) throws(SESError) -> String {
+        template.skip(["TemplateName", "TemplateArn"])
+        try self.readExtras(&template)
+        try template.object("TemplateContent") { texts throws(SESError) -> Void in
+            self.subject = try texts.text("Subject")
+            self.text = try texts.text("Text")
+            self.html = try texts.text("Html")
+        }
+        guard self.text != nil || self.html != nil else {
+            throw template.fault(
+                "TemplateContent", "needs Text or Html; stored templates are not supported")
+        }
+        let data = try template.text("TemplateData")
+        return data ?? ""
+    }
+
     /// What only version 2 has.
     mutating func readExtras(_ message: inout Members) throws(SESError) {
         self.headers = try message.fields("Headers")

@@ -27,21 +27,10 @@ package struct SESBulkMessage: Sendable {
         var data: String?
         try members.object("DefaultContent") { content throws(SESError) -> Void in
             try content.object("Template") { template throws(SESError) -> Void in
-                template.skip(["TemplateName", "TemplateArn"])
-                data = try template.text("TemplateData")
-                try draft.readExtras(&template)
-                try template.object("TemplateContent") { texts throws(SESError) -> Void in
-                    draft.subject = try texts.text("Subject")
-                    draft.text = try texts.text("Text")
-                    draft.html = try texts.text("Html")
-                }
+                data = try draft.readTemplate(&template)
             }
         }
-        guard draft.text != nil || draft.html != nil else {
-            throw .invalid(
-                "DefaultContent.Template.TemplateContent needs Text or Html; stored templates "
-                    + "are not supported")
-        }
+        guard data != nil else { throw members.fault("DefaultContent.Template", "is missing") }
         self.draft = draft
         self.data = data
         self.tags = try members.tags("DefaultEmailTags")

@@ -25,6 +25,8 @@ package struct SESMessage: Sendable {
     package private(set) var tags = MessageTags()
     /// In the client's letter case.
     package private(set) var list: String?
+    /// An inline template with its values in JSON. It replaces the envelope and `content`.
+    package private(set) var template: (draft: MessageDraft, data: String)?
 
     /// - Parameter limit: bytes of the message.
     package init(sendEmail members: inout Members, limit: Int) throws(SESError) {
@@ -61,13 +63,14 @@ package struct SESMessage: Sendable {
         if let (contactList, topic) = names {
             self.list = try Self.list(contactList, topic)
         }
+        var data: String?
         let raw: RawMessage?? = try members.object("Content") { content throws(SESError) in
-            guard !content.has("Template") else {
-                throw content.fault(
-                    "Template", "is not supported; send Simple or Raw, or use SendBulkEmail")
+            let kinds: [String] = ["Template", "Simple", "Raw"].filter { content.has($0) }
+            guard kinds.count == 1 else {
+                throw .invalid("Content takes one of Template, Simple or Raw")
             }
-            guard content.has("Raw") != content.has("Simple") else {
-                throw .invalid("Content takes either Simple or Raw")
+            try content.object("Template") { template throws(SESError) -> Void in
+                data = try draft.readTemplate(&template)
             }
             try content.object("Simple") { simple throws(SESError) in
                 try draft.readTexts(&simple)
@@ -81,6 +84,13 @@ package struct SESMessage: Sendable {
             return
         }
         guard !draft.from.isEmpty else { throw members.fault("FromEmailAddress", "is missing") }
+        if let data {
+            if draft.to.isEmpty, draft.cc.isEmpty, draft.bcc.isEmpty {
+                throw .invalid("Destination has no address")
+            }
+            self.template = (draft: draft, data: data)
+            return
+        }
         try self.compose(draft, limit: limit)
     }
 

@@ -206,9 +206,11 @@ struct Dispatcher: RouterMiddleware {
         var caller = context.caller
         if self.port.kind == .admin, dialect == nil {
             let guarded = others.first { $0.permission.audience != .anybody }
+            // In `posthouse dev`, every caller may learn that an endpoint does not exist.
+            let isDev = self.port.rules.withLock { $0.isDev }
             let authentication = Authentication(
-                permission: guarded?.permission ?? .readCluster,
-                isForAccounts: guarded?.isForAccounts ?? false,
+                permission: isDev ? .identify : (guarded?.permission ?? .readCluster),
+                isForAccounts: isDev || guarded?.isForAccounts == true,
                 isForPlatforms: guarded?.isForPlatforms ?? false, node: self.node, port: self.port)
             do {
                 caller = try await authentication.caller(of: request, context)

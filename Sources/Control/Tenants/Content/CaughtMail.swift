@@ -129,8 +129,9 @@ final class TextSearch: Sendable {
         }
         let found = outline.found
         let subject = found.fields.first { $0.name.lowercased() == "subject" }?.value
-        let texts: [String?] = [subject, found.text?.text, found.html?.text]
-        let all = texts.compactMap { $0 }.joined(separator: "\n")
+        var texts: [String] = [subject ?? "", found.text?.text ?? ""]
+        if let html = found.html { texts += SearchableHTML.forms(of: html.text) }
+        let all = texts.joined(separator: "\n")
         if SubjectWords(words).occur(in: all) { return true }
         self.misses.withLock { _ = $0.insert(id) }
         return false

@@ -1,4 +1,4 @@
-// SESBulkSending.swift - serves `SendBulkEmail` with the code of `each`.
+// SESBulkSending.swift - serves `SendBulkEmail` and inline templates with the code of `each`.
 //
 // Once any entry is queued, the request succeeds, and each entry has its own status. After an
 // exception, the application would send all entries again.
@@ -63,6 +63,22 @@ extension SESService {
                 return .failure(error)
             }
         }
+    }
+
+    /// Returns the only entry of a `SendEmail` request, or nil if the request has no template.
+    static func templateEntry(of message: SESMessage, limit: Int) throws -> TemplateEntry? {
+        guard let inline = message.template else { return nil }
+        var shared = inline.draft
+        var own = MessageDraft()
+        swap(&own.to, &shared.to)
+        swap(&own.cc, &shared.cc)
+        swap(&own.bcc, &shared.bcc)
+        var mail: Injection
+        do { mail = try Injection(shared, limit: limit) } catch { throw error.apiError }
+        mail.hasStatedReturnPath = false
+        let template = try MessageTemplate(shared, composed: mail, limit: limit)
+        let values = try Self.values(inline.data, "TemplateData")
+        return try TemplateEntry(template, own, values, tags: message.tags)
     }
 
     private static func values(_ text: String?, _ name: String) throws(APIError) -> [JSON.Member] {

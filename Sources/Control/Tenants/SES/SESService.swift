@@ -53,7 +53,11 @@ package final class SESService: Sendable {
     func send(_ call: Call, _ message: SESMessage) async throws -> JSON {
         var mail = Injection(
             sender: message.sender, recipients: message.recipients, content: message.content)
-        (mail.tags, mail.list) = (message.tags, message.list?.lowercased())
+        mail.tags = message.tags
+        if let entry = try Self.templateEntry(of: message, limit: call.rules.messageBytes) {
+            mail = entry.injection
+        }
+        mail.list = message.list?.lowercased()
         mail.sesList = message.list
         if message.isRaw { try mail.normalizeLineEnds() }
         call.addInvocationKey(to: &mail)

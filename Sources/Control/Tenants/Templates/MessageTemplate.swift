@@ -71,7 +71,7 @@ final class MessageTemplate: Sendable {
                 case .text: uses[name, default: Uses()].inText += 1
                 case .html: uses[name, default: Uses()].inHTML += 1
                 case .listField: uses[name, default: Uses()].inListField += 1
-                case .json, .other: uses[name, default: Uses()].elsewhere += 1
+                case .json, .address, .other: uses[name, default: Uses()].elsewhere += 1
                 }
             }
             return text
@@ -90,17 +90,27 @@ final class MessageTemplate: Sendable {
     }
 
     /// Returns the values that the template uses. A null counts as a missing value.
-    func values(_ members: [JSON.Member]) throws(APIError) -> [String: PlaceholderValue] {
+    ///
+    /// `{{a.b}}` takes the member `a.b`, or else the member `b` of the object `a`.
+    func values(
+        _ members: [JSON.Member], under prefix: String = ""
+    ) throws(APIError) -> [String: PlaceholderValue] {
         var values: [String: PlaceholderValue] = [:]
-        for member in members where self.uses[member.name] != nil {
+        for member in members {
+            let name = prefix + member.name
+            if case .object(let inner) = member.value, name.utf8.count < Placeholders.nameBytesMax {
+                let nested = try self.values(inner, under: name + ".")
+                for (path, value) in nested where values[path] == nil { values[path] = value }
+            }
+            guard self.uses[name] != nil else { continue }
             switch member.value {
             case .null: break
-            case .text(let text): values[member.name] = PlaceholderValue(text)
+            case .text(let text): values[name] = PlaceholderValue(text)
             case .flag, .integer, .real, .number:
                 let text = String(decoding: member.value.bytes, as: UTF8.self)
-                values[member.name] = PlaceholderValue(text)
+                values[name] = PlaceholderValue(text)
             case .list, .object:
-                throw .invalid("the value for {{\(member.name)}} must be a string or a number")
+                throw .invalid("the value for {{\(name)}} must be a string or a number")
             }
         }
         return values
@@ -112,13 +122,13 @@ final class MessageTemplate: Sendable {
         _ change: (String, Placeholders.Place) throws(APIError) -> String
     ) throws(APIError) -> MessageDraft {
         var result = draft
-        result.from = try change(draft.from, .other)
-        if let text = draft.returnPath { result.returnPath = try change(text, .other) }
+        result.from = try change(draft.from, .address)
+        if let text = draft.returnPath { result.returnPath = try change(text, .address) }
         if let text = draft.subject { result.subject = try change(text, .other) }
         if let text = draft.text { result.text = try change(text, .text) }
         if let text = draft.html { result.html = try change(text, .html) }
         for (index, text) in draft.replyTo.enumerated() {
-            result.replyTo[index] = try change(text, .other)
+            result.replyTo[index] = try change(text, .address)
         }
         for (index, field) in draft.headers.enumerated() {
             let isOfList = field.name.lowercased().hasPrefix("list-")

@@ -16,8 +16,8 @@ enum Placeholders {
 
     /// The kind of text that contains a placeholder.
     enum Place {
-        case text, html, listField, json
-        /// Any other header field, an address, a tag or a file's name.
+        case text, html, listField, json, address
+        /// Any other header field, a tag or a file's name.
         case other
     }
 
@@ -68,11 +68,23 @@ enum Placeholders {
     ) throws(APIError) -> String {
         var out: [UInt8] = []
         out.reserveCapacity(capacity)
+        var quotedCount = 0
+        if place == .address || place == .listField {
+            try Self.scan(Self.quotedStart(of: text)) { _, name in
+                if name != nil { quotedCount += 1 }
+            }
+        }
         try Self.scan(text) { literal, name in
             out.append(contentsOf: literal)
             guard let name else { return }
+            if quotedCount > 0 {
+                quotedCount -= 1
+                let quoted: [UInt8] = AddressField.quoted(value(name).utf8)
+                out.append(contentsOf: quoted[1..<(quoted.count - 1)])
+                return
+            }
             switch place {
-            case .text, .listField, .other: out.append(contentsOf: value(name).utf8)
+            case .text, .listField, .address, .other: out.append(contentsOf: value(name).utf8)
             case .json: out.append(contentsOf: JSON.text(value(name)).bytes.dropFirst().dropLast())
             case .html:
                 for byte in value(name).utf8 {
@@ -85,6 +97,17 @@ enum Placeholders {
             }
         }
         return String(decoding: out, as: UTF8.self)
+    }
+
+    /// Returns the quoted string that is the whole display name or local part, or an empty string.
+    /// Quotes elsewhere in a name are ordinary text.
+    private static func quotedStart(of address: String) -> String {
+        let bytes: ArraySlice<UInt8> = Array(address.utf8).drop(while: Syntax.isBlank)
+        guard bytes.first == UInt8(ascii: "\""), let end = AddressField.quotedEnd(bytes),
+            let next = bytes[end...].first(where: { !Syntax.isBlank($0) }),
+            next == UInt8(ascii: "<") || next == UInt8(ascii: "@")
+        else { return "" }
+        return String(decoding: bytes[..<end], as: UTF8.self)
     }
 
     /// Returns nil for a byte that is safe both in an element and in a quoted attribute.

@@ -99,7 +99,7 @@ final class TemplateEntry: Sendable, Equatable {
     func sender() throws(APIError) -> String {
         var draft = MessageDraft()
         let text = self.template.draft.returnPath ?? self.template.draft.from
-        draft.from = try self.fill(text, in: .other, link: "")
+        draft.from = try self.fill(text, in: .address, link: "")
         do {
             return Path.address(try draft.envelope().sender, .reverse)?.address ?? ""
         } catch {

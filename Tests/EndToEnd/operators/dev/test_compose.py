@@ -106,6 +106,8 @@ def test_service(rig: ComposeRig) -> None:
         answer = request(HTTP, "/v1/messages", None, {"Host": host})
         rig.equal(host, len(answer.json["messages"]), 5)
     rig.refused(request(HTTP, "/v1/messages", None, {"Host": "other.test"}), 400, "--host")
+    rig.equal("an unknown path", request(HTTP, "/api/v1/messages").status, 404)
+    rig.equal("a wrong method", request(HTTP, "/v1/messages", method="PUT").status, 405)
     for method, path, operation in operations(HTTP):
         answer = request(HTTP, re.sub(r"\{\w+\}", "1", path), method=method)
         rig.equal(f"whether {method} {path} needs a key", "without an API key can" in answer.text,

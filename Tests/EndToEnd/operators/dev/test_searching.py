@@ -26,6 +26,11 @@ def test_waiting_and_searching(rig: DevRig) -> None:
         rig.equal("the awaited message", waiting.result(), [wanted])
     rig.equal("text and HTML", listed(node, "text=4711"), [wanted, other])
     rig.equal("the subject", listed(node, "text=OTHER"), [other])
+    escaped = node.inject("jo@far.test", html="O&#39;Brien <b>M</b>&uuml;l&shy;ler R&amp;D &#x35;"
+                          '&#128; &#xD800; &no; &amp;lt;q <a href="/?a&amp;b">&').id
+    for word in ("O%27Brien", "M%C3%BCller", "R%26D", "5%E2%82%AC", "%3Fa%26b", "%26uuml"):
+        rig.equal(word, listed(node, f"text={word}"), [escaped])
+    rig.equal("nothing is decoded twice", listed(node, "text=%3Cq"), [])
     rig.refused(node.request("/v1/messages?wait=61s"), 400, "60s")
     for count in (delete, lambda *given: len(listed(*given))):
         run(rig.folder, "env", f"POSTHOUSE_DATA={node.data}", rig.program, "sendmail",

@@ -49,10 +49,11 @@ def test_text_in_pieces(rig: ContentRig) -> None:
              "text/plain; charset=utf-8\r\n\r\nMärz".encode(),
              'text/html\r\n\r\n<meta charset="windows-1251">Привет'.encode("cp1251"))
     body = b"".join(b"--b\r\nContent-Type: %s\r\n" % part for part in parts) + b"--b--\r\n"
-    for kind, text, attached in ((b"mixed", ["für", "März"], 1), (b"alternative", ["März"], 2)):
+    for kind in (b"mixed", b"alternative"):
         sent = rig.keep(b"Content-Type: multipart/%s; boundary=b\r\n\r\n%s" % (kind, body))
         shown = rig.relay.get(f"/v1/messages/{sent}/content")
-        rig.equal("the text", (shown["text"].split(), len(shown["attachments"])), (text, attached))
+        rig.equal("the text", (shown["text"].split(), len(shown["attachments"])),
+                  (["für", "März"], 1))
         rig.check("the charset of the HTML", "Привет" in shown["html"], shown["html"])
 
 

@@ -40,6 +40,8 @@ def test_choice(rig: ContentRig) -> None:
             (multi("mixed", part("text", b"text"), part("text/html,", b"html")),
              ("text", "html", 0)),
             (multi("alternative", text, other, html, blank), ("text", "html", 1)),
+            (multi("alternative", text, html, part("text/plain", b"footer")),
+             ("text\r\nfooter", "html", 0)),
             (multi("mixed", blank, multi("alternative", text, html), text),
              ("text\r\ntext", "html", 0)),
             (multi('related; start="<root>"', other, html), (None, "html", 1)),

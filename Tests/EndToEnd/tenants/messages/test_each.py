@@ -55,6 +55,21 @@ def substitution(rig: MarksRig, app: Application) -> None:
         rig.equal("meta and tags", (event["meta"], event["tags"]), ({"n": name},) * 2)
         file = next(read(rig, bob).iter_attachments())
         rig.equal("the file", (file.get_filename(), file.get_content()), ("19.5.txt", "{{name}}"))
+    with rig.case("nested values"):
+        ann, bob = rig.reader(), rig.reader()
+        answer = app.request(SEND, mailing(
+            {ann: {"a": {"b": "x"}}, bob: {"a.b": 1, "a": {"b": 2}}, rig.reader(): {"a": "x"}},
+            text="{{name.a.b}}"))
+        rig.equal("the statuses", column(answer, "status"), ["accepted", "accepted", "refused"])
+        rig.equal("the texts", [text(read(rig, to)) for to in (ann, bob)], ["x", "1"])
+    with rig.case("a quoted display name"):
+        author = '"{{name}}" <news@shop.test>'
+        for name in ('Jo "JJ" Doe', '12" Pizza', "a\\b", 'Jö "J"'):
+            ann = rig.reader()
+            app.request(SEND, mailing({ann: name}, reply_to=author) | {"from": author})
+            message = read(rig, ann)
+            for field in ("From", "Reply-To"):
+                rig.equal(field, message[field].addresses[0].display_name, name)
     with rig.case("a batch, and its correction"):
         ann, bob, plain, key = rig.reader(), rig.reader(), rig.reader(), {"Idempotency-Key": "k"}
 

@@ -47,6 +47,18 @@ def test_bulk(rig: SESRig) -> None:
         rig.equal("the attachments", files(messages[0]), {"a.bin": EVERY_BYTE})
         event = rig.relay.wait_for_event(id=results[1]["MessageId"], event="accepted")
         rig.equal("the tags", event["tags"], {"a": "1", "b": "2"})
+    with rig.case("SendEmail"):
+        send_one, to = rig.client("sesv2").send_email, rig.recipient()
+        template: Table = {"TemplateContent": {"Subject": "{{u.n}}", "Text": "{{unsubscribe_url}}"}}
+        single = {"FromEmailAddress": APP, "Destination": {"ToAddresses": [to]},
+                  "Content": {"Template": template}, "EmailTags": pairs(a="1"),
+                  "ListManagementOptions": {"ContactListName": "news"}}
+        rig.fails("400 BadRequestException", "{{u.n}} is missing", send_one, **single)
+        template["TemplateData"] = '{"u": {"n": "Ann"}}'
+        event = rig.relay.wait_for_event(id=send_one(**single)["MessageId"], event="accepted")
+        message = rig.message(to)
+        rig.equal("subject and tags", (message["Subject"], event["tags"]), ("Ann", {"a": "1"}))
+        rig.equal("the link", f"<{message.get_content().strip()}>", message["List-Unsubscribe"])
     with rig.case("refusals"):
         good = bulk(entry(to := rig.recipient(), name="A"))
         rig.fails("400 BadRequestException", "stored templates", send,

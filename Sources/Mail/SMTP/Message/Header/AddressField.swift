@@ -49,7 +49,7 @@ package enum AddressField {
     }
 
     /// The index after the quoted string with which `text` begins; nil if it is not closed.
-    static func quotedEnd(_ text: ArraySlice<UInt8>) -> Int? {
+    package static func quotedEnd(_ text: ArraySlice<UInt8>) -> Int? {
         var at = text.startIndex + 1
         while at < text.endIndex, text[at] != Self.quote {
             at += text[at] == Self.backslash ? 2 : 1

@@ -2,8 +2,11 @@
 //
 // A message can have several parts of one type, and their order alone does not say which of them is
 // the body. The choice is therefore made on the whole tree of parts. Of alternatives, the last one
-// that has the type is shown. Of related parts, the root is shown. In any other multipart, all
+// that has HTML is shown. Of related parts, the root is shown. In any other multipart, all
 // parts are shown in their order. A blank part never hides another part.
+//
+// Clients disagree about several plain alternatives, and the last one is often only a gateway's
+// footer. All of them are therefore shown, as in JMAP's `textBody` (RFC 8621 §4.1.4).
 //
 // For example, a mailing list wraps a post with two alternatives into multipart/mixed, and appends
 // a footer. The text is then the post's plain alternative, followed by the footer.
@@ -17,7 +20,7 @@ extension [MessageOutline.Part] {
         var candidates = part.children
         switch part.multipart {
         case nil: return part.isInline && part.type == type && !part.isBlank ? [number] : []
-        case "multipart/alternative": candidates.reverse()
+        case "multipart/alternative" where type == "text/html": candidates.reverse()
         case "multipart/related":
             let root = candidates.firstIndex { self[$0].contentID == part.start }
             if let root, part.start != nil { candidates.swapAt(0, root) }
