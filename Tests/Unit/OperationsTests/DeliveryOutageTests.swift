@@ -321,6 +321,15 @@ struct FlowScene {
         #expect(held.said == "stopped mail_held")
     }
 
+    @Test func `the advice for a paused account is to resume it`() {
+        let held = StatusReason(.mailHeld, "held", remedy: DeliveryOutage.heldRemedy)
+        for problem in [held, held.about(.account, "shop")] {
+            let remedy = problem.advising(pausedAccounts: ["shop"]).remedy
+            #expect(remedy.contains("account resume shop") && !remedy.contains("release"))
+            #expect(problem.advising(pausedAccounts: []) == problem)
+        }
+    }
+
     @Test func `known providers survive a restart, but not a torn file`() throws {
         let before = KnownProviders()
         _ = before.completing(Scene().inputs.recent.controls)

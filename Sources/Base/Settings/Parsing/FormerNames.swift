@@ -21,7 +21,7 @@ package enum FormerNames {
         Self.all.reduce(path) { Self.replacing($1.former, with: $1.current, in: $0) }
     }
 
-    static func former(_ path: String) -> String {
+    package static func former(_ path: String) -> String {
         Self.all.reduce(path) { Self.replacing($1.current, with: $1.former, in: $0) }
     }
 
@@ -77,7 +77,8 @@ package enum FormerNames {
     private static func replacing(_ old: String, with new: String, in path: String) -> String {
         guard path.hasPrefix(old) else { return path }
         let rest = String(path.dropFirst(old.count))
-        return rest.isEmpty || rest.hasPrefix(".") || rest.hasPrefix("[") ? new + rest : path
+        guard let next = rest.first else { return new }
+        return ".[ ".contains(next) ? new + rest : path
     }
 
     private static func lastPart(of path: String) -> String {

@@ -56,11 +56,15 @@ package struct UncheckedDocument: Document {
     package var messages = 0
     package var hasOldEvents = false
     package var oldEventsUntil: String?
+    package var hasFormerAccounts: Bool?
     package var nodes: [String] = []
 
     package init() {}
 
-    package var isEmpty: Bool { self.messages == 0 && !self.hasOldEvents && self.nodes.isEmpty }
+    package var isEmpty: Bool {
+        self.messages == 0 && !self.hasOldEvents && self.nodes.isEmpty
+            && self.hasFormerAccounts != true
+    }
 
     package mutating func visitMembers(_ visitor: inout MemberVisitor) {
         visitor.visit(
@@ -74,6 +78,10 @@ package struct UncheckedDocument: Document {
             "About when those events expire. Null if there are none, or if they are still being "
                 + "written because `posthouse cluster finalize` has not been run.")
         visitor.visit("nodes", &self.nodes, "Nodes whose history could not be searched.")
+        visitor.visitIfPresent(
+            "former_accounts", &self.hasFormerAccounts,
+            "The platform has created accounts that it no longer has. Only the operator can search "
+                + "their data.")
     }
 }
 
@@ -203,6 +211,7 @@ package struct ErasureDocument: Document {
     package var isUnknown = false
     package var addresses: [Address] = []
     package var needsFinalize = false
+    package var scope: String?
     package var stillQueued: [AddressMessage] = []
     package var rules: [String] = []
     package var tables: [String] = []
@@ -236,6 +245,7 @@ package struct ErasureDocument: Document {
         self.tables += next.tables.filter { !self.tables.contains($0) }
         self.unchecked.messages = max(self.unchecked.messages, next.unchecked.messages)
         self.unchecked.hasOldEvents = self.unchecked.hasOldEvents || next.unchecked.hasOldEvents
+        self.unchecked.hasFormerAccounts = next.unchecked.hasFormerAccounts
         self.unchecked.oldEventsUntil = next.unchecked.oldEventsUntil
         self.unchecked.nodes = Set(self.unchecked.nodes + next.unchecked.nodes).sorted()
         self.unreadReports = max(self.unreadReports, next.unreadReports)
@@ -249,6 +259,9 @@ package struct ErasureDocument: Document {
         var replyToLeft = self.replyToLeft
         visitor.visitSchema("posthouse.erasure/1")
         visitor.visit("finished", &self.isFinished, "False: it goes on in the background.")
+        visitor.visitIfPresent(
+            "scope", &self.scope,
+            "Tells a platform or an account which data the other members describe.")
         visitor.visit(
             "complete", &isComplete, "The erasure is finished, and nothing is left or unchecked.")
         visitor.visit(

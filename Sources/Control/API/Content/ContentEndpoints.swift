@@ -30,7 +30,8 @@ extension API {
 
     package static let showContent = HTTPEndpoint(
         .get, "/v1/messages/{id}/content", name: "showContent", topic: "Content",
-        permission: .readContent, isForAccounts: true, testKeys: Self.testMailOnly,
+        permission: .readContent, isForAccounts: true, spansAccounts: true,
+        testKeys: Self.testMailOnly,
         summary: "Shows the header, text, HTML and attachments of a queued or kept message.",
         parameters: MessagePath.self, answer: ContentDocument.self, errors: Self.ofContent,
         details: """
@@ -41,14 +42,16 @@ extension API {
 
     package static let rawMessage = HTTPEndpoint(
         .get, "/v1/messages/{id}/raw", name: "getRawMessage", topic: "Content",
-        permission: .readContent, isForAccounts: true, testKeys: Self.testMailOnly,
+        permission: .readContent, isForAccounts: true, spansAccounts: true,
+        testKeys: Self.testMailOnly,
         summary: "Returns a queued or kept message as an `.eml` file.",
         parameters: MessagePath.self, answer: MessageContent.self, errors: Self.ofContent,
         details: "It lacks what each delivery adds: DKIM signatures and unsubscribe links.")
 
     package static let messagePart = HTTPEndpoint(
         .get, "/v1/messages/{id}/parts/{part}", name: "getMessagePart", topic: "Content",
-        permission: .readContent, isForAccounts: true, testKeys: Self.testMailOnly,
+        permission: .readContent, isForAccounts: true, spansAccounts: true,
+        testKeys: Self.testMailOnly,
         summary: "Returns one attachment, without its transfer encoding.",
         parameters: PartPath.self, answer: PartContent.self, errors: Self.ofContent)
 

@@ -42,6 +42,20 @@ extension Call {
         APIError(.noSuchAccount, "this key has no account of that name")
     }
 
+    /// An unset variable in a client must not turn a request for one account into one for all.
+    func refuseNullAccount(in body: JSON) throws(APIError) {
+        let given: JSON? =
+            self.endpoint.spansAccounts ? body["account"] : body["filter"]?["account"]
+        guard given?.isNull == true else { return }
+        if self.caller.platformAccess != nil {
+            if self.headers[Self.accountField] != nil { return }
+            if self.request.uri.queryParameters["account"] != nil { return }
+        } else if self.isConfined {
+            return
+        }
+        throw APIError.invalid("account is null; name an account, or leave the member out")
+    }
+
     /// `any`: one check serves all types of bodies.
     func actingForAccount(
         body: any Document, _ handler: () async throws -> Response

@@ -59,9 +59,12 @@ package struct RouteList<Service: Sendable>: Sendable {
             let parameters = try endpoint.parameters(call.pathParameters)
             let query = try Query(query: call.queryParameters)
             if Query.queryStyle == .ignored { try call.refuseInQuery(membersOf: Body.schema) }
-            let body =
-                call.endpoint.request.isEmpty
-                ? Body() : try Body(request: await call.json(mayBeLeftOut: Body.mayBeLeftOut))
+            var body = Body()
+            if !call.endpoint.request.isEmpty {
+                let json = try await call.json(mayBeLeftOut: Body.mayBeLeftOut)
+                body = try Body(request: json)
+                try call.refuseNullAccount(in: json)
+            }
             return Input(parameters: parameters, query: query, body: body)
         } handler: { service, call, input in
             Response(

@@ -114,8 +114,8 @@ extension SettingsReloader {
         case .success(let layered)?:
             var verdict = NodeVerdict(.accepts)
             verdict.restart = layered.settings.keysNeedingRestart(since: self.started)
-            verdict.overrides = layered.overrides.map(\.text)
-            verdict.differing = layered.differing.map(\.text)
+            verdict.overrides = layered.overrides.map { FormerNames.former($0.text) }
+            verdict.differing = layered.differing.map { FormerNames.former($0.text) }
             verdict.opensRelaying =
                 SettingsDifference(relayingFrom: self.current.settings, to: layered.settings)
                 .opensRelaying
@@ -145,8 +145,9 @@ extension SettingsReloader {
         var verdict = NodeVerdict(
             standing.isOutdated ? .refuses : .applied,
             faults: ignored + (standing.refusal?.faults ?? []))
-        (verdict.restart, verdict.overrides) = (standing.restart, standing.overrides)
-        verdict.differing = standing.differing
+        verdict.restart = standing.restart
+        verdict.overrides = standing.overrides.map { FormerNames.former($0) }
+        verdict.differing = standing.differing.map { FormerNames.former($0) }
         return verdict
     }
 }

@@ -23,6 +23,21 @@ extension StatusReason {
         ).about(.account, name)
     }
 
+    /// Corrects the advice about held mail: a paused account's mail leaves when it is resumed.
+    func advising(pausedAccounts paused: [String]) -> Self {
+        guard self.remedy == DeliveryOutage.heldRemedy else { return self }
+        var advised = self
+        if let subject = self.subject, subject.kind == .account {
+            guard paused.contains(subject.name) else { return self }
+            advised.remedy = Self.paused(account: subject.name).remedy
+        } else if let name = paused.first {
+            advised.remedy =
+                Self.paused(account: name).remedy
+                + "; for other held mail, see posthouse queue list --state held"
+        }
+        return advised
+    }
+
     /// Its cost depends on the settings and on the queue's senders, not on the number of accounts.
     static func onAccounts(_ settings: PaceSettings, _ queue: borrowing MailQueue) -> [Self] {
         let paused = queue.pausedAccounts

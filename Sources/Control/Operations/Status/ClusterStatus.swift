@@ -74,8 +74,10 @@ extension ClusterStatus {
         (totals.probes, totals.filterProbe) = prober.results
         let flow = FlowVerdict(totals)
         let faults = report.adding(.reason, to: inputs.reasons + flow.faults)
+        let paused: [String] = queue.pausedAccounts.map { account, _ in account.name }
         let outages = flow.warnings.map {
             $0.tracingStuckMail(to: notes, isTotal: flow.state == .stopped)
+                .advising(pausedAccounts: paused)
         }
         let all = StatusReason.ranked(StatusReason.linkingCauses(faults + notes + outages))
         let reasons = StatusReason.limited(all.filter { $0.weight == .reason })

@@ -61,6 +61,17 @@ extension AddressService {
         return try await work()
     }
 
+    /// Returns true if the request is for a whole platform that has lost an account which it
+    /// created, and nil otherwise. The result must not depend on data that is no longer its own.
+    func hasFormerAccounts(_ call: Call) async throws -> Bool? {
+        guard let name = call.wholePlatform,
+            let platform = try await self.node.tables.row(Platform.self, RowKey(name))
+        else { return nil }
+        let rows = try await self.node.readLastKnown { $0.tables.rows(ManagedAccount.self, at: $1) }
+        let left = rows.all().count(where: { $0.platform == name && $0.isMadeByPlatform })
+        return UInt64(left) < platform.row.accountsMade ? true : nil
+    }
+
     func checkLimits(erasing people: People) async throws {
         guard let customer = ErasingCustomer(text: people.account ?? "") else { return }
         let unfinished = await self.unfinishedRequests()

@@ -84,6 +84,7 @@ extension AddressService {
         answer.unchecked = survey.unchecked(
             at: try await self.node.read { queue, _ in queue.level })
         answer.unchecked.nodes = people.shown(nodes: answer.unchecked.nodes)
+        answer.unchecked.hasFormerAccounts = try await self.hasFormerAccounts(call)
         answer.similar = try await self.addresses(similarTo: person)
         answer.events = await self.history.documents(
             of: try await self.events(of: person, limit: limit), for: person.scope, call)
@@ -163,6 +164,12 @@ extension AddressService {
         let behind = await self.node.waitUntilPeersApply()
         answer.nodesBehind = people.shown(nodes: Set(answer.nodesBehind + behind).sorted())
         answer.unchecked.nodes = people.shown(nodes: answer.unchecked.nodes)
+        answer.unchecked.hasFormerAccounts = try await self.hasFormerAccounts(call)
+        if call.isConfined {
+            let own = call.wholePlatform == nil ? "this account" : "the platform's current accounts"
+            answer.scope =
+                "This result covers \(own). For deleted or reassigned accounts, ask the operator."
+        }
         answer.isUnknown = !answer.addresses.isEmpty && answer.addresses.allSatisfy(\.isUnknown)
         return answer
     }

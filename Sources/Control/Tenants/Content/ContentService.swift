@@ -130,7 +130,11 @@ package final class ContentService: Sendable {
     }
 
     func belongs(_ message: ReadableMessage, to call: Call) -> Bool {
-        call.account.map { self.messages.accounts.row($0)?.id == message.account } ?? true
+        if let platform = call.wholePlatform {
+            guard let row = self.messages.accounts.row(message.account.name) else { return false }
+            return row.platform == platform && row.id == message.account
+        }
+        return call.account.map { self.messages.accounts.row($0)?.id == message.account } ?? true
     }
 
     func find(_ id: QueueID, for call: Call) async throws -> ReadableMessage {

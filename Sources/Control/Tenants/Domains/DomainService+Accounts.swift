@@ -9,6 +9,9 @@ import MailQueue
 import Tables
 
 extension DomainService {
+    /// Each subdomain costs the DNS plan a lookup.
+    private static let plannedSubdomainsMax = 10
+
     func checkAccount(_ account: String?) async throws {
         guard let account else { return }
         if try await self.node.platform(owning: account) != nil { return }
@@ -31,6 +34,26 @@ extension DomainService {
     /// Returns the pools that a platform's accounts may use, or nil if the owner is an account.
     package func pools(ofPlatform owner: String) async throws -> [String]? {
         try await self.node.platform(owning: owner)?.pools
+    }
+
+    /// Returns the first subdomains in `senders` for which each of a platform's domains signs.
+    package func sharedSubdomains(of owner: String?) async throws -> [String: [String]] {
+        guard let owner, let platform = Platform.name(ofOwner: owner) else { return [:] }
+        let rows = try await self.node.readLastKnown { $0.tables.rows(ManagedAccount.self, at: $1) }
+        let keys = try await self.node.readLastKnown { $0.tables.rows(SigningDomain.self, at: $1) }
+        let known = VerifiedDomains(keys)
+        var found: [String: Set<String>] = [:]
+        for account in rows.all() where account.platform == platform && account.life == .active {
+            for entry in account.senders.entries {
+                let domain: Substring = entry.drop(while: { $0 != "@" }).dropFirst()
+                if case .verified = known.standing(of: domain, for: account.name) { continue }
+                guard case .verified(let signer) = known.standing(of: domain, for: owner),
+                    signer.name != String(domain)
+                else { continue }
+                found[signer.name, default: []].insert(String(domain))
+            }
+        }
+        return found.mapValues { Array($0.sorted().prefix(Self.plannedSubdomainsMax)) }
     }
 
     /// An account's requests at one node take turns, so only other nodes can add a row meanwhile.

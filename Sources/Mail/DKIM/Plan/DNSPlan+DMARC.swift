@@ -26,6 +26,23 @@ extension DNSPlan {
         }
     }
 
+    /// Returns an entry if DMARC forbids the signature that mail from `author` gets.
+    ///
+    /// - Parameter author: the plan's domain, or a subdomain that uses the same keys.
+    package func misalignment(of author: String) -> Entry? {
+        guard let signer = self.mail.keys.first?.known.name.domain, signer != author else {
+            return nil
+        }
+        let entry = Entry(.dmarc, DMARCRecord.name(of: author), "TXT")
+        let (lookup, failure) = self.zone.dmarc(of: author)
+        let methods = DMARCLookup.Method.allCases
+        guard methods.contains(where: { lookup.isStrict(.dkim, by: $0) }) else { return nil }
+        if let failure { return entry.unknown(failure) }
+        return entry.ask(
+            "mail from \(author) is signed as \(signer), which adkim=s forbids",
+            advice: "run posthouse domain add \(author)\(self.mail.owner)")
+    }
+
     private func dmarc(_ lookup: DMARCLookup) throws(Zone.Failure) -> Entry {
         let domain = self.mail.domain
         let listed = lookup.record(by: .suffixList)

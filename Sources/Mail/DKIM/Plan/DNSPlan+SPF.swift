@@ -143,11 +143,12 @@ extension DNSPlan {
     private func sufficient(_ record: SPFRecord?, _ entry: Entry) throws(Zone.Failure) -> Entry {
         let domain = entry.name
         if let host = self.mail.unknownHost, domain != self.mail.returnDomain {
+            let name = self.mail.mayNameNodes ? host : "this service"
             let base = record ?? SPFRecord(terms: ["?all"])
             let pattern = base.adding(first: [], last: Self.terms(["NAME"])).text
             return entry.ask(
                 "not checked, nor PTR: recipients see the smart host \(host)", .warning,
-                advice: "ask the operator of \(host) for the NAME of its SPF record. Unless your "
+                advice: "ask the operator of \(name) for the NAME of its SPF record. Unless your "
                     + "record includes it, publish \(domain). TXT \"\(pattern)\"")
         }
         guard let record else { return entry.keep("\(domain) needs no record for this mail") }

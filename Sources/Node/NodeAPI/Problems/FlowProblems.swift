@@ -49,7 +49,7 @@ extension ProblemKind {
 
     package static let mailHeld = ProblemKind(
         "mail_held", .warning, .critical, about: .cluster, traits: [.outage], settings: ["access"],
-        meaning: "New mail is held. See [Mail flow](#mail-flow).",
+        meaning: "New mail is held, or its account is paused. See [Mail flow](#mail-flow).",
         remedy: """
             see `posthouse queue list --state held`; then run `posthouse queue release --state \
             held`

@@ -69,6 +69,10 @@ extension UncheckedDocument {
         if unreadReports > 0 {
             sentences.append("Queued reports that were not searched: \(Human.count(unreadReports))")
         }
+        if self.hasFormerAccounts == true {
+            sentences.append(
+                "Not checked: the platform's former accounts, which only the operator can search.")
+        }
         if self.hasOldEvents {
             let end =
                 self.oldEventsUntil.map { "at about \(EventLine.time($0).prefix(16)) UTC" }

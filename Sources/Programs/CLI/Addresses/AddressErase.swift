@@ -153,6 +153,7 @@ extension ErasureDocument {
                 "Nothing was found for \(Human.count(unknown.count)) of the addresses. The output "
                     + "of `-o json` has the result for each address.")
         }
+        if let scope = self.scope { notes.append(Human.safe(scope, limit: 200)) }
         return self.headline(about: asked) + "\n"
             + sections.filter { !$0.table.rows.isEmpty }.map { "\n" + $0.text }.joined()
             + (notes.isEmpty ? "" : "\n" + notes.map { $0 + "\n" }.joined())

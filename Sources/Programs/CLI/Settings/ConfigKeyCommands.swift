@@ -321,14 +321,14 @@ extension ConfigChange {
     /// A value in a node's own files wins, so the stored change may have no effect there.
     private static func checkEffect(of change: ConfigChangeDocument) throws(CommandFailure) {
         guard change.isStored else { return }
-        // A change has a setting's former name, and a node uses the name of its own release.
         func setting(_ text: String) -> String {
-            FormerNames.current(String(text.prefix { $0 != "[" && $0 != " " }))
+            String(text.prefix { $0 != "[" && $0 != " " })
         }
         let changed = Set(change.changes.map { setting($0.key) })
         for node in change.nodes {
-            let own = node.overrides.first { changed.contains(setting($0)) }
-            guard let own else { continue }
+            let found = node.overrides.first { changed.contains(setting($0)) }
+            guard let found else { continue }
+            let own = FormerNames.current(found)
             throw CommandFailure(
                 .degraded,
                 Human.safe("stored, but not in force on \(node.name), whose own file has \(own); ")

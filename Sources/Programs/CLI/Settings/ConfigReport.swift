@@ -42,8 +42,9 @@ struct ConfigReport {
             if !node.restart.isEmpty {
                 lines.append("  restart it for: \(node.restart.joined(separator: ", "))")
             }
-            lines += node.overrides.map { "  its own file wins: \($0)" }
-            return lines + node.differing.map { "  its file differs, and does not count: \($0)" }
+            lines += node.overrides.map { "  its own file wins: \(FormerNames.current($0))" }
+            let differing: [String] = node.differing.map { FormerNames.current($0) }
+            return lines + differing.map { "  its file differs, and does not count: \($0)" }
         }
         if self.change.isStored {
             lines.append("version \(self.change.version) is stored")

@@ -20,6 +20,8 @@ struct DomainPlanner: Sendable {
     private let hidesZone: Bool
     /// The command that gives the domain a key; nil if it has one.
     private let keyRemedy: String?
+    /// The domains of From whose alignment with the signature is checked.
+    var authors: [String] = []
 
     /// - Parameters:
     ///   - known: the owner's domains, or at least this one and its parents.
@@ -88,6 +90,7 @@ struct DomainPlanner: Sendable {
         let nodes = usesNodes ? self.nodes : SendingNodes(SendersDocument())
         let plan = DNSPlan(self.mail, from: nodes.sources(for: domain, zone), zone)
         var entries = self.hidesZone ? plan.unverifiedEntries : plan.domainEntries
+        if !self.hidesZone { entries += self.authors.compactMap { plan.misalignment(of: $0) } }
         if self.showsCluster, !self.incoming.isEmpty {
             // The copies of a wildcard's records are still needed.
             entries.removeAll { $0.purpose == .mx && $0.action != .add }

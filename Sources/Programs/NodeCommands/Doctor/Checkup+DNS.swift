@@ -34,10 +34,14 @@ extension Checkup {
         }
         let hasFiles = known.domains.contains { !$0.files.isEmpty }
         let files = hasFiles ? await BlockingWork.run { KeyFiles(settings.dkim.keys) } : KeyFiles()
-        let planners = names.map {
-            DomainPlanner(
-                $0, account: account, settings, nodes: sending, known: known.domains, files: files,
+        let subdomains = try await self.domains.sharedSubdomains(of: account)
+        let planners = names.map { name -> DomainPlanner in
+            var planner = DomainPlanner(
+                name, account: account, settings, nodes: sending, known: known.domains,
+                files: files,
                 showsCluster: request.showsCluster, isConfined: request.isConfined)
+            planner.authors = [name] + (subdomains[name] ?? [])
+            return planner
         }
         let incoming = isWhole ? IncomingPlanner(settings, nodes: sending) : nil
         var plan = try await self.compute(settings, isFresh: request.showsCluster) {

@@ -77,6 +77,11 @@ def test_own_file_wins(rig: Rig) -> None:
     node.command("config", "apply", "-", "--yes", content='[[provider]]\nname = "yahoo"\n')
     ended = node.call("config set provider[yahoo].connections 3")
     rig.check("the command fails", ended.returncode != 0 and "not in force" in ended.stderr, ended)
+    rig.check("the current name for people", "file has provider" in ended.stderr, ended)
+    text = '[[provider]]\nname = "yahoo"\nconnections = 4\n'
+    for is_dry in (True, False):
+        (own,) = node.request("/v1/config/apply", {"text": text, "dry_run": is_dry}).json["nodes"]
+        rig.equal("the name in JSON", [one.split()[0] for one in own["overrides"]], ["site"])
 
 
 def test_byte_order_mark_in_a_request(rig: Rig) -> None:

@@ -295,6 +295,9 @@ def test_applications(rig: FuzzRig) -> None:
     given: dict[str, Table] = {"traceMessages": {"query": {"q": sent}},
                                "sendMessage": {"body": mail, "media_type": "application/json"}}
     given |= account_examples(shop, is_operator=False)
+    rig.relay.command("account", "update", "shop", "--personal-data")
+    given |= {"showAddress": {"query": {"address": "later@far.test"}},
+              "eraseAddress": body({"address": "never@far.test"})}
     try_out(rig, rig.relay.api, shop.token, known, given, "--exclude-operation-id", "revokeKey")
 
 

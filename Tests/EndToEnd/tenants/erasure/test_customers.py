@@ -119,6 +119,33 @@ def test_operators_recipients_and_former_account(rig: RoleRig) -> None:
     rig.equal("the events of the alias", {one["to"] for one in node.events(id=sent)}, {vault})
 
 
+def test_whole_platform_and_former_account(rig: RoleRig) -> None:
+    rig.start()
+    node, mall = rig.relay, Key(rig.relay, "mall", "platform")
+    node.command("platform", "update", "mall", "--personal-data")
+    mall.call("POST", "/v1/accounts", {"name": "shop"})
+    sent = deferred(rig, rig.customer(), DANA)
+    rig.equal("the content without an account", mall.run(f"message cat {sent}"), 0)
+    rig.check("no former account", "former_accounts" not in mall.call("GET", SHOW).text)
+    node.command("account", "delete", "shop", "--yes", "--drop-mail")
+    wait_for("a free name", lambda: node.run("account", "create", "shop").returncode == 0)
+    answer = erase(mall)
+    rig.equal("the result", (answer["complete"], answer["unchecked"]["former_accounts"]),
+              (False, True))
+    rig.check("the scope", "ask the operator" in answer["scope"])
+
+
+def test_null_account(rig: RoleRig) -> None:
+    rig.start()
+    null: Table = {"account": None}
+    for key in (Key(rig.relay, "mall", "platform"), Key(rig.relay, "boss", "admin")):
+        for path, body in ((ERASE, null | {"address": DANA}),
+                           ("/v1/domains", null | {"domain": "mall.test"}),
+                           ("/v1/webhooks", null | {"url": "https://a.test/", "enabled": False}),
+                           ("/v1/queue/hold", {"filter": null | {"to": DANA}})):
+            rig.refused(key.call("POST", path, body), 400, "account is null")
+
+
 def test_removal_beyond_one_batch(rig: RoleRig) -> None:
     """With two keys of hashes, these addresses leave a batch no room for the key's condition."""
     rig.start()

@@ -30,7 +30,7 @@ PLATFORM = [
 # Those of the lists above at which a platform may leave the account out.
 SPANNING = [
     "listEvents", "traceMessages", "searchMail", "showStats", "getMessage", "showDNSPlan",
-    "showAddress", "eraseAddress",
+    "showAddress", "eraseAddress", "showContent", "getRawMessage", "getMessagePart",
     *(name for name in BOTH + PLATFORM if "Webhook" in name or "Domain" in name)]
 # Only for a platform, about its accounts themselves.
 ACCOUNTS = [

@@ -71,6 +71,22 @@ class Platform(Key):
         return {event["to"] for event in self.hook.distinct if event["to"]}
 
 
+def test_strict_alignment(rig: PlatformRig) -> None:
+    rig.start()
+    mall = Platform(rig, "mall")
+    mall.post("/v1/accounts", name="cafe", senders=["*@cafe.mall.test"])
+    rig.dns.put("_dmarc.mall.test", "TXT", "v=DMARC1; p=reject; adkim=s")
+
+    def plan() -> str:
+        return str(rig.relay.get("/v1/dns?account=platform:mall"))
+
+    wait_for("the finding", lambda: "cafe.mall.test is signed as mall.test" in plan())
+    rig.check("readable advice", "operator of that" not in plan())
+    rig.publish(mall.post("/v1/domains", domain="cafe.mall.test"))
+    wait_for("a verified domain", lambda: mall.get("/v1/domains/cafe.mall.test")["verified"])
+    rig.check("the remedy to work", "is signed as" not in plan())
+
+
 def test_views(rig: PlatformRig) -> None:
     rig.start()
     node, mall, fair = rig.relay, Platform(rig, "mall"), Platform(rig, "fair")

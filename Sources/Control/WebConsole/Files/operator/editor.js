@@ -6,7 +6,7 @@ import { fill, h } from "../core/dom.js";
 import { sentence } from "../core/format.js";
 import { button, card, empty, heading, notice, toast } from "../core/parts.js";
 import { url } from "../core/view.js";
-import { ABOVE, changeList, reportStored } from "./settings.js";
+import { ABOVE, changeList, currentName, reportStored } from "./settings.js";
 
 /**
  * An unfinished text outlasts a look at another view. It stays in memory, because it may hold a
@@ -74,7 +74,7 @@ async function checkAndStore({ base, text }) {
   const nodes = plan.nodes;
   const notes = nodes.flatMap(({ name, verdict, overrides }) => [
     ...verdict === "unreached" ? [`Node ${name} is unreachable. It applies the settings when it returns.`] : [],
-    ...overrides.map((/** @type {string} */ key) => `On node ${name}, a local file overrides this setting: ${key}`)]);
+    ...overrides.map((/** @type {string} */ key) => `On node ${name}, a local file overrides this setting: ${currentName(key)}`)]);
   const accepting = nodes.filter(node => node.verdict === "accepts").map(node => node.name);
   const done = await dialog({
     title: "Store these changes?", verb: "Store for all nodes", danger: plan.opens_relaying.length > 0,

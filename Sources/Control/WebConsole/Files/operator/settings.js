@@ -18,7 +18,7 @@ export const ABOVE = [["Cluster", url(["cluster"])], ["Settings", url(["cluster"
  * The API reports renamed settings under their former names.
  * @param {string} key
  */
-const currentName = key => key.replace(/^(brake\.reporting_)?site/, "$1provider");
+export const currentName = key => key.replace(/^(brake\.reporting_)?site/, "$1provider");
 
 /** @param {number | string} version */
 const versionURL = version => url(["cluster", "settings", version]);

@@ -104,7 +104,7 @@ function waitingCard(why, listed) {
     ...["due", "leased", "deferred", "held"].map(state => ({
       title: stateTitle(state), value: count(why.queue[state]),
       hint: isPart && `${count(why.site_queue[state])} at the provider` })),
-    ...why.causes.map((/** @type {any} */ { cause, deliveries, last_attempt: last }) => ({
+    ...(why.causes ?? []).map((/** @type {any} */ { cause, deliveries, last_attempt: last }) => ({
       title: `Cause: ${cause.replaceAll("_", " ")}`, value: count(deliveries),
       hint: last && ["last attempt ", ago(last)] })),
     why.next_attempt && { title: "Next retry", value: ago(why.next_attempt) },

@@ -62,7 +62,7 @@ export async function showAccount(owner, actions) {
   const mail = mailCards(owner);
   fill(view.root, top, alarm, setup, shares, mail.cards, limits);
   let known = first;
-  await Promise.all([mail.shown, watchSetup(owner, setup, !first.senders.length), view.every(PAUSE_MS, async () => {
+  await Promise.all([mail.shown, watchSetup(owner, setup, !first.senders?.length), view.every(PAUSE_MS, async () => {
     const account = known ?? await read();
     known = undefined;
     update(top, owner.top({ beside: accountBadges(account), actions: actions?.(owner, account) }));
@@ -100,7 +100,7 @@ function alarmNotice({ name, pause, results, queued_messages: queued }) {
   if (!pause && !results.reported) return null;
   const causes = [["hard bounces", results.bad_mailboxes], ["complaints", results.complaints],
     ["refusals for spam", results.spam_refusals]]
-    .filter(([noun, share]) => shareTone(share) === "bad" && !pause?.reason.includes(`${noun}: `));
+    .filter(([noun, share]) => share && shareTone(share) === "bad" && !pause?.reason.includes(`${noun}: `));
   const isOwn = Boolean(session.caller.account);
   const advice = isOwn
     ? "Send mail only to people who have asked for it, and remove the addresses that have failed."
@@ -165,7 +165,7 @@ function shareCards({ bad_mailboxes: bad, complaints, spam_refusals: spam, doubt
     one("Hard bounce rate", bad, "No mail in the last 7 days.",
       doubtful > 0 && `${count(doubtful)} may be a provider's outage, and cause no pause.`),
     one("Complaints", complaints, "Unknown: no mail went to a provider that reports them."),
-    spam.count > 0 && one("Refused as spam", spam, "")];
+    spam?.count > 0 && one("Refused as spam", spam, "")];
 }
 
 /** @param {any} account */
@@ -181,7 +181,7 @@ const limitsCard = account => card({ id: "limits", title: "Limits" }, facts([
   ["Rate", account.rate ? `${account.rate} recipients` : "no limit"],
   ["Quota", `${counted(account.max_queued_messages, "message")} and ${bytes(account.max_queued_bytes)} in the queue`],
   ["Priority", account.priority],
-  ["Platform's addresses", account.senders.length > 0 && account.senders.join(", ")],
+  ["Platform's addresses", account.senders?.length > 0 && account.senders.join(", ")],
   ["Reports", account.reports === "events" ? "events only" : "events and mail"],
   ["Suppressed, over SMTP", account.suppressed === "skip" ? "are skipped" : "are refused"],
   ["Complaints suppress", account.complaints === "all" ? "bulk and unmarked mail" : "bulk mail"],

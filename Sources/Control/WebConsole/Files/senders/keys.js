@@ -48,7 +48,7 @@ export function showKeys(owner) {
         h("small.quiet.mono.senders-below", key.id)] },
       { title: "Role", kind: "tight", cell: key => [key.role, " ", key.test && badge("test"),
         key.stream && badge(key.stream),
-        key.networks.length > 0 && h("small.quiet.mono.senders-below", key.networks.join(" "))] },
+        key.networks?.length > 0 && h("small.quiet.mono.senders-below", key.networks.join(" "))] },
       { title: "State", cell: key => stateBadge(key.state) },
       { title: "Ends", kind: "tight", cell: key => key.revoked || key.expires
         ? time(key.revoked ?? key.expires) : "never" },
@@ -56,7 +56,8 @@ export function showKeys(owner) {
         cell: key => key.last_used ? time(key.last_used) : h("span.quiet", "no recorded use") },
       { title: "Created", kind: "text", cell: key => [time(key.created), ` by ${key.created_by}`] },
       { title: "", kind: "actions", cell: key => key.state === "active" && (key.test || !session.caller.test)
-        && [key.id !== session.caller.key && about(button("Networks", () => limit(owner, key), "small"), key.name),
+        && [key.networks && key.id !== session.caller.key
+          && about(button("Networks", () => limit(owner, key), "small"), key.name),
           about(button("Revoke", () => revoke(owner, key), "small.danger"), key.name)] },
     ], keys, { empty: "No API key yet." }), pager(view, next));
   });
