@@ -1,4 +1,14 @@
-// JoinResponder.swift - how the node hands joins and its certificate to whoever has the authority.
+// JoinResponder.swift - the interface between the node and the code that issues certificates.
+//
+// A machine that joins needs a certificate from the cluster's certificate authority (CA). Its
+// request arrives at the peer port, in this module. The code that checks tokens and signs
+// certificates is in Operations, a higher layer, and must not block the node's event loop. That
+// code therefore attaches itself as a `JoinResponder`, and works on an `EnrollmentState`: a copy of
+// the node's members, tokens and CA at one instant.
+//
+// For example, an operator runs `posthouse join` on a new machine. NodeEnrollment passes the
+// request to `respond`. The responder reads `enrollmentState()`, checks the token, and returns the
+// answer for the machine and a `JoinOutcome` for the node's log.
 
 package import MailQueue
 import Networking
@@ -19,23 +29,23 @@ package struct EnrollmentState: Sendable {
         package var isConnected: Bool
     }
 
-    /// As last reloaded.
+    /// These are the settings of the last reload.
     package var settings: Settings
     /// The files and addresses that the node has started with.
     package var cluster: Settings.Cluster
     package var name: NodeName
-    /// The one that new connections get.
+    /// New connections get this certificate.
     package var certificate: CertificateInfo
     package var address: String
     package var seeds: [String]
-    /// Also machines that are connected and not admitted yet.
+    /// The list includes machines that are connected and not admitted yet.
     package var members: [Member]
     package var removed: [NodeName]
     package var roster: Roster
-    /// Nil: the cluster does not keep the authority.
+    /// The value is nil if the cluster does not store the CA.
     package var authority: AuthorityRow?
     package var tokens: ResidentRows<JoinTokenRecord>
-    /// Whether the feature level allows it to.
+    /// The feature level allows the cluster to store the CA.
     package var canKeepAuthority: Bool
     package var keepsSettings: Bool
     package var isReady: Bool
@@ -51,14 +61,14 @@ package enum JoinOutcome: Sendable {
 
 /// Both functions block, so they never run on an event loop.
 package protocol JoinResponder: Sendable {
-    /// Both lines are without their end.
+    /// Answers one request. Neither the request nor the answer includes a line ending.
     func respond(to line: [UInt8], from client: String, _ node: NodeAccess) async -> (
         line: [UInt8], outcome: JoinOutcome
     )
 
     /// Stores the authority and renews the node's certificate, where that is due.
     ///
-    /// - Returns: false: call it again soon.
+    /// - Returns: false if the function should be called again soon.
     func keepUp(_ node: NodeAccess) async -> Bool
 }
 
@@ -68,7 +78,7 @@ extension NodeAccess {
         self.node.onLoop { $0.mesh?.enrollment?.responder = responder }
     }
 
-    /// Nil on a node without peers.
+    /// Returns the current state, or nil on a node without peers.
     package func enrollmentState() async -> EnrollmentState? {
         await self.onLoop { $0.mesh?.enrollment?.state }
     }
@@ -78,7 +88,8 @@ extension NodeAccess {
         await self.onLoop { $0.mesh?.reloadCertificates() }
     }
 
-    /// The node's certificate for any client, from any thread. Nil on a node without peers.
+    /// Returns a function that gives any thread the node's TLS context for arbitrary clients. The
+    /// result is nil on a node without peers.
     package func certificateSource() async -> (@Sendable () -> TLSServerContext)? {
         guard let files = await self.onLoop({ $0.mesh?.certificates }) else { return nil }
         return { files.current.open }

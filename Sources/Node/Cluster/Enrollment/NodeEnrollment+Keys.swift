@@ -1,7 +1,14 @@
-// NodeEnrollment+Keys.swift - the driver of Roster: links are only for the keys of members.
+// NodeEnrollment+Keys.swift - allows peer links only for the recorded public keys of members.
 //
-// Takes     each Hello, each change of the member keys, a tick each second.
-// Gives     refusals; this node's own row; on the leader, the deletion of revoked keys.
+// A removed machine may know the key of the cluster's CA, and so can sign itself a certificate. The
+// cluster therefore records each member's public key in a table. Roster.swift has the rules, and
+// this file applies them. It checks the Hello that opens each link. Once a second, and when the
+// table changes, it also checks the open links and updates this node's own row.
+//
+// For example, an operator removes node C. C keeps its links while it is in the Raft configuration,
+// because the quorum may need it. When C has left and its links to the leader are closed, the
+// leader deletes C's key. A later Hello of C is refused with `unknownKey`.
+//
 // See       Docs/Internals/Membership.md#the-ca.
 
 import Logging
@@ -31,7 +38,7 @@ extension NodeEnrollment {
 
     func refusal(of peer: Hello, _ link: PeerLink) -> LinkRefusal? {
         guard self.recordsKeys else { return nil }
-        // Until it has left the configuration, the quorum may need it.
+        // The quorum may need a removed peer until that peer has left the configuration.
         let isNeeded =
             self.context.machine.configuration.contains(peer.incarnation)
             && self.context.node?.members.isConfigured(peer.node) == true
@@ -93,7 +100,8 @@ extension NodeEnrollment {
             batch.put(own.pass)
         }
         for key in roster.keys where roster.isLeader && roster.isRevoked(key) {
-            // The deletion makes all nodes change their passes, which this one must not hear.
+            // The deletion makes all nodes change their passes, which the removed node must not
+            // learn.
             let isLinked = PeerLinkKind.allCases.contains { mesh.isUp(key.node, $0) }
             guard !isLinked, self.context.node?.members.isConfigured(key.node) == false else {
                 continue

@@ -1,6 +1,18 @@
-// NodeEnrollment+Members.swift - what a list of three seeds would do, for a cluster with one seed.
+// NodeEnrollment+Members.swift - promotes voters and lets empty nodes rejoin, with only one seed.
 //
-// Gives     three voters; nodes that rejoin with empty disks, also if their seed is gone.
+// The seeds are the nodes that found a cluster and become its first voters. A cluster that begins
+// with `posthouse init` has only one seed, and must not depend on that machine for ever. Every 200
+// ms, each node therefore checks two things:
+// - If enough workers (non-voting members) answer to give three voters, they are promoted. The
+//   leader proposes that, or the node with the CA's key file if the cluster does not store the CA.
+// - If this node has an empty disk, and none of its seeds is a connected member, the node asks
+//   another connected member for an invitation.
+//
+// For example, A founds a cluster, and B joins. B remains a worker, because the failure of either
+// of two voters would stop the cluster. When C joins, B and C are promoted. Later, A loses its
+// disk. A still has the CA's key file, but not the permit that `init` wrote into its data
+// directory. So A founds no second cluster, and rejoins when B or C dials it.
+//
 // See       Docs/Guides/HighAvailability.md.
 
 import Logging
@@ -17,7 +29,7 @@ extension NodeEnrollment {
     private static let votersWanted = 3
     private static let checkInterval = TimeAmount.milliseconds(200)
 
-    /// What a node with `awaitsMembers` tells the operator.
+    /// A node with `awaitsMembers` gives the operator this explanation.
     var waitReason: (sentence: String, remedy: String) {
         let node = self.context.identity.node
         return (

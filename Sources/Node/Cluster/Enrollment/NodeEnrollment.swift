@@ -1,9 +1,18 @@
-// NodeEnrollment.swift - serves `posthouse join` where the authority's key is at hand.
+// NodeEnrollment.swift - serves `posthouse join` on a node that has the key of the cluster's CA.
 //
-// Takes     connections from EnrollmentGate, with one request each.
-// Gives     the JoinResponder's answer. Membership then comes as for any node with a certificate.
-//           Also the calls for its upkeep.
-// Limits    `connectionsMax`; JoinProtocol's sizes and time.
+// Links between nodes need certificates from the cluster's certificate authority (CA), and a new
+// machine has none yet. EnrollmentGate therefore passes join connections from the peer port to this
+// class, which serves them over TLS without a client certificate. It reads one line, passes the
+// line to the `JoinResponder`, writes the answer and closes the connection.
+//
+// For example, a machine sends a valid join token and gets a certificate. That does not make it a
+// member yet. It then connects as a peer, and the leader admits it like any node with a
+// certificate.
+//
+// Anybody who reaches the port can connect, so at most 16 connections are open, and `JoinProtocol`
+// limits their time and the size of a request. Every 10 seconds, this class also lets the responder
+// store the CA or renew the node's certificate, if that is due.
+//
 // See       Docs/Guides/HighAvailability.md; Docs/Internals/Formats.md, "Enrollment".
 
 import Logging
@@ -19,16 +28,16 @@ import Settings
 import Spool
 import Tables
 
-/// Confined to the node's loop.
+/// The class is confined to the node's loop.
 final class NodeEnrollment {
-    /// One more closes the oldest.
+    /// A connection beyond this limit closes the oldest connection.
     private static let connectionsMax = 16
     private static let upkeepInterval = Duration.seconds(10)
 
     unowned let context: NodeContext
-    /// As last reloaded.
+    /// These are the settings of the last reload.
     var settings: Settings
-    /// See `beginBootstrap`.
+    /// The node waits for a member to dial it, instead of founding a cluster; see `beginBootstrap`.
     var awaitsMembers = false
     var isPromoting = false
     /// The member that an empty node asks in the place of its seed.
@@ -36,7 +45,7 @@ final class NodeEnrollment {
     var isWritingKeys = false
     /// The public keys that this process has had since the table last named its present one.
     var ownKeys: [[UInt8]] = []
-    /// Nil while the responder's upkeep runs.
+    /// The responder's next upkeep is due at this time. The value is nil while the upkeep runs.
     private var upkeepAt: Instant? = .zero
     var responder: (any JoinResponder)?  // existential: the issuer lives in Operations
     private var channels: [any Channel] = []  // existential: NIO's own type
@@ -47,7 +56,7 @@ final class NodeEnrollment {
         self.settings = settings
     }
 
-    /// Nil: the cluster does not keep it.
+    /// The value is nil if the cluster does not store the CA.
     var authority: AuthorityRow? {
         let now = self.context.machine.queue.time
         return self.context.machine.queue.tables.row(AuthorityRow.self, AuthorityRow.nodes, at: now)

@@ -1,9 +1,17 @@
 // NewcomerCheck.swift - keeps a new node out while the queue would not fit into its memory.
 //
-// Order     1 The leader tells each connected disk that is no member what the queue needs. 2 That
-//           node answers with its limit. 3 Both judge alike, and say why if it is too small.
-//           4 This repeats each second, so the node joins once the queue is short enough.
-// Format    question: u64 bytes needed. Answer: u64 bytes of memory.
+// Every member has the state of the whole queue in memory, so a small machine that joins during a
+// backlog could run out of memory. Once a second, the leader therefore tells each connected node
+// that is not a member how much memory the queue needs, and the node answers with its limit. The
+// leader does not admit a node that is too small. Both nodes make the same comparison, so that both
+// can tell the operator the reason.
+//
+// For example, the queue needs 600 MiB, and a new node has room for 300 MiB. The node waits, and
+// joins by itself once the queue has shrunk enough. A node as large as the smallest member always
+// fits, so that a member can be replaced.
+//
+// Format    The question has the needed bytes, and the answer has the node's memory in bytes. Each
+//           is a little-endian u64.
 
 import Logging
 import MailQueue
@@ -15,16 +23,16 @@ import Replication
 import Spool
 import Storage
 
-/// Confined to the node's loop.
+/// The class is confined to the node's loop.
 final class NewcomerCheck {
     private static let topic = PeerTopic("memory")
 
     private let context: NodeContext
     private let requests: PeerRequests
     private let memory: NodeMemory
-    /// The newcomers' answers. Never iterated where the order matters.
+    /// The dictionary has the newcomers' answers. It is never iterated where the order matters.
     private var limits: [Incarnation: MemoryLimit] = [:]
-    /// Why the leader keeps this node out.
+    /// The leader keeps this node out for this reason.
     private(set) var ownRefusal: StatusReason?
 
     init(_ context: NodeContext, _ requests: PeerRequests, _ memory: NodeMemory) {
@@ -47,7 +55,7 @@ final class NewcomerCheck {
             .map(\.node)
     }
 
-    /// Empty while the queue fits any node.
+    /// These connected nodes are not members. The list is empty while the queue fits any node.
     private var newcomers: [Holder] {
         guard self.context.machine.isReadyLeader, self.neededBytes > MemoryLimit.queueBytesLeast
         else { return [] }

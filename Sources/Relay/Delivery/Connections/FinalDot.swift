@@ -1,8 +1,14 @@
 // FinalDot.swift - polling schedule that delays the final write of a large message.
 //
-// Takes     whether the kernel still holds unacknowledged bytes for the connection.
-// Gives     send, poll again, or give up.
-// Never     clocks, sockets: ClientConnection has those.
+// The final dot ends a message in SMTP. It must not reach the host after this node's lease has
+// ended, because another node may then send the message too. The dot is therefore sent with a short
+// TCP user timeout. That timeout must not also cover earlier bytes of the message, so the
+// connection first polls the kernel until the host has acknowledged them all.
+//
+// For example, the last slice of a message is acknowledged after 20 ms. The connection polls after
+// pauses of 1, 2, 4, 8 and 16 ms, and then sends the dot. This type only computes the pauses.
+// ClientConnection has the clock and the socket.
+//
 // Standard  RFC 9293 §3.8 (what is acknowledged is at the peer), RFC 5321 §4.5.3.2.5.
 
 import Primitives
@@ -11,12 +17,12 @@ import Primitives
 /// starts with the dot only if the peer has acknowledged all earlier bytes.
 package struct AcknowledgementWait: Equatable, Sendable {
     package enum Limit {
-        /// First polling interval; doubles after each poll.
+        /// The polling interval begins with this value, and doubles after each poll.
         package static let firstPause = Duration.milliseconds(1)
-        /// Maximum polling interval.
+        /// The polling interval grows up to this value.
         package static let longestPause = Duration.milliseconds(50)
-        /// Maximum polls. They last slightly longer than the three-minute data block timeout
-        /// (RFC 5321 §4.5.3.2.5), which normally ends the wait first.
+        /// The wait ends after this many polls. They last slightly longer than the three-minute
+        /// data block timeout (RFC 5321 §4.5.3.2.5), which normally ends the wait first.
         package static let looks = 4_000
     }
     package enum Step: Equatable, Sendable {

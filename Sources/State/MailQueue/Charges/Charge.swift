@@ -1,8 +1,18 @@
-// Charge.swift - a finding that the cluster acts on, and its probes.
+// Charge.swift - pauses or diverts the mail that a provider refuses, and tests for recovery.
 //
-// A charge covers the mail that has all of its attributes. After a pause, one covered message is
-// the probe. If the provider accepts the probe, the charge ends. If the provider refuses the probe
-// for the same cause, the pause doubles.
+// When a provider keeps refusing some mail, further attempts harm our reputation, but unrelated
+// mail should continue. A charge records which mail is affected. It has a set of attributes, such
+// as a provider, a source address and a client, and covers the mail that has all of them. Depending
+// on the charge's rule, covered mail waits or prefers another address. Judge.swift finds the
+// attributes, and Thresholds.swift has the rules.
+//
+// After a pause, one covered message is sent as a probe. If the provider accepts the probe, the
+// charge ends. If the provider refuses the probe for the same cause, the pause doubles, up to 15
+// minutes. Only the pause of a node that alone gets 4xx replies stays at 20 seconds. A replicated
+// charge that no probe confirms ends an hour after its pause.
+//
+// For example, a provider blocks one client's mail from 192.0.2.3 at 10:00. The probe at 10:01 is
+// refused, so the next probe leaves at 10:03. The provider accepts that probe, and the charge ends.
 //
 // Format    a `PaceRecord` of the site `Charge.site`, whose state `apply` stores without reading
 //           it. The state has the rule, the attributes, the providers, four times and the strikes.
@@ -27,10 +37,10 @@ package struct Charge: Equatable, Sendable {
     /// The reply that has caused the charge, or the operator's note.
     package var reason: Reply?
     package let since: QueueTime
-    /// When the next probe may begin. Zero means that the charge has ended.
+    /// The next probe may begin at this time. Zero means that the charge has ended.
     package private(set) var until: QueueTime
     package private(set) var refusedAt: QueueTime
-    /// Of two concurrent changes, the later one is kept.
+    /// If two nodes change the charge concurrently, the change with the later time is kept.
     package private(set) var changedAt: QueueTime
     package private(set) var strikes: UInt8 = 0
     /// The `PaceRecord.version` that this value is meant to replace.

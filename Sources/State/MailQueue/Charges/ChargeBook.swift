@@ -1,7 +1,18 @@
 // ChargeBook.swift - the cluster's charges, and which of them makes a given message wait.
 //
-// Never     read by `apply`. `PaceTable` derives the book from its records, for the scheduler, for
-//           Delivery and for operators.
+// A charge pauses or diverts all mail with certain attributes, such as one client's mail from one
+// source address (see Charge.swift). Every attempt must be checked against the charges, and usually
+// none applies. The book therefore files the charges by provider, so that a check reads only the
+// charges for one provider and those for all providers.
+//
+// For example, two charges cover a message, and their pauses end at 10:01 and 10:05. Before 10:05,
+// `admission` answers that the message waits. Afterwards, it lets the message go as a probe, which
+// tests whether the provider accepts such mail again.
+//
+// Senders can provoke charges, so `hasRoom` limits the charges of each client and domain.
+//
+// `PaceTable` derives the book from the replicated throttling records, for the scheduler, for
+// Delivery and for operators. `apply` never reads the book.
 
 package import Primitives
 
@@ -33,7 +44,7 @@ package struct ChargeBook: Sendable {
             || self.charges[""]?.contains { $0.isInForce(at: now) } == true
     }
 
-    /// Like `concerns`, but ignores the charges of other clients and of other sender domains.
+    /// Returns whether a charge may cover mail of this client and sender for this provider.
     ///
     /// - Parameter mustBeTested: also ignores the charges that no success at this provider ends.
     package func concerns<Number: FixedWidthInteger>(
@@ -79,7 +90,7 @@ package struct ChargeBook: Sendable {
         }
     }
 
-    /// Decides about an attempt. Of several charges, the one that lasts longest is the cause.
+    /// Decides about an attempt. If several charges cover the mail, the longest one is the cause.
     ///
     /// - Parameter hasOtherSource: another address or node may send this mail.
     package func admission(

@@ -5,11 +5,24 @@
 // node chooses one of its own addresses. Both use this one rule. If they disagreed, the message
 // would travel between them without end.
 //
+// The rule removes addresses from the message's pool in this order:
+// 1. The addresses that an operator has paused. Only this step can leave no address.
+// 2. The addresses that the message has left, according to the facts of its last deferral.
+// 3. The addresses with a charge (a recorded fault; see Charge.swift) whose probe is not due. Mail
+//    that was refused for its rate, content or sender skips this step, and so does bulk mail after
+//    a block, because the provider would regard another address as evasion.
+//
+// Steps 2 and 3 remove an address only if another address can replace it. An IPv6 address cannot
+// replace an IPv4 address. An address that the provider has blocked is no replacement, nor is an
+// address whose node fails to reach the destination. Step 2 has two further rules. Once the message
+// has come back eight times, an address that the provider has stopped even briefly is no
+// replacement. An address at which a charge would make the message wait is a replacement only while
+// the address that the message has left is stopped.
+//
 // For example, a pool has 192.0.2.1 and 192.0.2.2, and a charge says that 192.0.2.2 is not in the
 // SPF record of shop.example. Mail of shop.example may then use only 192.0.2.1. If an operator
 // pauses 192.0.2.1, that mail uses 192.0.2.2 after all, because no better address is left.
 //
-// Never     leaves the given addresses. Only an operator's pause can exclude all of them.
 // See       Scheduler/SourcePlacement.swift (the leader); Delivery/Judging/SourceSelection.swift.
 
 package import Primitives
@@ -19,7 +32,7 @@ package struct SourceChoice: Sendable {
     /// The charges that cover the mail at one source address or node.
     private var charges: [Charge] = []
     private var paused: Set<String> = []
-    /// Sources and nodes with a charge whose probe is not due.
+    /// These sources and nodes have a charge whose probe is not due.
     private var avoidedSources: Set<String> = []
     private var avoidedNodes: Set<String> = []
     /// The avoided sources at which the mail would wait instead of being tried.
@@ -139,7 +152,7 @@ package struct SourceChoice: Sendable {
 }
 
 extension ChargeBook {
-    /// See `SourceChoice`.
+    /// Returns the places from which the mail may leave now, by the rule of `SourceChoice`.
     package func usableSources(
         _ places: [SourcePlace], for mail: Attributes, earlier: Facts<VerdictFact>,
         at now: QueueTime

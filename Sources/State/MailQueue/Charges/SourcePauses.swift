@@ -1,14 +1,18 @@
 // SourcePauses.swift - an operator's pauses of source addresses, and their form in a backup.
 //
-// A pause is a charge, so the scheduler and Delivery need no second mechanism for it. Other charges
-// are left out of a backup, because providers repeat their refusals. Nobody would repeat a pause,
-// and a restored cluster must not send from an address that its operator had stopped.
+// An operator can pause a source address, for example while 192.0.2.3 is on a block list. The pause
+// is stored as a charge (see Charge.swift) that no probe ends, so the scheduler and Delivery need
+// no second mechanism for it.
+//
+// A backup omits other charges, because providers repeat their refusals. Nobody would repeat an
+// operator's pause, and a restored cluster must not send from 192.0.2.3 again. A backup therefore
+// gets each pause as a row of a table, and a restore turns the rows into charges.
 
 package import Primitives
 package import Tables
 
 extension Charge {
-    /// The pauses of a cluster. They may take a quarter of the table of pace records.
+    /// A cluster can have at most this many pauses.
     package static let pausesMax = 1024
 
     /// Creates an operator's pause of an address at one provider, or at all providers.
@@ -26,7 +30,7 @@ package struct SavedSourcePause: TableRow {
         rowsMax: Charge.pausesMax, kind: .resident(bytesMax: 4 << 20), backup: .included)
 
     var source: String
-    /// Empty for all providers.
+    /// The name is empty if the pause applies to all providers.
     var provider: String
     var since: QueueTime
 

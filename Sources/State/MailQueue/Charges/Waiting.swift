@@ -1,9 +1,21 @@
 // Waiting.swift - a deferral that costs no attempt.
 //
-// Only the delivering node knows all attributes of an attempt, such as the signing domain. If a
-// charge or a pause covers the mail, the node returns a deferral that names the cause and a time.
-// The queue then keeps the mail until that time, and does not advance its retry schedule. The
-// account gets its rate back. If no host has seen the mail, there is no event and no count either.
+// The leader may lease mail that must not be sent yet, because only the delivering node knows all
+// attributes of an attempt, such as the signing domain. An ordinary deferral would lengthen the
+// mail's retry interval. So if a pause or a charge (see Charge.swift) covers the mail, the node
+// returns a waiting verdict: a deferral that has the cause and a time.
+//
+// `apply` keeps the mail until that time, does not count the attempt, and returns the tokens that
+// the lease took from the account's rate. If the verdict names no host, the mail was not tried.
+// `apply` then records no event, counts no deferral, and keeps the last reply that a host has given
+// for the recipient.
+//
+// For example, mail signed by shop.example is paused at a provider until 10:15. A message that is
+// leased at 10:02 returns to the queue untried, and is due again when the pause ends. If the pause
+// ends early, Waking.swift makes the message due.
+//
+// A wait that ends soon after the message's expiry (within `lastingOutage`, 15 minutes by default)
+// postpones the last attempt instead of replacing it.
 //
 // Since     `FeatureLevel.charges`.
 

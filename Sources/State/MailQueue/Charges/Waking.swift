@@ -4,11 +4,22 @@
 // example, mail waits for the next probe in 15 minutes, but an operator resumes the provider after
 // one minute. The leader then makes that mail due.
 //
-// Nobody has to announce the end of a cause. The leader compares the causes in the stored verdicts
-// with the pace records once a second, and searches the queue when a cause has ended.
+// Nobody has to announce the end of a cause. Once a second, the leader compares the causes in the
+// stored deferrals with the throttling records. It searches the queue, in steps of 500 messages,
+// after these events:
+// - A charge or a pause ends. The mail that waits for it is woken. A second search after 5 seconds
+//   finds the deferrals that were still under way.
+// - A record without a pause changes. The mail that waits for it is woken, unless the record is the
+//   rate of a sender's domain.
+// - The leader, the delivering nodes, their pools, the settings or the operator's pauses change.
+//   All waiting mail is woken, because it may now have another way out. After a change of nodes,
+//   pools or pauses, the search begins 5 seconds later.
 //
-// A wake can still be missed, for example if a verdict arrives very late. The leader therefore also
-// sweeps the queue every few minutes, and wakes the mail that would otherwise sleep for long.
+// A wake can still be missed, for example if a deferral arrives very late. Every 5 minutes, the
+// leader therefore sweeps the queue and wakes all waiting mail that is not due within 17 minutes,
+// except mail that waits for a sender's domain. Each delivery that a sweep wakes postpones the next
+// sweep by 10 ms, up to an interval of 30 minutes. If nodes, pools or pauses change while no mail
+// waits, a sweep follows after 5 seconds, because a deferral may still be under way.
 //
 // Durable   nothing. A new leader wakes all waiting mail once. Mail that is woken too early gets
 //           another waiting verdict, which costs no attempt.
@@ -18,7 +29,7 @@ package import Primitives
 
 package struct WaitReview: Sendable {
     enum Limit {
-        /// The messages that one step visits.
+        /// One step visits at most this many messages.
         static let stepMessages = 500
         /// Verdicts that were under way when their cause ended have arrived within this time. The
         /// same time separates two searches for one cause.
@@ -38,11 +49,11 @@ package struct WaitReview: Sendable {
     fileprivate struct Cause {
         var holds: Bool
         var version: UInt64?
-        /// When its mail is woken, unless the cause holds again by then.
+        /// The cause's mail is woken at this time, unless the cause applies again by then.
         var wakeAt: QueueTime?
     }
 
-    /// What decides which other addresses and nodes the waiting mail may use.
+    /// These values decide which other addresses and nodes the waiting mail may use.
     fileprivate struct Circumstances: Equatable {
         var sessions: [SessionID]
         var sources: [SourceList]

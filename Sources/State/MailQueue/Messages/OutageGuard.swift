@@ -1,7 +1,20 @@
-// OutageGuard.swift - counts a refusal only if its provider has delivered to others at that time.
+// OutageGuard.swift - keeps a provider's outage from putting good addresses on a suppression list.
 //
-// Order     a first refusal is always stored, and judged when the second comes. A second one that
-//           may be part of an outage waits for its period's deliveries.
+// An address is suppressed after two refusals such as "no such mailbox". But a broken provider may
+// give that reply for every address. The queue therefore counts each provider's deliveries and
+// refusals in periods. A period is an outage if it has at least four refusals, and more than four
+// for each delivery. A period without deliveries can reach that minimum together with the periods
+// before it. A period ends after an hour, after ten minutes if it has 100 results, or when no
+// result has come for `suppression.interval`.
+//
+// When a refusal arrives, its period is not over. So a first refusal is stored in any period, and
+// the second refusal checks whether the first one fell into an outage. A second refusal during an
+// apparent outage waits in a table, until deliveries in the same period disprove the outage.
+//
+// For example, a mailing begins with eight refusals, and the eighth is the second refusal of
+// old@example.org. That looks like an outage, so the address is not suppressed yet. Two deliveries
+// follow. The period is then no outage, and the address is suppressed.
+//
 // See       BounceSuppression; Tables/ProviderPeriod; Docs/Internals/Delivery.md#dead-addresses.
 
 import Primitives
@@ -58,7 +71,8 @@ extension MailQueue {
         }
     }
 
-    /// A late bounce belongs to the period of its delivery. Nil if that is not kept.
+    /// Returns the refusal's period, or nil if that period is no longer stored. A late bounce
+    /// belongs to the period of its delivery.
     private mutating func period(of refusal: AddressRefusal) -> ProviderPeriod? {
         guard let deliveredAt = refusal.deliveredAt else {
             return self.currentPeriod(of: refusal.provider)
@@ -77,7 +91,7 @@ extension MailQueue {
         return nil
     }
 
-    /// The period for a result that comes now. The caller stores it.
+    /// Returns the period for a result that comes now. The caller stores the period.
     private mutating func currentPeriod(of provider: String) -> ProviderPeriod {
         let hash = SiteRefusals.hash(provider)
         guard var period = self.storedPeriod(of: hash, start: nil) else {

@@ -1,9 +1,21 @@
 // Schedules.swift - starts mail at its sender's time, and ends it at its sender's limit.
 //
-// Takes     the leader's wall clock, in the command `keepTime`. Queue time plays no part, so it
-//           does not matter how long the cluster was down, or where the mail was restored from.
-// Never     early: while a message has `awaitsTime`, `enter` turns `queued` into `scheduled`, and
-//           only `start` clears that flag.
+// A sender can give a message a start (`send_at`) and a time limit (`expires_in`). Both become wall
+// times, but `apply` must not read a clock. The leader therefore proposes the command `keepTime`,
+// with a reading of its wall clock and the deliveries that are due. Every node compares the times
+// with that reading, so it does not matter how long the cluster was down.
+//
+// For example, a message for 09:00 is accepted at 08:00, and gets the flag `awaitsTime`. Every
+// change of a delivery's state passes through `enter`, which turns `queued` into `scheduled` while
+// the flag is set. So even a hold and a release at 08:30 cannot send the message early. At 09:00,
+// `keepTime` clears the flag and sets the message's stamp, from which its age is measured.
+//
+// Two heaps index the deliveries that wait for a start or have a limit. They are empty while no
+// mail has such times. One `keepTime` starts about 1,000 recipients and ends as many.
+//
+// Started messages keep their place in the list of messages, on which cursors and backups rely.
+// Their stamps are counted separately, to find the oldest message without a scan.
+//
 // See       Timing; LeasedDelivery.isPastLimit (never late);
 //           Docs/Internals/Delivery.md#scheduling.
 
@@ -20,7 +32,7 @@ extension MessageFlags {
         if timing.end != nil { self.insert(.hasLimit) }
     }
 
-    /// It was scheduled, and its stamp is that of its start.
+    /// The message was scheduled, and its stamp is the time of its start.
     var hasStarted: Bool { self.intersection([.awaitsTime, .wasScheduled]) == .wasScheduled }
 }
 
@@ -38,8 +50,8 @@ extension MailQueue {
 
     // MARK: The leader
 
-    /// What the leader proposes when its wall clock shows `wall`; nil: nothing. Propose it before
-    /// the commands of `nextWork`, so that those lease nothing that it ends.
+    /// Returns the command that is due when the leader's wall clock shows `wall`, if any. Propose
+    /// it before the commands of `nextWork`, so that those lease nothing that it ends.
     package func timedWork(at wall: WallTime) -> Command? {
         guard let first = self.nextTimedWork, first <= wall else { return nil }
         var ids: [DeliveryID] = []
@@ -54,7 +66,7 @@ extension MailQueue {
         return Command(.keepTime(wall, ids.sorted()))
     }
 
-    /// When `timedWork` next has a command; nil: never.
+    /// `timedWork` next has a command at this time. The value is nil if no time is pending.
     package var nextTimedWork: WallTime? {
         let key = min(self.timetable.starts.first ?? .max, self.timetable.ends.first ?? .max)
         return key == .max ? nil : WallTime(milliseconds: Int64(clamping: key))
@@ -125,7 +137,7 @@ extension MailQueue {
         return .cancelled
     }
 
-    /// In the `dropped` events of a `withdraw`.
+    /// The `dropped` events of a `withdraw` have this reason.
     package static let withdrawalReason = "Cancelled before its time"
 
     // MARK: Indexes
@@ -142,7 +154,7 @@ extension MailQueue {
         self.timetable.started.remove(self.messages[message].stamp)
     }
 
-    /// For messages that came in any order, after a restart.
+    /// Rebuilds the counts of stamps after a restart, which loads the messages in any order.
     mutating func recountTimes() {
         let stamps = self.messages.rows.lazy.filter { $0.isUsed && $0.flags.hasStarted }.map(
             \.stamp)

@@ -1,4 +1,17 @@
 // Operator.swift - changes not caused by a delivery attempt: operator actions, lost bodies.
+//
+// An operator can retry, hold, release, bounce, drop, move or limit queued mail. `administer`
+// applies such a log command to a list of deliveries. A waiting delivery changes at once. If the
+// action selects only some of its recipients, they are split off into a delivery of their own.
+//
+// A leased delivery cannot simply be held or ended, because its node may be sending the message at
+// this moment. The action is therefore stored with the delivery, and the lease is recalled. The
+// action applies to the recipients that are still pending when the lease ends.
+//
+// For example, an operator bounces a message while a node sends it to two recipients. The host
+// accepts the first recipient and defers the second. Only the second recipient bounces.
+//
+// When the last copy of a body is lost, `bodyLost` fails the message's deliveries in the same way.
 
 import Primitives
 package import SMTP
@@ -94,7 +107,7 @@ extension MailQueue {
         self.endPending(slot, end, &collector.lines, &effects)
     }
 
-    /// - Parameter chosen: some recipients; nil: all.
+    /// - Parameter chosen: the selected recipients, or nil for all recipients.
     private mutating func deferAction(
         _ slot: UInt32, _ chosen: [UInt16]?, _ admin: QueueAction, _ effects: inout [Effect]
     ) {
@@ -128,7 +141,7 @@ extension MailQueue {
         self.note(action, of: slot)
     }
 
-    /// The first release's behavior: the action applies to the whole delivery.
+    /// Stores the action for the whole delivery, as the first release did.
     private mutating func deferForAll(_ slot: UInt32, _ admin: QueueAction) {
         switch admin.verb {
         case .retry, .move, .limit: return
@@ -144,7 +157,7 @@ extension MailQueue {
         }
     }
 
-    /// - Parameter chosen: some recipients, which get a delivery of their own; nil: all.
+    /// - Parameter chosen: the recipients that get a delivery of their own, or nil for all.
     /// - Returns: whether anything changed.
     private mutating func change(
         _ whole: UInt32, _ chosen: [UInt16]?, _ admin: QueueAction,

@@ -1,8 +1,18 @@
 // StandingRules.swift - applies the standing rules to new mail, in the entry that enqueues it.
 //
-// Order     rules act in the order in which they were first set, as if an operator gave their
-//           verbs one after the other. No delivery of a caught message is leased before that.
-// Never     catches a report of ours, so a rule that bounces cannot swallow its own bounces.
+// An operator's action, such as a hold, affects only mail that is already queued. A standing rule
+// repeats the action for matching mail that arrives later. `catches` finds the recipients that each
+// rule matches, and `enforce` acts on them. Both run while the message's Enqueue is applied, so no
+// node can get a lease in between.
+//
+// For example, a rule holds mail to example.org. A new message has one recipient there and one at
+// example.net. The first recipient is held, with "Held by rule" and the rule's id as its last
+// reply. The second recipient is delivered as usual.
+//
+// Rules act in the order in which they were first set. Moves are the exception: they act after the
+// other rules, and the move that was set or renewed last wins. No rule matches a report that
+// Posthouse has written, so a rule that bounces mail cannot swallow its own bounce messages.
+//
 // See       Tables/StandingRule; Operator (the verbs); StandingRuleTests.
 
 import Primitives
@@ -13,11 +23,12 @@ extension MailQueue {
     /// The recipients of a new message that one rule names.
     struct RuleMatch {
         var row: RuleRow
-        /// Envelope indexes, ascending.
+        /// The recipients' indexes in the envelope are in ascending order.
         var indexes: [UInt16]
     }
 
-    /// Unless this is empty, the message must be queued without a lease and given to `enforce`.
+    /// Returns the rules that match the message. If there are any, the message must be queued
+    /// without a lease and given to `enforce`.
     mutating func catches(of message: Enqueue, in slot: UInt32) -> [RuleMatch] {
         guard !self.messages[slot].flags.contains(.isReport) else { return [] }
         if !self.usesTables { self.legacy.rules.removeEnded(at: self.time) }
@@ -84,7 +95,7 @@ extension MailQueue {
         }
     }
 
-    /// One action for each delivery.
+    /// Returns one action for each delivery that has a matched recipient.
     private func actions(of row: RuleRow, on indexes: [UInt16], in slot: UInt32) -> [QueueAction] {
         guard let verb = row.rule.verb else { return [] }
         var chosen = [[UInt16]](repeating: [], count: self.messages[slot].deliveryCount)

@@ -1,6 +1,17 @@
 // WaitCause.swift - why a delivery is still in the queue, as far as the replicated state knows.
 //
-// Never     names a host, a node or other mail, so an account may see it.
+// Many mechanisms can delay a delivery: holds, schedules, pauses, retries and rates. Users need one
+// answer, so this file checks the mechanisms in a fixed order and reports the first that applies.
+// In general, a cause that needs a person comes before a cause that time ends. The cause is
+// computed for each request, and is never stored.
+//
+// For example, a message is deferred until 10:05, so its cause is `retry`. If its sender's domain
+// is paused at the provider until 10:30, the cause is `domain_limited`, and the next attempt is
+// shown as 10:30. If its account is paused too, the cause is `account_paused`.
+//
+// All leased mail has the cause `sending` here. `WaitForecast` asks the nodes which of that mail
+// still waits. A cause never names a host, a node or other mail, so an account may see it.
+//
 // See       WaitPlace.swift; Docs/Reference/Events.md#why-mail-waits.
 
 import Primitives
@@ -42,7 +53,7 @@ extension MailQueue {
         view.nextAttempt = isOpenEnded ? nil : max(charge.until, view.nextAttempt ?? self.time)
     }
 
-    /// Of several causes, one that needs a person comes before one that time ends.
+    /// If several causes apply, a cause that needs a person comes before a cause that time ends.
     private func cause(of slot: UInt32, stop: DeliveryStop?) -> WaitCause {
         let row = self.deliveries[slot]
         let now = self.time.milliseconds

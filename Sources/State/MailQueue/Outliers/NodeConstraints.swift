@@ -1,8 +1,21 @@
-// NodeConstraints.swift - which nodes a delivery may go to, for their failures and for politeness.
+// NodeConstraints.swift - restricts which nodes may get a delivery, after failures or refusals.
 //
-// Takes     for a constraint only replicated state, so `apply` may ask too.
-// Gives     a constraint for the choice of a node; for a lease, what other nodes have found.
-// Never     excludes every node: a rule that would leave none is skipped.
+// Any node can usually send any mail. But a node with a closed port should not get mail that it
+// cannot deliver, and some refused mail must return from the same address, because a change would
+// look like evasion. `constraint` applies these rules in order:
+// 1. Mail whose last refusal binds it to an address goes to a healthy node with that address.
+// 2. If a host refuses one node, that node gets an untried message from time to time, as a probe.
+// 3. Other mail avoids the nodes whose addresses the provider has stopped, and the nodes that have
+//    failed at this destination (see PathRecord.swift).
+// 4. The last deferral can ask for the same node, or for the next node in turn.
+//
+// A rule that would leave no node is skipped. Constraints derive from replicated state, so `apply`
+// may compute them too.
+//
+// `secondOpinion` tells the holder of a lease what to do if its own attempt fails. For example,
+// node A cannot connect to example.org. No other node has failed there, so A hands the mail on, and
+// the constraint allows only B and C. If B fails too, two of three nodes agree that the destination
+// is down, and no further node is asked.
 
 import Primitives
 import SMTP
@@ -11,7 +24,8 @@ import SMTP
 enum NodeConstraint: Equatable {
     case any
     case among([Int])
-    /// One of these, even if its address is paused. That node then defers the mail.
+    /// The mail must go to one of these nodes, even if the node's address is paused. That node then
+    /// defers the mail.
     case bound([Int])
 
     func allows(_ index: Int) -> Bool {
@@ -21,7 +35,8 @@ enum NodeConstraint: Equatable {
         }
     }
 
-    /// - Parameter eligible: by session, who has an address and a connection now; nil: all.
+    /// - Parameter eligible: tells for each session whether it has an address and a connection now.
+    ///   Nil means that all sessions are eligible.
     func narrowing(_ eligible: [Bool]?, sessions: Int) -> [Bool]? {
         guard self != .any, eligible?.contains(true) != false else { return eligible }
         let both = (0..<sessions).map { self.allows($0) && eligible?[$0] != false }
@@ -29,7 +44,7 @@ enum NodeConstraint: Equatable {
     }
 }
 
-/// What the holder of a lease must know to judge its own failure.
+/// The holder of a lease needs these facts to judge its own failure.
 package struct SecondOpinion: Equatable, Sendable {
     /// No other node may send this mail.
     package var isAlone = true
@@ -45,7 +60,7 @@ package struct SecondOpinion: Equatable, Sendable {
     package var isProbe = false
     /// This node states its source address, and a node with another one is not blocked.
     package var hasOtherAddress = false
-    /// This node states none, and another node is not blocked.
+    /// This node states no source address, and another node is not blocked.
     package var mayHaveOtherAddress = false
     /// The mail was deferred from an address of this node, and returns from that address.
     package var isBound = false
@@ -59,7 +74,7 @@ package struct SecondOpinion: Equatable, Sendable {
     package var judgesAlone: Bool { self.isAlone && !self.isProvenSick }
 }
 
-/// What is known about the way of some mail.
+/// A way combines the path of some mail with the failures that are recorded for that path.
 private struct Way {
     var path: MailPath
     var site: String
@@ -123,7 +138,7 @@ extension MailQueue {
         return chosen.count == able.count ? .any : .among(chosen)
     }
 
-    /// For mail that has no row yet.
+    /// Returns the constraint for mail that is not in the queue yet.
     func constraint(toDestination name: String, pool: String, at now: QueueTime) -> NodeConstraint {
         guard self.mayExcludeNodes else { return .any }
         let way = self.way(to: name, site: self.site(of: name) ?? name, pool: pool, at: now)
@@ -168,7 +183,7 @@ extension MailQueue {
         return ages.min { $0 < $1 }.map { [$0.1] } ?? []
     }
 
-    /// For a leased delivery.
+    /// Returns what the holder of this leased delivery must know about the other nodes.
     func secondOpinion(on slot: UInt32, _ controls: ControlPaths) -> SecondOpinion {
         var opinion = SecondOpinion()
         guard self.level >= FeatureLevel.outliers,
@@ -331,7 +346,8 @@ extension MailQueue {
         return self.sources(ofNode: Int(node), in: pool).contains(source)
     }
 
-    /// A pending recipient's last verdict that asks for a node. One about our address comes first.
+    /// Returns a pending recipient's last verdict that asks for a node. A verdict about our address
+    /// takes precedence.
     func bindingVerdict(of slot: UInt32) -> Verdict? {
         var found: Verdict?
         var seen: UInt32 = 0

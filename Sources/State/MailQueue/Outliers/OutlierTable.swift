@@ -1,7 +1,18 @@
 // OutlierTable.swift - the replicated record of which nodes fail on which paths.
 //
-// Takes     the command `reach`; queue time.
-// Limits    a record for each path that has mail and a failure, and `idleMax` others.
+// An outlier is a node that fails where other nodes succeed, for example because its port 25 is
+// blocked. No node can detect that alone. Nodes therefore report their results with the log command
+// `reach`, and this table has a `PathRecord` for each path with failures. A path is one IP pool's
+// mail to one destination. A special path stands for the pool's mail to all domains.
+//
+// For example, node A reports a failure at example.org, and B reports a success. The record now
+// keeps mail for example.org away from A. If A also fails a probe of several working domains, A is
+// set aside for all domains, unless A is the last node that can send the pool's mail. A later
+// successful probe clears these failures.
+//
+// A sweep removes old failures every 10 seconds. Above `idleMax` records, it also removes the
+// records of domains that have no queued mail.
+//
 // See       PathRecord (the rules), NodeConstraints (who gets the mail), ProbeSchedule;
 //           Docs/Internals/Delivery.md#outliers.
 
@@ -13,9 +24,9 @@ struct OutlierTable {
     static let sweepInterval = Duration.seconds(10)
 
     var paths: [MailPath: PathRecord] = [:]
-    /// By node: its `delivery.source`.
+    /// The dictionary has each node's `delivery.source`.
     var addresses: [UInt16: [String]] = [:]
-    /// Zero while there are no records.
+    /// The time of the next sweep is zero while there are no records.
     var sweepAt = QueueTime.zero
 
     func encode(into writer: inout ByteWriter) {
@@ -78,7 +89,8 @@ extension MailQueue {
         return .done
     }
 
-    /// The last node that can send a pool's mail stays.
+    /// Sets the node aside for all domains, unless it is the last node that can send the pool's
+    /// mail.
     private mutating func setAside(_ index: Int, forAll path: MailPath, _ failure: PathFailure) {
         let (node, now, record) = (self.sessions[index].node, self.time, self.outliers.paths[path])
         let hasOther = self.sessions.indices.contains {

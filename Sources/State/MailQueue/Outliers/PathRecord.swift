@@ -1,11 +1,21 @@
 // PathRecord.swift - compares the nodes' results on one path.
 //
+// A node that cannot connect does not know whether the destination is down or its own network is
+// broken. The results of other nodes on the same path (one IP pool's mail to one destination)
+// decide that. The record gives each failed node a standing:
+//
 //   a node fails ─▶ suspected ─ another succeeds ─▶ outdone ─ it fails again ─▶ setAside
 //                       └─ another fails too ─▶ confirmed (the destination is at fault)
 //
-// Gives     each failed node's standing. The node's own success ends it.
-// Why       a host may have come back between the failure and the success. So it takes a second
-//           failure to blame the node.
+// For example, node A cannot connect to example.org, and B then delivers the message. That does not
+// prove a fault of A, because the host may have restarted in between. A is set aside only when its
+// next probe fails too. A success of A removes its failure from the record.
+//
+// A node that the host refuses with a reply is treated differently, because the mail may be the
+// cause. That node is outdone only when another node delivers the refused mail, and it is set aside
+// only for the senders whose mail was refused.
+//
+// See       OutlierTable (stores the records), NodeConstraints (chooses nodes by them).
 
 import Primitives
 
@@ -17,9 +27,9 @@ struct NodeFailure: Equatable {
     var failure: PathFailure
     var standing = Standing.suspected
     var since: QueueTime
-    /// When the node last failed, or was outdone.
+    /// The node last failed, or was outdone, at this time.
     var at: QueueTime
-    /// Whose mail was refused. A refusal says nothing about the mail of others.
+    /// The host has refused these senders' mail. A refusal says nothing about other senders.
     var senders: [String] = []
 
     var isRefusal: Bool { self.failure.symptom == .refused }
@@ -45,7 +55,7 @@ struct PathRecord: Equatable {
     var refusedUntil = QueueTime.zero
     var reachedAt = QueueTime.zero
     var missingSince: QueueTime?
-    /// How long a slow host has taken to accept a connection.
+    /// A slow host has taken this long to accept a connection.
     var openingSeconds: UInt8 = 0
 
     subscript(node: UInt16) -> NodeFailure? { self.failures.first { $0.node == node } }

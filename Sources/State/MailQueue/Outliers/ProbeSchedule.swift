@@ -1,11 +1,21 @@
 // ProbeSchedule.swift - which paths a node that has failed tests next, without mail.
 //
-// Takes     the replicated failures of this node; destinations that have lately accepted mail.
-// Gives     probes. One for all domains fails only if each of its controls does.
-// Why       whoever owns a domain can make one node fail there. So failures only raise the
-//           question, and destinations where the node has not failed answer it. If the
-//           cluster's mail goes to too few such destinations, the others take their place.
-// Durable   nothing.
+// A node that fails where another node succeeds gets no more mail for that path (one IP pool's mail
+// to one destination). To notice its recovery, the node probes the path every 20 seconds, with a
+// connection that delivers no message.
+//
+// Failures at three domains suggest that the node can reach no domain. They are no proof, because
+// whoever owns domains can make one node fail there. The node therefore probes two to four
+// controls: other paths that have lately accepted mail, of as many senders as possible. This probe
+// fails only if all controls fail. If fewer than two such paths remain, paths on which the node has
+// already failed serve as controls. TLS failures are quick and concern only some hosts, so they do
+// not count towards the three domains.
+//
+// For example, a customer's three domains drop the packets of node A. A reaches a control, and so
+// keeps its other mail. If A's own port 25 were blocked, all controls would fail, and A would be
+// set aside for all domains.
+//
+// The schedule and the sample of controls are only in memory.
 
 package import Primitives
 import Spool
@@ -14,7 +24,7 @@ import Spool
 struct ControlPaths {
     private typealias Limit = Threshold.Controls
 
-    /// Oldest first.
+    /// The oldest entry comes first.
     private var entries: [(path: MailPath, sender: String)] = []
     private var acceptedAt: [MailPath: QueueTime] = [:]
 
@@ -38,7 +48,7 @@ struct ControlPaths {
         self.entries.append((path, sender))
     }
 
-    /// Each sender's newest path, and then the oldest ones.
+    /// Returns each sender's newest path, followed by the other paths from the oldest on.
     func choose(_ count: Int, where isUsable: (MailPath) -> Bool) -> [MailPath] {
         let usable = self.entries.filter { isUsable($0.path) }
         var senders: Set<String> = []
@@ -48,11 +58,11 @@ struct ControlPaths {
 }
 
 package struct PathProbe: Equatable, Sendable {
-    /// What the result is reported for.
+    /// The result is reported for this path.
     package var path: MailPath
-    /// Where to connect.
+    /// The probe connects to these destinations.
     package var targets: [MailPath]
-    /// What the probe must be able to show.
+    /// The probe must be able to detect this symptom.
     package var symptom: Symptom
     /// See `PathRecord.openingSeconds`.
     package var openingSeconds: UInt8 = 0
@@ -132,7 +142,7 @@ extension MailQueue {
         self.outbox.add(.delivered(path, sender: sender))
     }
 
-    /// Ascending by path.
+    /// Returns the node's failures on paths where another node has succeeded, sorted by path.
     func provenFailures(of name: NodeName, at now: QueueTime) -> [(
         path: MailPath, own: NodeFailure
     )] {

@@ -1,9 +1,19 @@
 // NextWork.swift - what the leader proposes: leases for what is due, expiries and delay notices.
 //
-// Takes     the queue and the leader's queue time.
-// Gives     commands; nothing changes until they apply. DeliveryChoice.swift chooses the
-//           deliveries, and LeaseNodeChoice.swift their nodes.
-// Cost      O(log n) per item; items that are not due are never visited.
+// The replicated queue changes only through log entries, so somebody must notice that mail is due.
+// The leader calls `nextWork` after it has applied an entry, and at the time that `nextWake`
+// returns. `nextWork` returns these commands:
+// 1. Grants, which lease owed reports (such as bounce messages) and then due deliveries to nodes.
+//    DeliveryChoice.swift chooses the deliveries, and LeaseNodeChoice.swift their nodes.
+// 2. An `expire` command for the deliveries that have expired or need a delay notice.
+// 3. A `tick`, if there is no other command, but a timed change of the state needs an entry.
+//
+// For example, 30 retries become due at 10:05, and three nodes have room for them. The leader wakes
+// at 10:05 and proposes at most one grant for each node. The leases begin when the grants are
+// applied.
+//
+// Each item costs O(log n), and items that are not due are never visited.
+//
 // See       Deadlines (due times, delay notices, expiry); LeaseGrants (applying a grant).
 
 import DequeModule
@@ -17,7 +27,7 @@ struct GrantBatch {
         var leases = 0
         var bulkLeases = 0
         var recipients = 0
-        /// Leases. Never iterated.
+        /// The dictionary counts the picked leases of each site. It is never iterated.
         var bySite: [String: Int] = [:]
     }
 
@@ -28,7 +38,7 @@ struct GrantBatch {
     let isAlive: [Bool]
     fileprivate(set) var room: [UInt32]
     fileprivate(set) var picks: [Picks]
-    /// Empty until the first one.
+    /// The array is empty until the first lease is picked.
     fileprivate(set) var grants: [Grant?] = []
     fileprivate(set) var left: Int
     /// The flows that may still join the lines of limits. The next batch goes on with the others.
@@ -133,8 +143,8 @@ extension Scheduler {
             Holder(node: queue.nodes[node].name, incarnation: queue.nodes[node].incarnation))
     }
 
-    /// When time alone will next give `nextWork` something to propose; nil: never. A past time
-    /// means immediately.
+    /// Returns when time alone will next give `nextWork` something to propose, or nil if it never
+    /// will. A past time means immediately.
     package func nextWake(in queue: borrowing MailQueue) -> QueueTime? {
         var wake = self.timedWake(in: queue) ?? .max
         if let first = queue.due.first { wake = min(wake, first.key) }

@@ -1,4 +1,13 @@
 // SetAsideNode.swift - what operators are told of a node that fails where others succeed.
+//
+// The cluster takes mail away from a node that fails where others succeed (see PathRecord.swift).
+// Mail then flows normally, so an operator would not notice the fault. This file groups a node's
+// failures by symptom, and gives each group a sentence and a remedy. For example, node A is set
+// aside for mail to all domains because it cannot connect, and the remedy is to check its firewall.
+//
+// Another node's success may have come from a DNS cache or an open connection. So a node is not
+// reported while every other node has the same symptom at two domains that used to accept mail, and
+// failing DNS lookups are reported only after 10 seconds.
 
 package import Primitives
 import SMTP
@@ -6,7 +15,7 @@ import SMTP
 package struct SetAsideNode: Equatable, Sendable {
     package var node: NodeName
     package var symptom: Symptom
-    /// Ascending, so that "all domains" comes first. Never empty.
+    /// The paths are sorted, so that "all domains" comes first. The list is never empty.
     package var paths: [MailPath]
     package var reply: String
     package var since: QueueTime
@@ -112,7 +121,7 @@ extension Scheduler {
         return found
     }
 
-    /// One value for each symptom.
+    /// Returns one value for each symptom for which the node is set aside.
     package func setAside(
         _ name: NodeName, at now: QueueTime, in queue: borrowing MailQueue,
         where matches: (MailPath) -> Bool = { _ in true }

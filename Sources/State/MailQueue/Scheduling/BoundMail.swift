@@ -1,8 +1,18 @@
 // BoundMail.swift - ready mail that waits for a certain node holds up no other mail.
 //
-// State     in a lane's ready list, the skipped deliveries of one `lastNode` stand together, as a
-//           run. While its first must wait, the leader skips the run in one step. `apply` reads
-//           neither the runs nor the order of the list.
+// A retry may be bound to one node, for example after greylisting. While that node is full, the
+// leader must skip the retry to reach the mail behind it. Skipping a large backlog one delivery at
+// a time, for each grant, would be too slow.
+//
+// So the skipped deliveries that last used the same node are moved together in the ready list of
+// their lane (one sender's mail to one destination). They form a run, whose end is recorded. While
+// the first delivery of a run must wait, the leader skips the whole run in one step.
+//
+// For example, 50,000 retries wait for node A, and a new message arrives behind them. The leader
+// skips the run and leases the new message to B. The retries stay ahead of later mail.
+//
+// `apply` reads neither the runs nor the order of the list.
+//
 // See       DeliveryChoice.swift; NodeConstraints.swift (what binds mail).
 
 import Primitives
@@ -47,7 +57,7 @@ extension MailQueue {
 }
 
 extension DeliveryRow {
-    /// It cannot change while the delivery is in a run.
+    /// The key cannot change while the delivery is in a run.
     fileprivate var runKey: UInt64 {
         let side: UInt32 = self.flags.contains(.inLeavingRun) ? 1 : 0
         return Turns.key(self.lane, UInt32(self.lastNode) << 1 | side)

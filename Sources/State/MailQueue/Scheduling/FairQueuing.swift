@@ -1,21 +1,35 @@
 // FairQueuing.swift - the order of leases: senders take turns, then their sites, then domains.
 //
+// In a single first-in, first-out queue, one sender's newsletter would delay everybody's mail. The
+// queue therefore files each delivery in three levels. A site is a mailbox provider, which may host
+// many destination domains.
+//
 //   sender ─▶ flow (that sender's mail to one site) ─▶ lane (to one destination) ─▶ ready list
 //
-// Gives     a ring at each level, of what can be granted now.
-// Limits    a site has `window` leases, so that a slow one cannot take all credit. A sender with
-//           less than its part of them may go beyond, up to twice the window.
-// State     rows and counts follow from the replicated state, so `apply` may read them. The order
-//           of the rings, parking and picks differ between nodes and must not affect `apply`.
-// See       Streams.swift, RingControl.swift; Docs/Internals/Delivery.md#throttling.
+// Each level has a round-robin ring of the members whose mail can be leased now. This file
+// maintains the rows and the rings, and DeliveryChoice.swift picks from them. A member that must
+// wait, for example for a rate, is parked: it leaves its ring until a given time.
+//
+// A site has a window, a number of leases, so that a slow site cannot occupy all leases that the
+// nodes can hold. A flow below its equal part of the window may exceed the window, up to twice its
+// size. A flow's first lease may exceed even that, unless the site has more flows than its window.
+//
+// For example, a shop has 100,000 messages for one site, and holds the whole window of 160 leases.
+// A bank submits one message for that site. The bank has less than its part of 80 leases, so its
+// message is leased at once.
+//
+// Rows and counts follow from the replicated state, so `apply` may read them. The order of the
+// rings, parking and picks differ between nodes, and must not affect `apply`.
+//
+// See       Streams.swift, RingControl.swift; Docs/Internals/Delivery.md#turns.
 
 import Primitives
 package import SMTP
 
-/// Who takes turns: an account, else a user, else a client address. Each stream has a row.
+/// A sender is an account, else a user, else a client address. Each of its streams has a row.
 package struct Sender: Hashable, Sendable {
     package var name = ""
-    /// Empty: the default pool.
+    /// An empty name stands for the default pool.
     package var pool = ""
     package var priority = Priority.normal
     /// The account `name` has a rate.
@@ -43,7 +57,7 @@ package struct Sender: Hashable, Sendable {
     /// Whether its mail counts towards a quota.
     var isCounted: Bool { self.isManaged || self.isReports }
 
-    /// What finds its row, and never changes.
+    /// The key finds the sender's row, and never changes.
     var key: Sender { self.isManaged ? Sender(managed: self.name, self.stream) : self }
 
     init(_ envelope: Envelope, receivedFrom: String) {
@@ -65,7 +79,7 @@ package struct Sender: Hashable, Sendable {
         self.hasRate = envelope.facts[number: .hasRate] != nil
     }
 
-    /// Turns for each turn of a sender with low priority.
+    /// The sender gets this many turns for each turn of a sender with low priority.
     package var weight: UInt32 {
         switch self.priority {
         case .low: 1
@@ -83,7 +97,7 @@ struct SenderRow {
     var leases = LeaseTally()
     /// The row's newest message has an account. A user of that name shares the row.
     var hasAccount = false
-    /// These three are of a managed account; see AccountMail.swift.
+    /// The next three properties apply to a managed account; see AccountMail.swift.
     var load = AccountLoad()
     var rate: AccountRate?
     var isPaused = false
@@ -110,7 +124,7 @@ struct FlowRow {
 struct LaneRow {
     let sender: UInt32
     let destination: UInt32
-    /// A number of the `SteeringTable`. All lanes of a flow have the same.
+    /// This number refers to the `SteeringTable`. All lanes of a flow have the same number.
     let steering: UInt32
     var flow = Slot.none
     var live: UInt32 = 0
@@ -120,11 +134,11 @@ struct LaneRow {
     var ready: UInt32 = 0
     var readyFirst = Slot.none
     var readyLast = Slot.none
-    /// While the leader picks: the last ready delivery that it has passed.
+    /// While the leader picks leases, this is the last ready delivery that it has passed.
     var passed = Slot.none
-    /// All its ready mail waits for certain nodes.
+    /// All ready mail of the lane waits for certain nodes.
     var isParked = false
-    /// It is in `parkedLanes`.
+    /// The lane is in `parkedLanes`.
     var hasWake = false
 }
 
@@ -141,15 +155,16 @@ struct Turns {
     /// All lanes of each destination.
     var destinationLanes = Rings()
 
-    /// The last delivery of each run, by lane and node; see BoundMail.swift. Never iterated.
+    /// This dictionary has the last delivery of each run, by lane and node (see BoundMail.swift).
+    /// It is never iterated.
     var runEnds: [UInt64: UInt32] = [:]
-    /// When parked lanes, flows and senders are looked at again.
+    /// These heaps have the times at which parked lanes, flows and senders are checked again.
     var parkedLanes = WakeHeap()
     var parkedFlows = WakeHeap()
     var parkedSenders = WakeHeap()
     var siteLeases = SiteLeases()
     var incomingLeases = LeaseTally()
-    /// The sums of the senders' `leases` by platform. Never iterated.
+    /// This dictionary sums the senders' `leases` by platform. It is never iterated.
     var platformLeases: [String: LeaseTally] = [:]
     /// The number of senders that are paused.
     var pausedSenders = 0

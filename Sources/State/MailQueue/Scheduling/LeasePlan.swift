@@ -1,7 +1,17 @@
 // LeasePlan.swift - the nodes that the accepting node has chosen for a message's first leases.
 //
-// Order     before the body is copied, so that a copy can go to the node that will deliver.
-// Never     binding: `apply` queues a delivery whose session cannot take it, for the leader.
+// A node needs a lease to deliver a message. If the leader granted the first lease, each message
+// would need one more commit, and its body would be copied before the delivering node is known. So
+// the accepting node chooses the delivering nodes first (see FirstLeases.swift), and writes their
+// sessions into the Enqueue command as a plan. `RecipientGroups` divides the recipients into
+// deliveries by destination, and the plan has one session for each delivery.
+//
+// For example, node A accepts a message for example.org and example.net, and plans A and B. The
+// body's second copy goes to B, and both leases begin when the Enqueue is applied.
+//
+// A plan is not binding. If a session cannot take its delivery, `apply` queues the delivery, and
+// the leader grants it later.
+//
 // Since     `FeatureLevel.placement`.
 
 package import Primitives
@@ -9,9 +19,9 @@ import SMTP
 package import Spool
 
 package struct LeasePlan: Hashable, Sendable {
-    /// The most recipients in one delivery.
+    /// One delivery has at most this many recipients.
     package var partRecipients: Int
-    /// For each delivery, in the order of `RecipientGroups`.
+    /// Each delivery has one session, in the order of `RecipientGroups`.
     package var sessions: [SessionID]
 
     package init(partRecipients: Int, sessions: [SessionID]) {
@@ -41,7 +51,7 @@ struct RecipientGroups {
 
     private let first: Group
     private var several: [Group] = []
-    /// Each recipient's delivery; empty if there is only one.
+    /// The array has each recipient's delivery. It is empty if there is only one delivery.
     private(set) var indexes: [UInt16] = []
 
     /// - Parameter partRecipients: larger groups are divided, except those for mailboxes.
@@ -88,7 +98,8 @@ extension MailQueue {
         return Holder(node: self.nodes[node].name, incarnation: self.nodes[node].incarnation)
     }
 
-    /// Such mail raises no node's load. If its copies followed its plans, they would fill one disk.
+    /// Returns whether the message will wait behind a backlog. Such mail raises no node's load, so
+    /// if its copies followed its plans, they would fill one disk.
     package func joinsBacklog(_ message: Enqueue) -> Bool {
         guard let slot = message.destinations.first.map({ self.destinations.find($0) }),
             slot != Slot.none

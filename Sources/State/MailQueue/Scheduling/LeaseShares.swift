@@ -1,8 +1,13 @@
 // LeaseShares.swift - keeps the last of a node's credit from the senders that hold most leases.
 //
-// A site's window limits the leases for one slow site, but a sender can name any number of sites.
-// For example, a shop writes to 5,000 domains whose hosts stall. The shop gets 91 % of a node's
-// credit. A bank's message is still leased at once, from the remaining 9 %.
+// A node can hold only a limited number of leases, its credit. The leases for one slow provider are
+// limited too, but a sender can write to any number of providers, and could so occupy the whole
+// credit. The last 9 % of the credit is therefore a reserve: the less of it is free, the fewer
+// leases a sender may hold and still get another. The accounts of one platform are also counted
+// together, and so is all incoming mail.
+//
+// For example, a shop writes to 5,000 domains whose hosts stall. The shop gets about 91 % of a
+// node's credit. A bank's message is still leased at once, from the reserve.
 //
 // State     `apply` uses the rule for first leases, from `FeatureLevel.owners`. Only the leader
 //           uses the rule for grants, so `apply` never refuses a grant because of it.

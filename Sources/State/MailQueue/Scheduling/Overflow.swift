@@ -1,18 +1,31 @@
 // Overflow.swift - the pool that takes a warming pool's mail once its allowance is used.
 //
-// Gives     one answer for the leader's grants, the delivering node, expiry and operators' views.
-// Never     passes bulk mail on for a pause or a block: that would look like evasion.
+// A new source address warms up: it may send only a daily allowance to each provider. Its IP pool
+// can name an overflow pool, so that the excess need not wait. Mail overflows when all addresses
+// that delivering nodes have of the pool have used their allowance. The overflow pool can overflow
+// in turn. If the pools form a circle, the mail stays in its own pool.
+//
+// For example, the pool "new" may send 500 messages to a provider today, and overflows to "main".
+// Further mail for that provider leaves from "main". Nothing is written into the messages, so mail
+// that is still queued tomorrow uses "new" again.
+//
+// The result derives from the replicated state: the announced pools and the provider's throttling
+// records. So the leader's grants, the delivering node, expiry and operators' views all agree.
+//
+// Transactional mail also overflows while the provider has paused the warming addresses. Bulk mail
+// never overflows for a pause or a block, because that would look like evasion.
+//
 // Since     `FeatureLevel.poolOverflow`. Below it, no node announces an overflow. Transactional
 //           mail overflows during a pause from `FeatureLevel.earnedWarmUp` on.
 
 import Primitives
 
 extension MailQueue {
-    /// The pool from which mail of `pool` goes to `site` now.
+    /// Returns the pool from which mail of `pool` goes to `site` now.
     func sendingPool(for pool: String, to site: String, isBulk: Bool = true, at now: QueueTime)
         -> String
     {
-        // By sessions, since `nodes` keeps every name that has ever been a member.
+        // The check reads the sessions, since `nodes` keeps every name that has ever been a member.
         guard !self.pace.isEmpty,
             self.sessions.contains(where: { self.nodes[Int($0.node)].sources.hasOverflow })
         else {
@@ -30,7 +43,8 @@ extension MailQueue {
         return passed.last ?? pool
     }
 
-    /// Nil unless every address that a delivering node has of the pool has used its allowance.
+    /// Returns the overflow pool if every address that a delivering node has of the pool has used
+    /// its allowance. Otherwise returns nil.
     ///
     /// - Parameter leavesPauses: a paused address counts too, while it is warming up.
     private func overflow(of name: String, to site: String, leavesPauses: Bool, at now: QueueTime)

@@ -1,20 +1,30 @@
-// Stops.swift - due mail that cannot go: its site has stopped all its sources, or it has none.
+// Stops.swift - finds out whether due mail has no source address from which it may be sent.
 //
-// Gives     one rule for expiry and for all that operators see: counts, lists, summary and `why`.
-// Since     `FeatureLevel.poolExpiry`, `apply` counts only the addresses of nodes that deliver.
-//           Below it, those of all members count. Operators always see the newer rule.
+// Mail can be due and still get no lease. Either its site (the mailbox provider) has stopped all
+// addresses of the mail's IP pool, by a pause or a used warm-up allowance, or no delivering node
+// has an address of that pool. No attempt then records a reason. This file derives the reason from
+// the replicated state, for expiry and for the counts, lists and explanations that operators see.
+//
+// For example, a pool's two addresses are paused at a site until 10:05 and 10:20. Operators see
+// that the mail waits until 10:05, and the reply that has caused that pause.
+//
+// Expired mail normally gets a last attempt. `isBlocked` tells when that attempt is out of reach:
+// the mail has no address, or its stop lasts at least `lastingOutage`.
+//
+// From `FeatureLevel.poolExpiry` on, `apply` counts only the addresses of nodes that deliver. Below
+// that level, it counts the addresses of all members. Operators always see the newer rule.
 
 package import Primitives
 import SMTP
 
 /// Why a delivery may not go, even if it is due.
 package enum DeliveryStop: Hashable, Sendable {
-    /// All its source addresses are paused or have used their allowance. This one goes on first.
+    /// All source addresses are paused or have used their allowance. This address resumes first.
     case pace(PaceKey)
     /// This site has records, but not all sources are stopped. Only the delivering node knows
     /// whether a pause of one address, family or sender domain concerns the delivery.
     case unsure(site: String)
-    /// No delivering node has an address of this pool; empty: the default pool.
+    /// No delivering node has an address of this pool. An empty name means the default pool.
     case noAddress(pool: String)
     /// The account with this name is paused.
     case account(String)
@@ -40,7 +50,7 @@ extension MailQueue {
         return self.sessions.contains { Int($0.node) == node && self.delivers($0) }
     }
 
-    /// Nil if the delivery's next host gets no mail from pools.
+    /// Returns the delivery's pool, or nil if its next host gets no mail from pools.
     func pool(of slot: UInt32) -> String? {
         let row = self.deliveries[slot]
         let name = self.destinations[row.destination].name
@@ -70,7 +80,7 @@ extension MailQueue {
         self.destinations[self.destinations[self.deliveries[slot].destination].site].name
     }
 
-    /// If records stop all the delivery's sources, the one that ends first.
+    /// If records stop all the delivery's sources, returns the record whose stop ends first.
     func paceStop(
         of slot: UInt32, at now: QueueTime, level: UInt8 = FeatureLevel.poolExpiry
     ) -> (record: PaceRecord, until: QueueTime)? {
@@ -87,7 +97,7 @@ extension MailQueue {
         return first
     }
 
-    /// For operators. `until` is nil if time alone does not end the stop.
+    /// Returns the stop that operators see. `until` is nil if time alone does not end the stop.
     func stop(of slot: UInt32, at now: QueueTime) -> (cause: DeliveryStop, until: QueueTime?)? {
         if let (record, until) = self.paceStop(of: slot, at: now) {
             return (.pace(record.key), until)

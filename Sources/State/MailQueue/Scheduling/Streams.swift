@@ -1,8 +1,17 @@
 // Streams.swift - a sender's transactional mail is leased before its bulk mail.
 //
-// Rule      each stream has its own sender row, and so its own lanes and its own part of a site's
-//           window. The two rows share one turn, so a second stream takes nothing from others.
-// Limits    bulk gets a lease after `MailStream.passesPerBulk` others, and never all of a credit.
+// A sign-in code must not wait behind its own sender's newsletter. So each of a sender's streams,
+// transactional and bulk, has its own row in the fair queue (see FairQueuing.swift), with its own
+// lists of mail and its own part of each provider's leases. This file links the two rows as
+// siblings. Siblings share one turn, so a second stream takes nothing from other senders.
+//
+// For example, a shop has 100,000 newsletters queued, and submits 18 codes. While both streams have
+// mail, the codes get nine of every ten of the shop's leases (`MailStream.passesPerBulk`). The
+// tenth lease keeps bulk mail from starving.
+//
+// Bulk leases can wait long for slow providers, so they may take only seven eighths of the leases
+// that a node can hold (its credit).
+//
 // See       Delivery's SiteTurns (the order on a node); Docs/Internals/Delivery.md#streams.
 
 import Primitives
@@ -31,8 +40,8 @@ extension Sender {
 }
 
 extension Session {
-    /// The further bulk leases that it may get. They can wait long for slow sites, so an eighth of
-    /// the credit is kept from them.
+    /// The session may get this many further bulk leases. Bulk leases can wait long for slow sites,
+    /// so an eighth of the credit is reserved for other mail.
     var bulkRoom: UInt32 {
         let most = self.credit - UInt32((UInt64(self.credit) + 6) / 8)
         return most - min(most, self.bulkLeases)
@@ -68,7 +77,8 @@ extension Turns {
 
     func isBulk(lane: UInt32) -> Bool { self.isBulk(sender: self.lanes[lane].sender) }
 
-    /// The first row of the ring that has a turn of its own; `Slot.none` if the ring is empty.
+    /// Returns the first row of the ring that has a turn of its own, or `Slot.none` if the ring is
+    /// empty.
     mutating func nextTurn() -> UInt32 {
         while self.firstSender != Slot.none, self.isBulk(sender: self.firstSender),
             self.senderRing.contains(self.senders[self.firstSender].sibling)

@@ -1,7 +1,18 @@
 // Brake.swift - reports and pauses an account for bad mailboxes, complaints or refusals as spam.
 //
-// Order     the entry whose event reaches a share also pauses the account. No node has to watch.
-// Never     counts test mail, deferrals, blocks or expired mail; pauses an account of the settings.
+// One account with a bad list can ruin the reputation of addresses that all accounts share. The
+// brake therefore counts each account's bad mailboxes, complaints and refusals as spam, as shares
+// of its mail. `BrakePolicy` has two thresholds for each share: one reports the account to the
+// operator, and one pauses it. A pause also needs at least 10 bad mailboxes, 10 confirmed refusals
+// as spam, or 2 complaints. Bad mailboxes that a provider's outage may explain cause no pause.
+//
+// For example, an account sends to a purchased list, and every third address does not exist. The
+// log entry whose refusal reaches the threshold also pauses the account and writes an audit row, so
+// no node has to watch the counts. When the account is resumed, its counts start from zero.
+//
+// The brake never counts test mail, deferrals, blocks or expired mail. It pauses only managed
+// accounts, and not the accounts that the settings declare.
+//
 // See       Tables/BrakeRecord, Tables/BrakeRows, OutageDetector;
 //           Docs/Guides/Accounts.md#automatic-pause.
 
@@ -12,16 +23,17 @@ import Tables
 struct BrakeState: Sendable {
     /// The records that the batch has changed. They replace those of the table.
     fileprivate var records: [BrakeRecord] = []
-    /// Never iterated.
+    /// The dictionary is never iterated.
     fileprivate var places: [AccountID: Int] = [:]
     fileprivate var outages = OutageDetector()
     var keys = KeyCounts()
     /// The last site that has sent a complaint without being a reporting site, and that day.
     fileprivate var unlisted = (site: "", day: Int64(0))
 
-    /// Not state: the table's row, and the digest of the table that had it.
+    /// This cache has the policy's row and the digest of its table. It is not replicated state.
     fileprivate var policy = (row: BrakePolicy(), digest: UInt64(0))
-    /// Not state: the accounts that this entry has brought to a share for a pause.
+    /// The current entry has brought these accounts to a threshold for a pause. The list is not
+    /// replicated state.
     fileprivate var due: [AccountID] = []
 
     init() {}
@@ -59,13 +71,13 @@ struct BrakeState: Sendable {
     }
 }
 
-/// What an account's record shows now.
+/// A finding compares an account's current record with the thresholds.
 package struct BrakeFinding: Sendable {
     /// An outage at one site costs a sender fewer than this before it shows.
     private static let badMailboxesLeast: UInt64 = 10
     /// Spam filters sometimes refuse a good message.
     private static let spamRefusalsLeast: UInt64 = 10
-    /// One reader pauses nobody, however low the share.
+    /// One recipient's complaint pauses no account, however low the threshold is.
     private static let complaintsLeast: UInt64 = 2
 
     package let badMailboxes: BrakeShare
@@ -144,7 +156,7 @@ package struct BrakeFinding: Sendable {
 }
 
 extension MailQueue {
-    /// Who has set its pauses.
+    /// The brake's pauses have this name as their author.
     package static let brakeName = "brake"
 
     // MARK: Reading.

@@ -1,8 +1,15 @@
 // Folding.swift - moves counts from the batch to the open minute, and on to its hour and its day.
 //
-// Order     each event is in exactly one of batch, open minute, open hour, open day and closed
-//           days. A period that ends is stored for its readers, and added to the next coarser one.
-// Rule      a period ends with the first event of another one. So an idle cluster writes nothing.
+// Statistics are stored by minute, hour and day, but an event should be counted only once. Events
+// are therefore counted in a small batch (see Statistics.swift), which is added to the current, or
+// open, minute. When a period ends, it is stored as a closed row for readers, and added to the next
+// longer open period. So each event is in exactly one of these: the batch, the open minute, the
+// open hour, the open day and the closed days.
+//
+// A period ends with the first event of another period, so an idle cluster writes nothing. For
+// example, one event occurs at 10:59 and the next at 11:20. The second event adds the batch to the
+// minute 10:59, closes that minute and the hour from 10:00, and adds that hour to the open day.
+//
 // See       Tables/StatisticsRows; Docs/Internals/History.md#statistics.
 
 import Primitives
@@ -81,7 +88,7 @@ extension MailQueue {
 
     // MARK: Backups.
 
-    /// The tables, with one more row for what of the statistics is in no table.
+    /// These tables have one additional row, for the statistics that are not in a table yet.
     package var tablesForBackup: TableSet {
         var (tables, writer) = (self.tables, ByteWriter())
         self.statistics.encode(into: &writer)

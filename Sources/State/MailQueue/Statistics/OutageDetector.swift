@@ -1,8 +1,22 @@
 // OutageDetector.swift - tells a site that denies good mailboxes from a sender with a bad list.
 //
-// Rule      each sender counts once, however much it sends. So a sender with a bad list cannot
-//           make its site look broken, as it could with one average of all results.
-// Limits    a site is watched from a "no such mailbox" on, until it has said none for `window`.
+// An account that writes to many bad mailboxes is paused (see Brake.swift). But a broken site (a
+// mailbox provider) may answer "no such mailbox" for good addresses, which must pause nobody. The
+// detector therefore compares the last results of up to eight senders at the site. Each sender
+// counts once, however much it sends, so one large bad list cannot make the site look broken.
+//
+// A sender is failing if at least a quarter of its last eight results are such refusals. An outage
+// may explain a refusal in two cases:
+// - More of the other senders are failing than succeeding. If only one other sender is failing, the
+//   refused sender must also have eight refusals among its last 32 results.
+// - No other sender is succeeding, and the sender's last eight results are all refusals. This case
+//   does not apply to bounces that arrive after the delivery.
+//
+// For example, a site refuses half of a shop's addresses. If the site accepts the mail of two other
+// senders, the refusals count towards the shop's pause. If both are failing too, they do not.
+//
+// A site is watched from its first such refusal until it has given none for 15 minutes.
+//
 // See       Brake; Docs/Internals/History.md#statistics.
 
 import Primitives
@@ -14,12 +28,13 @@ private struct SenderResults {
     static let streak = 8
 
     let id: UInt64
-    /// A bit for each result, the newest lowest. Set: "no such mailbox".
+    /// Each result has one bit, and the newest is the lowest. A set bit means "no such mailbox".
     var results: UInt32 = 0
-    /// Results that are known, up to `streak`.
+    /// This many results are known, up to `streak`.
     var count: UInt8 = 0
     var seenAt = QueueTime.zero
-    /// The log entries of its last result, and of the start of its streak; 0: it has none.
+    /// These are the log indexes of the sender's last result and of the start of its streak. Zero
+    /// means that there is none.
     var entry: UInt64 = 0
     var streakEntry: UInt64 = 0
 
@@ -54,7 +69,7 @@ struct OutageDetector: Sendable {
     }
 
     private var sites: [Site] = []
-    /// Never iterated.
+    /// The dictionary is never iterated.
     private var places: [UInt64: Int] = [:]
 
     init() {}
@@ -98,7 +113,7 @@ struct OutageDetector: Sendable {
         return place
     }
 
-    /// A new one takes the place of the one that has been silent longest.
+    /// Returns the sender's index. In a full list, a new sender replaces the longest silent one.
     private mutating func senderIndex(_ id: UInt64, at site: Int) -> Int {
         if let known = self.sites[site].senders.firstIndex(where: { $0.id == id }) {
             return known

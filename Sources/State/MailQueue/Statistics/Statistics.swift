@@ -1,8 +1,16 @@
 // Statistics.swift - the part of the statistics that every event changes.
 //
-// Why       an event costs one lookup here, whatever it is counted by. Folding sorts the batch into
-//           the tables, once a minute or when it is full.
-// Format    a section of the meta blob; see `encode`.
+// Statistics are shown by account, sender domain, provider, source address, stream and list.
+// Updating a table for each of these dimensions would make every event expensive. An event
+// therefore changes only one tally in a batch, whose key combines all dimensions. Once a minute, or
+// when the batch has 4,096 keys, Folding.swift adds the batch to the tables.
+//
+// For example, 10,000 deliveries of one newsletter from one address to one provider increase the
+// same tally. `buckets` then passes that tally once to each dimension: to the account's sum, to the
+// provider's sum, and so on.
+//
+// The batch is replicated state. `encode` stores it as a section of the checkpoint's metadata.
+//
 // See       Counting, Folding; Docs/Internals/History.md#statistics.
 
 import Primitives
@@ -15,12 +23,12 @@ struct StatisticsBatch: Sendable {
     /// The bytes of each `BatchKey`.
     private(set) var keys: [[UInt8]] = []
     var tallies: [Tally] = []
-    /// Never iterated.
+    /// The dictionary is never iterated.
     private var places: [BatchKey: Int] = [:]
 
     mutating func place(of key: BatchKey) -> Int {
         if let known = self.places[key] { return known }
-        // A copy, so that the caller can use its buffer again.
+        // The key is copied, so that the caller can use its buffer again.
         self.keys.append(key.bytes.withUnsafeBytes { Array($0) })
         self.tallies.append(Tally())
         self.places[BatchKey(bytes: self.keys[self.keys.count - 1])] = self.keys.count - 1
@@ -84,11 +92,12 @@ struct Statistics: Sendable {
     var batch = StatisticsBatch()
     var brake = BrakeState()
 
-    /// Not state: the key of the event that is being counted.
+    /// This buffer has the key of the event that is being counted. It is not replicated state.
     var key = BatchKey()
-    /// Not state: which recipients of the last message with simulated ones are simulated.
+    /// This cache tells which recipients are simulated, for the last message that had such
+    /// recipients. It is not replicated state.
     var simulated: (message: QueueID, recipients: [Bool])?
-    /// Not state.
+    /// The recent mail is not replicated state.
     var recent = RecentMail()
 
     init() {}

@@ -1,18 +1,19 @@
 // ConnectionQuotaAllocator.swift - the leader divides each destination's connections among nodes.
 //
-// Takes     open sessions, leases per destination, the limit; renewals, which report shares and
-//           open connections.
-// Gives     quota tables for renewal replies; a count of invalid reports.
-// Order     the allocator keeps an upper bound on connections per session and destination, which
-//           also covers messages in flight. A bound falls only when a renewal confirms the newest
-//           table and reports no more open. A share rises only into what the other bounds leave of
-//           the limit. So the sum never exceeds the limit (invariant 11). Each session has at most
-//           one unconfirmed table.
-// Limits    `rowsMax` destinations have rows; the others use the base share. One seat per open
-//           session, and per session closed within `SessionTiming.leaderEnd` (the last per disk).
-// Never     clocks, sockets: `Node` has those.
-// See       ConnectionQuotaClient, ConnectionQuotaPlan (targets),
-//           Docs/Internals/Delivery.md#shared-limits.
+// A destination's connection limit applies to the whole cluster (invariant 11). So the leader sends
+// each node a table of its shares when the node renews its session. Up to `rowsMax` busy
+// destinations have a row of their own, and all others use an equal base share.
+//
+// Tables can be delayed or lost, so the leader keeps a seat for each session, with an upper bound
+// on its connections. A bound falls only when a renewal confirms the newest table and reports fewer
+// open connections. A share grows only into what the other bounds leave free. A session has at most
+// one unconfirmed table. A closed session keeps its seat for `SessionTiming.leaderEnd`.
+//
+// For example, A and B each have 10 of 20 connections, and A gets a backlog. The leader first
+// lowers B's share to 1. A gets 19 only after B has confirmed that and closed its other
+// connections.
+//
+// See       ConnectionQuotaPlan (the targets); Docs/Internals/Delivery.md#shared-limits.
 
 package import MailQueue
 import Pace
@@ -55,9 +56,9 @@ package struct ConnectionQuotaAllocator: Sendable {
     package private(set) var term: UInt64 = 0
     /// Closed sessions first, then in session order.
     private var seats: [Seat] = []
-    /// Ascending.
+    /// The rows are sorted by name.
     private var rows: [Row] = []
-    /// 0: nothing is planned yet.
+    /// The limit is 0 until the first plan is made.
     private var limit: UInt32 = 0
     /// Until this time no share is raised unless all members have reported. Sessions that closed
     /// under the previous leader may still have connections open.

@@ -1,12 +1,20 @@
 // ConnectionQuotaPlan.swift - target shares of a destination's connections, based on leases.
 //
-// Takes     the limit, each session's lease count, the current shares.
-// Gives     target shares. ConnectionQuotaAllocator decides whether and when they apply, so nothing
-//           here can break invariant 11.
-// Rules     1 Each session gets one connection if the limit allows, so a first message never waits.
-//           2 The rest is divided in proportion to leases. 3 A share that no other session needs is
-//           kept, because lowering it closes connections. 4 A session whose lease count is steady
-//           lends what it does not use, even the connection of rule 1 (invariant 18).
+// The nodes share one connection limit for each destination. With equal shares, a node with a
+// backlog would lack connections that idle nodes do not use. The shares therefore follow the number
+// of deliveries that each node's session has leased:
+// 1. Each session gets one connection if the limit allows, so that a first message need not wait.
+// 2. The remaining connections are divided in proportion to the leases.
+// 3. A session keeps a share that no other session needs, because lowering it closes connections. A
+//    share that may be in use moves only if a session has none or lacks an eighth of the limit.
+// 4. A session whose number of leases has not changed for 5 seconds lends what it does not use,
+//    even the connection of rule 1 (invariant 18).
+//
+// For example, the limit is 20, and one of nine nodes has 100 leases. That node first gets 12
+// connections. When the other eight nodes have been idle for 5 seconds, it gets all 20.
+//
+// ConnectionQuotaAllocator decides whether and when the targets apply, so nothing here can exceed
+// the limit (invariant 11).
 
 enum ConnectionQuotaPlan {
     /// Shortfalls below limit / `stepDivisor` take no share that may be in use, unless a session

@@ -1,9 +1,19 @@
 // NodeBootstrap.swift - drives Bootstrap: the node founds a cluster with its peers, or joins one.
 //
-// Takes     peer messages, ticks, completion of the bootstrap record's sync.
-// Gives     messages; once, the NodeMachine with the bootstrap configuration.
-// Durable   the bootstrap record is synced off the loop before it is acknowledged or acted on.
-// See       Bootstrap (the rules), Docs/Internals/Consensus.md.
+// Before Raft can start, a node needs the bootstrap record, which has the cluster's id and its
+// first voters. The pure state machine `Bootstrap` decides how the node gets the record. This class
+// gives that machine peer messages and ticks, and carries out its actions. The record is synced,
+// off the event loop, before the node acknowledges it or acts on it.
+//
+// For example, the seeds A, B and C start with empty disks. A, the first seed, creates the record.
+// Each seed syncs the record and starts Raft. Later, an empty node D gets the same record with an
+// invitation. D reconnects its links, because the leader admits only a node whose Hello names the
+// cluster.
+//
+// If the first of several seeds is empty and has a zone, it begins by waiting up to 4 seconds for a
+// member of an existing cluster to dial it; see `listen`.
+//
+// See       Bootstrap (the rules), Docs/Internals/Membership.md#bootstrap.
 
 import Logging
 import MailQueue
@@ -20,7 +30,7 @@ import Storage
 
 /// `@unchecked Sendable`: confined to the node's loop; storage callbacks hop back to it.
 final class NodeBootstrap: @unchecked Sendable {
-    /// Longer than a running node takes to dial a peer again.
+    /// This time is longer than a running node takes to dial a peer again.
     private static let listeningTime = Duration.seconds(4)
 
     private let context: NodeContext
@@ -30,7 +40,7 @@ final class NodeBootstrap: @unchecked Sendable {
     private let startAgreeing: (_ record: BootstrapRecord, _ isBootstrapping: Bool) -> Void
     /// The state read from disk at startup.
     var own: Bootstrap.Own?
-    /// Nil on a single node, and before `begin`.
+    /// The value is nil on a single node, and before `begin`.
     private var bootstrap: Bootstrap?
     private var saidWorks = false
 
@@ -44,7 +54,7 @@ final class NodeBootstrap: @unchecked Sendable {
 
     /// Starts peer discovery. Call once, on the loop.
     ///
-    /// - Parameter seeds: nil: those of the settings.
+    /// - Parameter seeds: the seeds to use, or nil for the seeds of the settings.
     func begin(seeds: SeedList? = nil) {
         guard let own, let seeds = seeds ?? self.context.options.seeds else {
             unreachable("a node of several has seeds")
@@ -55,9 +65,9 @@ final class NodeBootstrap: @unchecked Sendable {
         self.listen(own, seeds, until: SystemClock.bootTime() + Self.listeningTime)
     }
 
-    /// 1 All seeds are in one zone, and votes move to the others. 2 That zone is wiped, and the
-    /// cluster goes on. 3 The seeds return empty, and would found a second cluster. So the founder
-    /// first gives the members of an existing one the time to dial it.
+    /// Gives the members of an existing cluster time to dial this node. If all seeds are in one
+    /// zone, votes move to other zones, so the cluster survives when that zone is wiped. Without
+    /// this wait, the seeds would return empty and found a second cluster.
     private func listen(_ own: Bootstrap.Own, _ seeds: SeedList, until deadline: Instant) {
         guard self.context.phase == .starting else { return }
         let members = self.context.directory.peers.filter { $0.hasControl && $0.cluster.raw != 0 }
@@ -176,7 +186,7 @@ final class NodeBootstrap: @unchecked Sendable {
         let wasOfNone = self.context.cluster.raw == 0
         self.startAgreeing(record, false)
         guard wasOfNone, let mesh = self.context.mesh else { return }
-        // Also links that are not up yet: their Hello may be on its way already.
+        // This includes links that are not up yet, whose Hello may already be on its way.
         for name in mesh.names { mesh.disconnect(name) }
     }
 }

@@ -1,8 +1,15 @@
 // NodeJoining.swift - startup and shutdown of a node in a multi-node cluster.
 //
-// Begin     1 The peer port opens. 2 The node founds or joins the cluster (NodeBootstrap). 3 It
-//           takes part in Raft: ticks and timers start.
-// End       the node closes its session in the log, if there is a leader; then it closes its links.
+// A node with peers cannot start Raft until it knows its cluster. It therefore starts in steps:
+// 1. `join` creates the mesh of peer links, and `beginAmongOthers` opens the peer port.
+// 2. NodeBootstrap founds a cluster with the peers, or joins their cluster.
+// 3. `startAgreeing` starts Raft's ticks and the node's timers. A node that had no cluster also
+//    gets an empty queue, with the cluster's first voters.
+//
+// At a stop, the node first closes its session (under which it holds its leases) in the log, and
+// then closes its links. For example, a node that stops for an upgrade frees its leases at once. If
+// there is no leader, or no answer within 2 seconds, the node stops anyway, and its session
+// expires.
 
 import Logging
 import MailQueue
