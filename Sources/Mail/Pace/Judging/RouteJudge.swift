@@ -41,13 +41,16 @@ package struct RouteJudge: Sendable {
     /// A wording consists of a reply's codes and first words. It omits ids and addresses, which
     /// differ from message to message.
     package struct Wording: Hashable, Sendable {
+        /// Replies are compared by this many words from their beginning.
+        private static let comparedWords: Int = 4
+
         private let hash: UInt64
 
         package init(_ reply: Reply) {
             var hash = StableHash()
             hash.add(Reply(reply.code, reply.enhanced, "").summary)
             let words = (reply.lines.first ?? "").split { " :.,;".contains($0) }
-            for word in words.filter({ $0.allSatisfy(\.isLetter) }).prefix(4) {
+            for word in words.filter({ $0.allSatisfy(\.isLetter) }).prefix(Self.comparedWords) {
                 hash.add(String(word))
             }
             self.hash = hash.value

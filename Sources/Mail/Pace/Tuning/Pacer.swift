@@ -120,14 +120,19 @@ package struct Pacer: Sendable {
 
 /// Counts the events of this half minute and of the one before.
 private struct RecentRate: Sendable {
+    /// The rate is measured over the current sample of this length and the sample before it.
+    private static let sampleTime: Duration = .seconds(30)
+    /// When a sample begins, the previous sample is dropped if it began this long ago.
+    private static let sampleAgeMax: Duration = .seconds(60)
+
     private var recent: (start: Instant, count: Int)?
     private var before: (start: Instant, count: Int)?
 
     init() {}
 
     mutating func count(at now: Instant) {
-        if self.recent.map({ now - $0.start >= .seconds(30) }) ?? true {
-            self.before = self.recent.flatMap { now - $0.start < .seconds(60) ? $0 : nil }
+        if self.recent.map({ now - $0.start >= Self.sampleTime }) ?? true {
+            self.before = self.recent.flatMap { now - $0.start < Self.sampleAgeMax ? $0 : nil }
             self.recent = (now, 0)
         }
         self.recent?.count += 1

@@ -47,6 +47,9 @@ package struct NodeState: Sendable {
 }
 
 package struct NodeAccess: Sendable {
+    /// A starting node counts as stranded after this time without a leader.
+    private static let strandedAfter: Duration = .seconds(3)
+
     let node: Node
 
     package var logger: Logger { self.node.logger }
@@ -106,7 +109,7 @@ package struct NodeAccess: Sendable {
             await self.onLoop { node in
                 guard let since = node.leaderlessSince else { return false }
                 return node.unavailability == .starting && node.context.machine.applied.index > 0
-                    && SystemClock.bootTime() - since >= .seconds(3)
+                    && SystemClock.bootTime() - since >= Self.strandedAfter
             }
         }
     }

@@ -21,6 +21,9 @@ import Storage
 
 /// Only the node's event loop uses this class.
 final class CopyChecks {
+    /// Damage to the disk is remembered for at least this long beyond the commit timeout.
+    private static let damageMargin: Duration = .seconds(60)
+
     private let context: NodeContext
     private let waits: BodyWaits
     private var underWay: [QueueID] = []
@@ -47,7 +50,8 @@ final class CopyChecks {
                 .answer { self.checked(message, $0) })
         }
         if let damageAt,
-            SystemClock.bootTime() - damageAt > self.context.options.commitTimeout + .seconds(60),
+            SystemClock.bootTime() - damageAt > self.context.options.commitTimeout
+                + Self.damageMargin,
             self.context.machine.queue.uncheckedCount(on: self.context.ownHolder) == 0
         {
             self.damageAt = nil

@@ -31,6 +31,14 @@ final class KeptCensus {
     private static let handoverMax = Duration.seconds(600)
     private static let pageRows = 512
     private static let lackingLabel = "posthouse_kept_lacking_copies"
+    /// The census rests this long after a pass has thrown an error.
+    private static let restAfterError: Duration = .seconds(2)
+    /// A pass pauses this long after each page of rows.
+    private static let pagePause: Duration = .milliseconds(20)
+    /// After a pass, the census rests for as long as the pass took, up to this limit.
+    private static let restMax: Duration = .seconds(60)
+    /// A pass that begins this soon after a change of members is repeated after the same time.
+    private static let settlingTime: Duration = .seconds(60)
 
     private struct Members: Equatable, Sendable {
         var own: Holder
@@ -62,7 +70,7 @@ final class KeptCensus {
                 return
             } catch {
                 // The node reports its own faults. The pass is still due.
-                self.restsUntil = SystemClock.bootTime() + .seconds(2)
+                self.restsUntil = SystemClock.bootTime() + Self.restAfterError
             }
         }
     }
@@ -119,7 +127,7 @@ final class KeptCensus {
                 KeptMessage.self, after: after, limit: Self.pageRows)
             if try await !self.check(page.rows.map(\.row), members) { isComplete = false }
             after = page.next
-            try await Task.sleep(for: .milliseconds(20))
+            try await Task.sleep(for: Self.pagePause)
         } while after != nil
         try await self.forgetUnusedCopies()
         guard self.members == members else { return }
@@ -127,9 +135,9 @@ final class KeptCensus {
         if isComplete { self.letGo(members.placement.leaving) }
         let end = SystemClock.bootTime()
         self.shedBodies = shed
-        self.restsUntil = end + min(end - start, .seconds(60))
+        self.restsUntil = end + min(end - start, Self.restMax)
         // Mail that lacks a copy may leave the queue behind a pass, so the second comes sooner.
-        let wait = start - self.changedAt < .seconds(60) ? .seconds(60) : Self.interval
+        let wait = start - self.changedAt < Self.settlingTime ? Self.settlingTime : Self.interval
         self.dueAt = end + (isComplete ? wait : self.retryWait)
         self.retryWait = isComplete ? .seconds(1) : min(self.retryWait * 2, wait)
     }

@@ -33,6 +33,8 @@ final class NodeEnrollment {
     /// A connection beyond this limit closes the oldest connection.
     private static let connectionsMax = 16
     private static let upkeepInterval = Duration.seconds(10)
+    /// This byte ends the answer's line.
+    private static let lineFeed: UInt8 = 10
 
     unowned let context: NodeContext
     /// These are the settings of the last reload.
@@ -114,7 +116,7 @@ final class NodeEnrollment {
         }
         .assumeIsolated().whenSuccess { answer in
             self.log(answer.outcome, client)
-            channel.writeAndFlush(ByteBuffer(bytes: answer.line + [10]))
+            channel.writeAndFlush(ByteBuffer(bytes: answer.line + [Self.lineFeed]))
                 .whenComplete { _ in channel.close(promise: nil) }
         }
     }

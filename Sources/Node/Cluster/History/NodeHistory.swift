@@ -38,6 +38,8 @@ final class NodeHistory: @unchecked Sendable {
     private static let syncTimeout = TimeAmount.seconds(10)
     /// This many requests of peers may wait for the history's thread. Further ones get no answer.
     private static let servingMax = 16
+    /// If the history cannot be synced, the node tries again after this pause.
+    private static let syncRetryMilliseconds: Int64 = 500
 
     private let context: NodeContext
     /// The thread is nil if the history is off.
@@ -212,7 +214,7 @@ final class NodeHistory: @unchecked Sendable {
         let loop = self.context.loop
         let isTaken = self.thread?.run { store in
             if store.sync() { return loop.execute(done) }
-            loop.scheduleTask(in: .milliseconds(500)) { self.sync(done) }
+            loop.scheduleTask(in: .milliseconds(Self.syncRetryMilliseconds)) { self.sync(done) }
         }
         if isTaken != true { done() }
     }

@@ -26,6 +26,8 @@ import Storage
 /// The class is confined to the node's loop.
 final class NewcomerCheck {
     private static let topic = PeerTopic("memory")
+    /// The leader waits this long for a newcomer's answer.
+    private static let answerSeconds: Int64 = 5
 
     private let context: NodeContext
     private let requests: PeerRequests
@@ -78,7 +80,9 @@ final class NewcomerCheck {
     }
 
     private func ask(_ node: Holder, _ needed: Int) {
-        self.requests.ask(node.node, Self.topic, Self.bytes(of: needed), timeout: .seconds(5)) {
+        self.requests.ask(
+            node.node, Self.topic, Self.bytes(of: needed), timeout: .seconds(Self.answerSeconds)
+        ) {
             switch $0 {
             case .success(let bytes):
                 self.limits[node.incarnation] = MemoryLimit(bytes: Self.number(in: bytes))

@@ -23,6 +23,10 @@ final class JournalEnd {
     private static let magic: UInt64 = 0x3130_454A_4F54_5350
     private static let checkedBytes = 24
     private static let bytes = 28
+    /// The incarnation follows the magic number in the file.
+    private static let incarnationOffset: Int = 8
+    /// The number of the last synced batch follows the incarnation.
+    private static let batchOffset: Int = 16
 
     private let files: any FileSystem  // `any`: tests inject faults
     private let descriptor: Int32
@@ -43,10 +47,11 @@ final class JournalEnd {
         }
         let crc = CRC32C.checksum(Array(stored[..<Self.checkedBytes]))
         return stored.withUnsafeBytes { raw in
-            guard let p = raw.baseAddress, p.u64(0) == Self.magic, p.u64(8) == incarnation.raw,
+            guard let p = raw.baseAddress, p.u64(0) == Self.magic,
+                p.u64(Self.incarnationOffset) == incarnation.raw,
                 p.u32(Self.checkedBytes) == crc
             else { return 0 }
-            return p.u64(16)
+            return p.u64(Self.batchOffset)
         }
     }
 
@@ -78,8 +83,8 @@ final class JournalEnd {
 
     func write(synced batch: UInt64) throws(FileFault) {
         self.buffer.put(Self.magic, 0)
-        self.buffer.put(self.incarnation.raw, 8)
-        self.buffer.put(batch, 16)
+        self.buffer.put(self.incarnation.raw, Self.incarnationOffset)
+        self.buffer.put(batch, Self.batchOffset)
         let checked = UnsafeRawBufferPointer(start: self.buffer, count: Self.checkedBytes)
         self.buffer.put(CRC32C.checksum(checked), Self.checkedBytes)
         try self.files.writeAll(

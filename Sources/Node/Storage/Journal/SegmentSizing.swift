@@ -16,6 +16,8 @@
 struct SegmentSizing {
     /// Segments grow if one fills sooner, and shrink if it lasts longer.
     private static let lifetime = Duration.seconds(60)...Duration.seconds(3600)
+    /// A segment that fills too soon makes the next segments this many times as large.
+    private static let growthFactor: Int = 4
 
     let range: ClosedRange<Int>
     /// To free a segment, a checkpoint may have to rewrite this much.
@@ -35,7 +37,7 @@ struct SegmentSizing {
 
     mutating func filled(_ bytes: Int, in time: Duration) {
         if time < Self.lifetime.lowerBound, bytes >= self.forLoad {
-            self.forLoad = min(self.range.upperBound, 4 * self.forLoad)
+            self.forLoad = min(self.range.upperBound, Self.growthFactor * self.forLoad)
         } else if time > Self.lifetime.upperBound {
             self.forLoad = max(self.range.lowerBound, self.forLoad / 2)
         }
@@ -44,6 +46,12 @@ struct SegmentSizing {
 
 extension StorageOptions {
     package static let segmentBytesLeast = 2 << 20
+    /// Segments grow only while this many of them would fit on the volume.
+    private static let segmentsPerVolume: Int = 64
+    /// On a small volume, the low-water mark starts at this many segments of the largest size.
+    private static let lowWaterSegments: Int = 8
+    /// Up to its limit, the reserve has at least this many times the size of the checkpoint.
+    private static let reserveCheckpoints: Int = 3
 
     /// Returns the options that a production node uses.
     ///
@@ -58,11 +66,11 @@ extension StorageOptions {
     /// With a short queue, journal, reserve and mark take at most a third of a small volume.
     func fitted(toVolume bytes: Int) -> StorageOptions {
         guard let range = self.segmentRange else { return self }
-        let most = max(range.lowerBound, ((bytes / 64) >> 20) << 20)
+        let most = max(range.lowerBound, ((bytes / Self.segmentsPerVolume) >> 20) << 20)
         var options = self
         options.segmentRange = range.lowerBound...min(range.upperBound, most)
         options.bodyFileBytes = min(self.bodyFileBytes, most)
-        options.lowWaterBytes = min(self.lowWaterBytes, 8 * most)
+        options.lowWaterBytes = min(self.lowWaterBytes, Self.lowWaterSegments * most)
         return options
     }
 
@@ -76,6 +84,6 @@ extension StorageOptions {
     /// until the commit.
     func reserveBytes(forSegments bytes: Int, checkpoint: Int = 0) -> Int {
         let forJournal = self.reserveBytes * bytes / self.segmentBytes
-        return min(self.reserveBytes, max(forJournal, 3 * checkpoint))
+        return min(self.reserveBytes, max(forJournal, Self.reserveCheckpoints * checkpoint))
     }
 }

@@ -17,6 +17,21 @@
 import Primitives
 
 final class CheckpointPages {
+    /// The database's header has the page size at this offset.
+    private static let pageSizeOffset: Int = 16
+    /// The database's header has the first page of the free list at this offset.
+    private static let freeListOffset: Int = 32
+    /// SQLite has no smaller pages.
+    private static let pageBytesLeast: Int = 512
+    /// A header of the rollback journal has this size, without its padding.
+    private static let rollbackHeaderBytes: Int = 28
+    /// A header of the rollback journal has the sector size at this offset.
+    private static let sectorSizeOffset: Int = 20
+    /// SQLite reserves the page at this offset for file locks.
+    private static let lockOffset: Int = 1 << 30
+    /// An entry of the pointer map has one byte for the page's type and four for its parent.
+    private static let mapEntryBytes: Int = 5
+
     enum Record {
         case row(key: [UInt8], bytes: [UInt8])
         /// The meta's own `format` is not set.
@@ -52,8 +67,8 @@ final class CheckpointPages {
     init(_ path: String, files: ReadOnlyFiles) throws(FileFault) {
         self.files = files
         self.file = try files.open(path, .read)
-        let stated = try self.read(self.file, 2, at: 16).number(at: 0, bytes: 2)
-        if stated >= 512, stated.nonzeroBitCount == 1 { self.pageBytes = stated }
+        let stated = try self.read(self.file, 2, at: Self.pageSizeOffset).number(at: 0, bytes: 2)
+        if stated >= Self.pageBytesLeast, stated.nonzeroBitCount == 1 { self.pageBytes = stated }
         self.pageCount = (try files.size(self.file) + self.pageBytes - 1) / self.pageBytes
         guard files.exists(path + "-journal") else { return }
         let rollback = try files.open(path + "-journal", .read)
@@ -80,8 +95,8 @@ final class CheckpointPages {
         let size = try self.files.size(rollback)
         var at = 0
         while at < size {
-            let header = try self.read(rollback, 28, at: at)
-            let sector = header.number(at: 20)
+            let header = try self.read(rollback, Self.rollbackHeaderBytes, at: at)
+            let sector = header.number(at: Self.sectorSizeOffset)
             guard header.starts(with: Self.rollbackMagic), sector >= header.count else { return }
             if at == 0 {
                 self.pageCount = min(header.number(at: 16), self.pageCount + size / self.pageBytes)
@@ -104,7 +119,7 @@ final class CheckpointPages {
 
     private func freeList() throws(FileFault) -> Set<Int> {
         var free: Set<Int> = []
-        var next = try self.page(1).number(at: 32)
+        var next = try self.page(1).number(at: Self.freeListOffset)
         while next > 1, next <= self.pageCount, free.insert(next).inserted {
             let trunk = try self.page(next)
             for leaf in 0..<min(trunk.number(at: 4), self.pageBytes / 4) {
@@ -118,8 +133,8 @@ final class CheckpointPages {
     /// The order is the same in each call.
     func forEach(_ body: (Record) throws -> Void) throws {
         let free = try self.freeList()
-        let lockPage = (1 << 30) / self.pageBytes + 1
-        let period = self.pageBytes / 5 + 1
+        let lockPage = Self.lockOffset / self.pageBytes + 1
+        let period = self.pageBytes / Self.mapEntryBytes + 1
         var map: [UInt8] = []
         for number in stride(from: 2, through: self.pageCount, by: 1) where number != lockPage {
             var mapPage = number - (number - 2) % period
@@ -130,7 +145,8 @@ final class CheckpointPages {
                 continue
             }
             // A free page may hold deleted rows. The pointer map and the free list both name it.
-            let use = map.number(at: 5 * (number - mapPage - 1), bytes: 5)
+            let use = map.number(
+                at: Self.mapEntryBytes * (number - mapPage - 1), bytes: Self.mapEntryBytes)
             let isInTree = use == 1 << 32 || use >> 32 == 5
             guard isInTree || use != 2 << 32 && !free.contains(number) else { continue }
             let guesses: [PageKind] = isInTree ? [.indexLeaf, .tableLeaf] : []

@@ -24,6 +24,11 @@ import SMTP
 import Settings
 
 final class RouteTrial {
+    /// The trial's delivery loop ticks at this interval.
+    private static let tickInterval: Duration = .milliseconds(250)
+    /// The trial's delivery loop gets this much time to stop.
+    private static let stopTime: TimeAmount = .seconds(3)
+
     enum Limit {
         static let time = TimeAmount.seconds(90)
         /// These time-outs are shorter than for mail, so that the time suffices for several hosts.
@@ -59,7 +64,7 @@ final class RouteTrial {
         let isRouted = host.hop?.settings.namesHost == true
         self.envelope = mail.offeredRecipient.flatMap { isRouted ? (mail.sender, $0) : nil }
         owner.trial = self
-        owner.start(tick: .milliseconds(250))
+        owner.start(tick: Self.tickInterval)
         self.timer = owner.loop.assumeIsolated().scheduleTask(in: Limit.time) {
             self.report.result = "no result in \(Limit.time.nanoseconds / 1_000_000_000) s"
             self.end()
@@ -187,6 +192,6 @@ final class RouteTrial {
             self.owner.trial = nil
             self.done(self.report)
         }
-        self.owner.stop(by: .now() + .seconds(3), stopped)
+        self.owner.stop(by: .now() + Self.stopTime, stopped)
     }
 }

@@ -24,6 +24,8 @@ package import SMTP
 
 package struct Charge: Equatable, Sendable {
     private typealias Limit = Threshold.Limit
+    /// Earlier refused probes count up to this number, so that doubling the pause cannot overflow.
+    private static let doublingsMax: UInt8 = 15
 
     /// No provider or destination can have this name.
     package static let site = "(charges)"
@@ -95,7 +97,7 @@ package struct Charge: Equatable, Sendable {
     }
 
     package mutating func refuseProbe(_ reply: Reply, at now: QueueTime) {
-        self.strikes = min(self.strikes, 15) + 1
+        self.strikes = min(self.strikes, Self.doublingsMax) + 1
         let pause = self.rule.threshold.pause * (1 << Int(self.strikes))
         self.until = now + min(pause, self.rule.threshold.longestPause)
         self.refusedAt = now

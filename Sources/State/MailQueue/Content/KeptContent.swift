@@ -44,6 +44,11 @@ package struct ContentPolicy: Equatable, Sendable {
 }
 
 extension MailQueue {
+    /// Kept content is deleted when the whole state needs more than this part of the budget.
+    private static let keptMarkPercent: Int = 88
+    /// The budget divided by this number, about 2.2 %, should stay free for small senders.
+    private static let freeBudgetDivisor: Int = 45
+
     /// Call just before the message is removed. A full table keeps nothing.
     mutating func keepContent(of slot: UInt32) {
         guard self.level >= FeatureLevel.keptContent,
@@ -117,7 +122,7 @@ extension MailQueue {
     /// Kept content shares 88 % of the budget with mail and rows, so it gives way before mail is
     /// refused. The result is the amount above that mark, and is negative below the mark.
     func memoryAboveKeptMark(budget: Int) -> Int {
-        self.memoryForMail + self.memoryForTables - budget / 100 * 88
+        self.memoryForMail + self.memoryForTables - budget / 100 * Self.keptMarkPercent
     }
 
     /// - Parameter rows: the memory of the owners' rows, which matters only above the mark.
@@ -133,7 +138,7 @@ extension MailQueue {
         // Small senders need about 2 % of the budget to be free, and a node that is full recovers
         // only at that amount. A quarter of the room still lets small owners keep their content.
         let room = max(0, budget - (self.memoryForMail + self.memoryForTables - own))
-        memory.lastMax = max(room - budget / 45, room / 4)
+        memory.lastMax = max(room - budget / Self.freeBudgetDivisor, room / 4)
         return memory
     }
 }

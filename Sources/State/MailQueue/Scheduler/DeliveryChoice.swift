@@ -41,6 +41,8 @@ extension Scheduler {
     private static let newSkipsMax = 256
     /// This many lanes with nothing but skipped mail stay in their rings. The others are parked.
     private static let skippedLanesMax = 64
+    /// A sender that waits for a rate from the settings is checked again within this time.
+    private static let rateRecheck: Duration = .seconds(1)
 
     mutating func pickDeliveries(
         _ batch: inout GrantBatch, now: QueueTime, in queue: inout MailQueue
@@ -171,7 +173,7 @@ extension Scheduler {
         else { return false }
         // A short wait lets a reloaded rate take effect. A managed account is woken when its row
         // changes.
-        if managedRate == nil { until = min(until, now + .seconds(1)) }
+        if managedRate == nil { until = min(until, now + Self.rateRecheck) }
         queue.park(sender: slot, until: until)
         return true
     }

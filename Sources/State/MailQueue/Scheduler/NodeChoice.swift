@@ -83,6 +83,10 @@ struct NodeOffer: Equatable {
 struct NodeChoice {
     /// Loads that differ by less count as equal, so that a run of messages shares its syncs.
     private static let loadStep = 32
+    /// Mail without a last or home node avoids the nodes above this percentage of the mean load.
+    private static let imbalancePercent: Int = 112
+    /// A line that is longer than the shortest line by this factor still counts as shortest.
+    private static let lineTolerance: Double = 1.25
 
     /// If this is false, only affinity and credit decide.
     var spreads = false
@@ -120,7 +124,7 @@ struct NodeChoice {
             for _ in 0..<2 { Self.dropLoaded(from: &offers, abovePercent: 125) }
             if let last = offers.first(where: { $0.affinity == .leasedLast }) { return last }
             if let homeKey { return offers.max { $0.rank(for: homeKey) < $1.rank(for: homeKey) } }
-            Self.dropLoaded(from: &offers, abovePercent: 112)
+            Self.dropLoaded(from: &offers, abovePercent: Self.imbalancePercent)
         }
         return offers.max {
             ($0.affinity, -$0.load / Self.loadStep) < ($1.affinity, -$1.load / Self.loadStep)
@@ -129,7 +133,8 @@ struct NodeChoice {
 
     /// Returns the greatest `queueLength` that still counts as shortest.
     func longestLine(among offers: [NodeOffer]) -> Double {
-        1.25 * offers.reduce(Double.infinity) { min($0, $1.queueLength) } + Double(self.queueSlack)
+        Self.lineTolerance * offers.reduce(Double.infinity) { min($0, $1.queueLength) }
+            + Double(self.queueSlack)
     }
 
     /// Drops the offers whose load exceeds the given percentage of the mean load.

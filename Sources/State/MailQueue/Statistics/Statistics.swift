@@ -82,6 +82,9 @@ struct StatisticsBatch: Sendable {
 }
 
 struct Statistics: Sendable {
+    /// The decoder refuses a longer key of the batch.
+    private static let batchKeyBytesMax: Int = 2048
+
     /// Wall time minus queue time in ms, by the last entry whose wall time was trusted. Nothing is
     /// counted before the first such entry.
     var clockOffset: Int64?
@@ -125,7 +128,8 @@ struct Statistics: Sendable {
         self.openMinute = WallTime(milliseconds: Int64(try reader.count(atMost: .max)))
         for index in self.openedBy.indices { self.openedBy[index] = try reader.varint() }
         for _ in 0..<(try reader.count(atMost: StatisticsBatch.keysMax)) {
-            let place = self.batch.place(of: BatchKey(bytes: try reader.blob(atMost: 2048)))
+            let place = self.batch.place(
+                of: BatchKey(bytes: try reader.blob(atMost: Self.batchKeyBytesMax)))
             try self.batch.tallies[place].add(from: &reader)
         }
         self.brake = try BrakeState(from: &reader)

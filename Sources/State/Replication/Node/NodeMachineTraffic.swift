@@ -23,6 +23,9 @@ import Raft
 
 /// Judges the log's growth by a moving average over about eight ticks.
 struct LogTrafficMeter {
+    /// The moving average covers about this many ticks.
+    private static let averagedTicks: Double = 8
+
     private var lastIndex: UInt64?
     private var entriesPerTick = 0.0
     /// The index of the last Enqueue that this node has appended as the leader.
@@ -36,7 +39,7 @@ struct LogTrafficMeter {
         let busy = Double(busyEntries)
         let added = min(busy, Double(lastIndex - min(lastIndex, self.lastIndex ?? lastIndex)))
         self.lastIndex = lastIndex
-        self.entriesPerTick += (added - self.entriesPerTick) / 8
+        self.entriesPerTick += (added - self.entriesPerTick) / Self.averagedTicks
         if added >= busy || self.entriesPerTick >= busy / 2 { return .heavy }
         return self.entriesPerTick >= busy / 8 ? .steady : .light
     }

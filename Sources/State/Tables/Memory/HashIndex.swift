@@ -20,6 +20,8 @@ import Primitives
 struct HashIndex: Sendable {
     private static let shardBits = 12
     private static let slotsLeast = 4
+    /// A word of an entry takes 8 bytes, and about 3 more for its share of the free slots.
+    private static let bytesPerUsedWord: Int = 11
 
     /// A shard uses open addressing with linear probing. At least one slot is free.
     private struct Shard {
@@ -90,7 +92,7 @@ struct HashIndex: Sendable {
     var byteCount: Int { self.shards.reduce(0) { $0 + 8 * $1.words.capacity } }
 
     /// The bytes that a row takes, including its share of the free slots.
-    var rowBytes: Int { 11 * self.width }
+    var rowBytes: Int { Self.bytesPerUsedWord * self.width }
 
     private func shard(_ hash: SipHash) -> Int { Int(hash.first >> (64 - self.shardBits)) }
 

@@ -32,6 +32,8 @@ import Storage
 final class NodeBootstrap: @unchecked Sendable {
     /// This time is longer than a running node takes to dial a peer again.
     private static let listeningTime = Duration.seconds(4)
+    /// A starting node checks the progress of its bootstrap at this interval.
+    private static let pollInterval: TimeAmount = .milliseconds(100)
 
     private let context: NodeContext
     /// Starts this node's participation in Raft.
@@ -77,7 +79,7 @@ final class NodeBootstrap: @unchecked Sendable {
         } else if !members.isEmpty || SystemClock.bootTime() >= deadline {
             self.begin(own, seeds)
         } else {
-            self.context.loop.scheduleTask(in: .milliseconds(100)) {
+            self.context.loop.scheduleTask(in: Self.pollInterval) {
                 self.listen(own, seeds, until: deadline)
             }
         }
@@ -86,7 +88,7 @@ final class NodeBootstrap: @unchecked Sendable {
     private func begin(_ own: Bootstrap.Own, _ seeds: SeedList) {
         self.bootstrap = Bootstrap(own, seeds: seeds, now: SystemClock.bootTime())
         self.carryOut(self.change { $0.begin() })
-        self.tick(every: .milliseconds(100))
+        self.tick(every: Self.pollInterval)
     }
 
     /// A node that has started only repeats its announcements, once a second.

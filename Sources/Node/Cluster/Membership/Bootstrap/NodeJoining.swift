@@ -24,6 +24,9 @@ import Storage
 import Tables
 
 extension Node {
+    /// A stopping node waits this long for the log to close its session.
+    private static let sessionCloseTimeout: TimeAmount = .seconds(2)
+
     /// Creates the peer mesh. `beginAmongOthers` starts it.
     func join(_ cluster: Settings.Cluster, _ recovery: Recovery) throws {
         self.bootstrap.own = recovery.bootstrap(random: Secrets.randomWord())
@@ -59,7 +62,7 @@ extension Node {
         guard self.context.machine.hasLeader else { return close() }
         self.closeSession { closing.value() }
         // Without an answer the others let the session expire.
-        self.loop.scheduleTask(in: .seconds(2)) { closing.value() }
+        self.loop.scheduleTask(in: Self.sessionCloseTimeout) { closing.value() }
     }
 
     /// Starts Raft with the bootstrap configuration, or with the checkpoint's.
