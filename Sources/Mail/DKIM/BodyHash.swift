@@ -1,6 +1,15 @@
-// BodyHash.swift - the hash of a canonical body, from pieces of any size.
+// BodyHash.swift - computes the body hash of a DKIM signature, from pieces of any size.
 //
-// Limits    memory does not grow with the body: trailing empty lines are counted, not kept.
+// Mail servers may change white space in transit, so DKIM hashes a canonical form of the body. The
+// "simple" form omits the empty lines at the end. The "relaxed" form also omits the blanks at the
+// end of each line, and reduces every other run of blanks to one space. For example, the relaxed
+// form of "a \t b \r\n\r\n" is "a b\r\n".
+//
+// The body arrives in pieces, and only later bytes show whether white space is at the end of a line
+// or of the body. `BodyHash` therefore withholds such white space until more text follows. It
+// stores only a count of line ends and two flags for that, so its memory does not grow with the
+// body.
+//
 // Standard  RFC 6376 §3.4.3 (simple), §3.4.4 (relaxed), §3.7.
 
 import OpenSSL
@@ -9,13 +18,13 @@ import SMTP
 package struct BodyHash: ~Copyable {
     private let isRelaxed: Bool
     private var hash = SHA256()
-    // Withheld until more text follows, in this order: line ends, a blank, a CR.
+    // These bytes are withheld until more text follows, in this order: line ends, a blank, a CR.
     private var lineEnds = 0
     private var hasBlank = false
     private var hasCR = false
     private var hasText = false
 
-    /// The most that Swift allocates on the stack.
+    /// This is the largest temporary buffer that Swift allocates on the stack.
     private static let spanBytes = 1024
     private static let lineEndBlock = Array(String(repeating: "\r\n", count: 256).utf8)
 

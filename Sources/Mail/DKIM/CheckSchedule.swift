@@ -1,7 +1,18 @@
-// CheckSchedule.swift - when the leader looks up the records of each domain in the cluster.
+// CheckSchedule.swift - decides when the leader looks up each domain's DKIM records in the DNS.
 //
-// Takes     rows as they change; the end of each check.
-// Gives     the domains to check now, never more than `Limit` allows.
+// Somebody who has just added a DKIM key wants its DNS record to be noticed within seconds. But a
+// cluster can have thousands of domains, and some records are never published. So the interval
+// between two checks is a twentieth of the time for which the record has been missing or wrong, but
+// at least 2 seconds and at most an hour. A domain whose records all match has an interval of an
+// hour.
+//
+// For example, a record that has been missing for 10 minutes has an interval of 30 seconds. Its
+// next check is due at a random time in the second half of that interval, so that domains which
+// were added together are not checked together.
+//
+// The schedule does no I/O. `DomainChecks` calls `start` once a second, and looks up the returned
+// domains. `Limit` bounds the rate of checks, and the number that run at once.
+//
 // See       Docs/Internals/Secrets.md#dkim; RotationTests.
 
 package import MailQueue
@@ -12,14 +23,15 @@ package struct CheckSchedule: Sendable {
     package enum Limit {
         package static let startsPerSecond = 50
         package static let running = 200
-        /// So that an account with many domains, or silent name servers, delays no other.
+        /// This limit keeps an account with many domains, or with unresponsive name servers, from
+        /// delaying other accounts.
         package static let runningPerAccount = 4
-        /// Between two checks of a domain.
+        /// The interval between two checks of a domain lies in this range.
         package static let intervals = Duration.seconds(2)...Duration.seconds(3600)
     }
 
     private var due: [RowKey: (time: Instant, account: String)] = [:]
-    /// With their accounts.
+    /// Maps each domain that is being checked to its account.
     private var running: [RowKey: String] = [:]
     private var generator: Generator
 
@@ -32,7 +44,7 @@ package struct CheckSchedule: Sendable {
         return min(max((now - since) / 20, Limit.intervals.lowerBound), Limit.intervals.upperBound)
     }
 
-    /// For a new leader: each domain at a random time within its interval.
+    /// Schedules each domain at a random time within its interval. A new leader calls this.
     package mutating func planAll(_ rows: [SigningDomain], at now: (wall: WallTime, boot: Instant))
     {
         self.due = [:]

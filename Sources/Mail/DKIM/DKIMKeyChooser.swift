@@ -1,7 +1,25 @@
-// DKIMKeyChooser.swift - decides which of the cluster's keys sign a message.
+// DKIMKeyChooser.swift - decides which DKIM keys sign a message.
 //
-// Takes     the keys in all nodes' files, and the cluster's; what the DNS said about them.
-// Gives     keys or the reason why there are none; the records to look up.
+// A domain can have several keys, in the nodes' files and in the cluster's table. A signature is
+// useful only if the DNS has the matching public key; the key's record then "fits". The chooser
+// tries the domain of `From` and then its parents, and for each domain the files before the table.
+// Among a domain's RSA keys, it selects:
+//
+// 1. the newest key whose record fits;
+// 2. otherwise, the newest key whose record did fit, and is now missing;
+// 3. otherwise, the oldest key for which the DNS has never answered.
+//
+// A doubtful key may sign because receivers treat a failed signature like a missing one. An Ed25519
+// key is selected in the same way, but signs only together with an RSA key. The domain of the
+// setting `dkim.own` adds its signature too. If no key signs for `From`, the result has an
+// `UnsignedReason`.
+//
+// For example, example.com has the key files s1 and s2, and the newer s2 is not yet published. Mail
+// from news.example.com is signed with s1 until a lookup finds the record of s2.
+//
+// The chooser does no I/O. `due` lists the records that the caller must look up, `learn` caches the
+// answers, and `choose` makes the decision.
+//
 // See       Docs/Reference/Deliverability.md, "Which key signs".
 
 import OpenSSL
@@ -30,13 +48,13 @@ package struct KeyChoice: Hashable, Sendable {
 
     package init(reason: UnsignedReason? = nil) { self.reason = reason }
 
-    /// For the log: `example.com/s1`, `no_key`, or `no_key,relay.example/s1`.
+    /// Describes the choice for the log: `example.com/s1`, `no_key`, or `no_key,relay.example/s1`.
     package var text: String {
         ((self.reason.map { [$0.rawValue] } ?? []) + self.keys.map(\.name.description))
             .joined(separator: ",")
     }
 
-    /// What is left of the choice on a route.
+    /// Returns the part of the choice that a route's signing mode permits.
     package func following(_ signing: Settings.Signing, for author: Author) -> KeyChoice {
         switch signing.mode {
         case .always: return self
@@ -53,7 +71,8 @@ package struct KeyChoice: Hashable, Sendable {
 /// A key that the cluster keeps, and what the cluster knows of its record.
 package struct StoredKey: Equatable, Sendable {
     package let key: KnownKey
-    /// Its record fitted at the last check, or an operator vouches for it. No node looks it up.
+    /// A key is confirmed if its record matched at the last check, or if an operator vouches for
+    /// it. The chooser requests no lookup for a confirmed key.
     let isConfirmed: Bool
     let hasFitted: Bool
 
@@ -64,15 +83,16 @@ package struct StoredKey: Equatable, Sendable {
 
 package struct DKIMKeyChooser: Sendable {
     package enum Limit {
-        /// How long a lookup counts, if the record fits and if it does not.
+        /// An answer is cached for the first duration if the record fits, and otherwise for the
+        /// second.
         package static let fitting = Duration.seconds(300)
         package static let unfitting = Duration.seconds(5)
-        /// After a failed lookup has expired, mail waits for no other for this long.
+        /// After a failed lookup has expired, mail does not wait for a new lookup for this long.
         package static let failure = Duration.seconds(60)
     }
 
     private struct Lookup {
-        /// The last answer; nil if the DNS has never given one.
+        /// This is the last answer, or nil if the DNS has never answered.
         var record: KeyRecord?
         var hasEverFitted = false
         var hasFailed = false
@@ -83,7 +103,7 @@ package struct DKIMKeyChooser: Sendable {
 
     private struct Candidate {
         let key: KnownKey
-        /// Nil if it has never been looked up.
+        /// The lookup is nil if the key's record has never been looked up.
         var lookup: Lookup?
         var isConfirmed = false
 
@@ -97,7 +117,7 @@ package struct DKIMKeyChooser: Sendable {
     package var faultyDomains: Set<String> = []
     /// The cluster's keys of a domain, newest first. They are not copied: there may be many.
     package var stored: @Sendable (Substring) -> [StoredKey] = { _ in [] }
-    /// Those of files, by domain, newest first.
+    /// Maps each domain to its keys from files, newest first.
     private var keys: [Substring: [KnownKey]] = [:]
     private var lookups: [KnownKey: Lookup] = [:]
 
@@ -125,7 +145,7 @@ package struct DKIMKeyChooser: Sendable {
         }
     }
 
-    /// A domain's keys in files, and then those in the cluster.
+    /// Returns two lists: the domain's keys in files, and its keys in the cluster's table.
     private func candidates(_ domain: Substring) -> [[Candidate]] {
         guard !domain.isEmpty else { return [] }
         let files = (self.keys[domain] ?? []).map { Candidate(key: $0, lookup: self.lookups[$0]) }
@@ -169,7 +189,7 @@ package struct DKIMKeyChooser: Sendable {
     }
 
     /// - Parameter record: nil if the lookup failed; the last answer then stays in force.
-    /// - Returns: whether the answer is news.
+    /// - Returns: whether the result differs from the previous result.
     @discardableResult
     package mutating func learn(_ record: KeyRecord?, of key: KnownKey, at now: Instant) -> Bool {
         var lookup = self.lookups[key] ?? Lookup()

@@ -1,7 +1,14 @@
-// KeyFiles.swift - finds and reads this node's private keys.
+// KeyFiles.swift - finds and reads the DKIM private keys in this node's files.
 //
-// Never     drops a key because its file is being rewritten or cannot be listed: the last sound
-//           content stays in use until the file is deleted.
+// Operators add and replace key files while the node runs. `scan` lists the files that match the
+// configured pattern, and derives each key's domain and selector from the pattern and the path. It
+// reads a valid file again only if the file's inode, size or change time differs.
+//
+// A temporary fault must not make mail leave unsigned. So if a file cannot be listed or parsed, its
+// last valid key stays in use until the file is deleted. For example, a scan finds a file that a
+// deployment tool has only half written. The scan reports a fault and retains the previous key, and
+// the next scan reads the complete file.
+//
 // Standard  RFC 8301 §3.2 (sizes of RSA keys).
 
 import Glibc
@@ -13,10 +20,10 @@ package struct KeyFile: Sendable {
     package let path: String
     package let name: KeyName?
     package var content: (key: SigningKey, dated: DatedKey)?
-    /// Why the file cannot be used as it is now; a sentence that names it.
+    /// This sentence gives the file's path, and explains why its current content cannot be used.
     package var fault: String?
     package var warnings: [String] = []
-    /// Changes with the file's content, owner or mode. Empty: read the file again.
+    /// The stamp changes with the file's content, owner or mode. An empty stamp forces a new read.
     fileprivate var stamp: [Int] = []
 }
 
@@ -26,9 +33,9 @@ package struct KeyFiles: Sendable {
         package static let rsaBits = 1024...8192
     }
 
-    /// Sorted by path.
+    /// The files are sorted by path.
     package private(set) var files: [KeyFile] = []
-    /// Faults that concern no single file.
+    /// These faults concern no single file.
     package private(set) var listingFaults: [String] = []
     private var pattern: KeyPattern?
 
@@ -130,7 +137,7 @@ package struct KeyFiles: Sendable {
         return key
     }
 
-    /// glob(3) passes over such directories silently.
+    /// Returns the directories that this user may not read, which glob(3) skips silently.
     private static func closedDirectories(_ pattern: KeyPattern) -> [String] {
         let text = pattern.glob
         return text.indices.filter { text[$0] == "/" }.flatMap { end -> [String] in

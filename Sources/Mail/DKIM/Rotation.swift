@@ -1,8 +1,19 @@
-// Rotation.swift - how the keys of a domain in the cluster follow each other.
+// Rotation.swift - replaces a domain's DKIM key without leaving any message unsigned.
 //
-// Takes     new keys, an operator's word, and what the DNS has.
-// Gives     the domain's next row, which holds all the state of a rotation.
-// Never     retires a key before a newer one of its kind is confirmed.
+// A new key must not sign before its public key is in the DNS, because receivers could not verify
+// the signature. So the old key signs until the new key is "confirmed": a DNS check has found its
+// record, or an operator has stated that the record is published. RSA and Ed25519 keys rotate
+// independently. For example, to replace the key s1 by s2:
+//
+// 1. `insert` adds s2, marked with `isNext`. The key s1 still signs.
+// 2. `learn` receives a DNS answer with the record of s2. In one change, s2 begins to sign and s1
+//    is retired: its private key is deleted, and only its selector is stored.
+// 3. The record of s1 should stay in the DNS for seven days, since mail with its signature may
+//    still be in transit. After that time, `learn` forgets s1 once its record is gone.
+//
+// The domain's replicated row, `SigningDomain`, holds the whole state of a rotation, so a new
+// leader simply continues. These functions only compute the next row, and the caller stores it.
+//
 // See       Docs/Internals/Secrets.md#dkim; RotationTests.
 
 package import MailQueue
@@ -10,7 +21,7 @@ import OpenSSL
 package import Primitives
 
 extension SigningDomain.Key {
-    /// Nil for a kind that only a later release knows.
+    /// Returns nil for an invalid name, or for a kind of key that only a later release knows.
     package func known(in domain: String) -> KnownKey? {
         guard let name = KeyName(domain: domain, selector: self.selector),
             let kind = PublicKey.Kind(rawValue: self.kind)
@@ -32,7 +43,7 @@ extension SigningDomain {
         }
     }
 
-    /// Those that may sign, the newest first.
+    /// Lists the keys that may sign, newest first.
     package var signingKeys: [StoredKey] {
         self.keys.compactMap { key in
             guard !key.isNext, let known = key.known(in: self.name) else { return nil }
@@ -48,7 +59,7 @@ extension SigningDomain {
         self.keys.insert(key, at: index)
     }
 
-    /// A time that makes a key the newest, whatever the clocks said before.
+    /// Returns a creation time that makes a key the newest, even if a clock was wrong earlier.
     package func timeOfNewKey(at now: WallTime) -> WallTime {
         self.keys.first.map { max(now, $0.created + .milliseconds(1)) } ?? now
     }

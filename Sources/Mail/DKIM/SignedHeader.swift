@@ -1,7 +1,15 @@
-// SignedHeader.swift - collects the header fields that a signature covers.
+// SignedHeader.swift - collects the header fields that a DKIM signature covers.
 //
-// Takes     a message from its first byte, in pieces of any size; line ends are CRLF.
-// Limits    `Limit`, for the fields that are kept. Other fields cost no memory.
+// A signer needs three things from a header: the domain of `From`, which selects the key; the list
+// of signed field names, for the tag `h=`; and those fields in canonical form, for the hash. `add`
+// reads a message with CRLF line ends from its first byte, in pieces of any size. It stores only
+// the fields to sign and the existing signatures, within `Limit`. Other fields cost no memory.
+//
+// A signature does not normally prevent anybody from adding a field. "Oversigning" prevents that by
+// listing a name once more than it occurs. For example, a message with one `Subject` gets
+// `subject:subject` in `h=`, so a second `Subject` breaks the signature. Fields that mailing lists
+// add, such as `List-Id`, are never oversigned.
+//
 // Standard  RFC 6376 §3.4.1, §3.4.2, §5.4; RFC 8058 §4 (both List-Unsubscribe fields);
 //           RFC 9477 §3.1 (both CFBL fields).
 
@@ -12,7 +20,7 @@ package struct SignedHeader: Sendable {
     package enum Limit {
         package static let bytes = 4 << 20
         package static let fields = 500
-        /// Existing signatures that are looked at, from the top.
+        /// At most this many existing signatures are examined, from the top.
         static let signatures = 8
     }
 
@@ -32,7 +40,7 @@ package struct SignedHeader: Sendable {
             "list-unsubscribe", "list-unsubscribe-post", "feedback-id",
         ].map { ($0, .never) }
     private static let usuallyKept = Set(Self.usual.map(\.name) + ["dkim-signature"])
-    /// The longest line (RFC 5322 §2.1.1).
+    /// A name cannot be longer than the longest line (RFC 5322 §2.1.1).
     private static let nameBytesMax = 998
 
     private enum State { case lineStart, name, rest, emptyLine, ended }
@@ -46,7 +54,7 @@ package struct SignedHeader: Sendable {
     private var keptBytes = 0
     private var isTooLarge = false
 
-    /// - Parameter fields: those to cover, in lower case; empty: the usual ones.
+    /// - Parameter fields: the names to sign, in lower case. An empty list selects the defaults.
     package init(covering fields: [String] = [], except exceptions: [String] = []) {
         guard !fields.isEmpty || !exceptions.isEmpty else { return }
         if !fields.isEmpty {
@@ -134,7 +142,7 @@ package struct SignedHeader: Sendable {
         return values[0].withUnsafeBytes(Author.domain).map { Author(domain: $0, signedBy: signed) }
     }
 
-    /// The names for `h=`.
+    /// Returns the names for the tag `h=`.
     package func names(oversigns: Bool) -> [String] {
         var names: [String] = []
         for (name, oversigning) in self.covered {
@@ -190,9 +198,9 @@ package struct SignedHeader: Sendable {
     }
 }
 
-/// What in a header decides which keys sign.
+/// An `Author` holds the parts of a header that decide which keys sign.
 package struct Author: Hashable, Sendable {
-    /// The domain of From in A-labels; nil if the field names none.
+    /// This is the domain of `From` in A-labels, or nil if the field has no domain.
     package var domain: String?
     /// The keys of the signatures that the message already has.
     package var signedBy: [KeyName]

@@ -1,7 +1,17 @@
-// FeedbackKey.swift - the keys that follow from the cluster's secrets; reads tokens and links.
+// FeedbackKey.swift - verifies return tokens and decrypts unsubscribe links.
 //
-// Takes     any text, from anybody.
-// Gives     only what this cluster, or one that it was restored from, has written.
+// Anybody can send a bounce or request an unsubscribe URL, so a node must accept only texts that
+// its cluster has written. A `ReportToken`, in a return address, carries a SipHash MAC. An
+// `Addressee`, in a link or in the field `Posthouse-Token`, is encrypted and authenticated. All
+// keys are derived from replicated secrets, so every node can verify these texts, and so can a
+// restored cluster.
+//
+// At first, one secret yields all keys. `bounce rotate` adds a second secret, which then yields all
+// keys except the cipher's. For example, after a leak and a rotation, yesterday's return addresses
+// are invalid, but yesterday's unsubscribe links still work. The nonce is derived from the second
+// secret too, and is verified in a header field but not in a link. So the leaked secret cannot be
+// used to put another sender beside a real token.
+//
 // See       FeedbackTokenWriter (the other direction); Docs/Internals/History.md#feedback.
 
 package import MailQueue
@@ -10,9 +20,9 @@ import OpenSSL
 package import Primitives
 package import Tables
 
-/// Used from any thread.
+/// A `FeedbackKey` may be used from any thread.
 package final class FeedbackKey: Sendable {
-    /// More than the longest `Addressee` takes.
+    /// This limit exceeds the size of the longest `Addressee`.
     package static let sealedBytesMax = 4096
 
     let macKey: HashSecret
@@ -21,7 +31,7 @@ package final class FeedbackKey: Sendable {
     let nonceKey: HashSecret
     let cipherKey: [UInt8]
 
-    /// Nil until the cluster has its first secret.
+    /// Returns nil until the cluster has its first secret.
     package convenience init?(_ rows: ResidentRows<FeedbackSecret>) {
         guard let links = rows[FeedbackSecret.Purpose.links.key] else { return nil }
         self.init(links, tokens: rows[FeedbackSecret.Purpose.tokens.key])
@@ -40,7 +50,7 @@ package final class FeedbackKey: Sendable {
         self.cipherKey = derive("addressee", from: links).bytes
     }
 
-    /// Nil if it is forged or damaged. It may have expired.
+    /// Returns nil if the token is forged or damaged. The caller must check its expiry.
     package func token(_ text: some Collection<UInt8>) -> ReportToken? {
         guard text.count <= ReportToken.bytesMax + Self.overlongBytes,
             text.first.map({ $0 | 0x20 }) == ReportToken.prefix,

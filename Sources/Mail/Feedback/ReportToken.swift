@@ -1,4 +1,15 @@
-// ReportToken.swift - what names one recipient's copy in the local part of its return address.
+// ReportToken.swift - identifies one recipient's copy of a message in its return address.
+//
+// A bounce can arrive days after its message has left the queue. Storing a row for each recipient
+// would cost every message a write. Instead, each copy gets its own envelope sender, whose local
+// part is a token. The token has the queue id, the recipient's index, a time, and a MAC against
+// forgery. A local part has at most 64 bytes, so the token has only keyed hashes of the account and
+// of the recipient's address.
+//
+// A server that greylists remembers the sender, so a retry must use the same token. But mail that
+// has waited long must not leave with a token that is about to expire. The token's time therefore
+// starts at the message's acceptance, and advances in steps of an eighth of the token's lifetime.
+// For example, with a lifetime of 8 days, all attempts of the first 24 hours use one token.
 //
 // Format    "b", and in `LowercaseBase32`: varints of session, sequence and recipient; u32 seconds
 //           since 1970; five bytes for the account; five for the address; eight of MAC.
@@ -8,9 +19,9 @@ import MailQueue
 package import Primitives
 
 package struct ReportToken: Hashable, Sendable {
-    /// Its value is the token, a blank, and the sealed `Addressee`.
+    /// This header field's value is the token, a space, and the encrypted `Addressee`.
     package static let fieldName = "Posthouse-Token"
-    /// RFC 5321 §4.5.3.1.1.
+    /// This is the longest local part (RFC 5321 §4.5.3.1.1).
     package static let bytesMax = 64
     /// A later format takes another letter.
     static let prefix = UInt8(ascii: "b")
@@ -18,7 +29,7 @@ package struct ReportToken: Hashable, Sendable {
     static let macBytes = 8
 
     package let message: QueueID
-    /// The index in the envelope.
+    /// This is the recipient's index in the envelope.
     package let recipient: UInt16
     /// When the message was accepted or due. It is renewed for mail that waits long.
     package let issuedAt: WallTime
@@ -26,7 +37,7 @@ package struct ReportToken: Hashable, Sendable {
     package let accountHash: UInt64
     let addressHash: UInt64
 
-    /// The same for all tokens of this copy.
+    /// The reference is the same for all tokens of this copy, whatever their time.
     package var reference: UInt64 {
         var hash = StableHash()
         hash.add(self.message.session.raw)
@@ -49,7 +60,7 @@ package struct ReportToken: Hashable, Sendable {
         now >= self.issuedAt + lifetime + .seconds(1)
     }
 
-    /// Without the MAC.
+    /// Writes the token without its MAC.
     func encode(into writer: inout ByteWriter) {
         writer.varint(self.message.session.raw)
         writer.varint(self.message.sequence)

@@ -1,7 +1,14 @@
-// ReportParts.swift - sorts a message into its own words and the message that it returns.
+// ReportParts.swift - separates a report's own content from the message that it returns.
 //
-// Never     lets anything from the returned message count as the report's own: the sender wrote
-//           that, and it may hold an older report.
+// A bounce or a complaint usually includes the original message. Nothing in that copy may be read
+// as part of the report, because the original sender wrote it. For example, somebody forwards an
+// old "550 User unknown" bounce, and that mail is delayed. The delay notice quotes the old bounce,
+// but must not be read as a failure.
+//
+// `ReportParts` collects the report's text, status fields and feedback fields, and stops where the
+// returned message begins: at an attached message, at a field such as `Received`, or after a line
+// that announces the copy. Only the header of the returned message is retained.
+//
 // Standard  RFC 6522 §3; RFC 6533 §4; RFC 5965 §2.
 
 import Primitives
@@ -15,13 +22,13 @@ struct ReportParts {
     let author: Vocabulary.Text
     /// The message is a `multipart/report`.
     let isDeclared: Bool
-    /// For people, up to the returned message.
+    /// This is the human-readable text that precedes the returned message.
     private(set) var text: [TextLine] = []
     private(set) var status: [TextLine] = []
     private(set) var feedback: FieldGroup?
-    /// It is a read receipt (RFC 8098).
+    /// This is true if the message is a read receipt (RFC 8098).
     private(set) var hasDisposition = false
-    /// Nil if nothing came back.
+    /// This is the header of the returned message, or nil if the report returns none.
     private(set) var returned: FieldGroup?
 
     init(_ bytes: [UInt8]) {
@@ -90,7 +97,7 @@ struct ReportParts {
         "received", "x-received", "return-path", "dkim-signature", "arc-seal",
     ]
 
-    /// A field that only a whole header has, or anything after an announcement of the copy.
+    /// The copy begins at a field that only a whole header has, or after an announcement.
     private static func beginsCopy(_ lines: [TextLine], at index: Int) -> Bool {
         let line = lines[index]
         guard !line.isBlank else { return false }

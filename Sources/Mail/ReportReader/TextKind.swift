@@ -1,21 +1,32 @@
-// TextKind.swift - the kind of a message that has no status fields.
+// TextKind.swift - classifies a returned message that has no machine-readable status fields.
 //
-// Rule      no single sign makes a report: people write "undeliverable" too, and automatic replies
-//           have an empty sender. A report is tested for first, since many call themselves
-//           `auto-replied`.
+// Many servers report a failure or a delay only in prose. No single sign identifies such a report:
+// people write "undeliverable" too, and automatic replies also have an empty sender. So two groups
+// of signs are counted. Signs of origin are a mail system in `From`, the type `multipart/report`,
+// an empty sender, and a returned header. Signs in the wording are the subject, phrases of the
+// text, a reply code, and `X-Failed-Recipients`.
+//
+// A message from a mail system, or a `multipart/report`, needs one sign in the wording or a
+// returned header. Any other message needs more evidence. For example, the text "550 5.1.1" makes a
+// message from MAILER-DAEMON a failure report, but that code alone does not make a person's message
+// one.
+//
+// The test for a report comes before the test for an automatic reply, because many bounces have
+// `Auto-Submitted: auto-replied`. The phrases are in `Vocabulary`.
+//
 // Standard  RFC 3834 §3.1.5, §5.
 
 import SMTP
 
 extension ReportParts {
-    /// Bytes at the start of the text in which a report tells what it is.
+    /// A report states its kind within this many bytes from the start of its text.
     private static let openingBytes = 8192
 
     var isFromMailSystem: Bool {
         Vocabulary.mailSystem.occurs(in: self.author) || self.header["x-failed-recipients"] != nil
     }
 
-    /// It answers or forwards another message, and may quote a report.
+    /// This is true if the message answers or forwards another message, and so may quote a report.
     var isAnswer: Bool {
         self.subjectBegins(with: .automaticReply)
             || self.subjectBegins(with: .answer) && !self.isFromMailSystem
@@ -23,7 +34,7 @@ extension ReportParts {
 
     /// Whether a program wrote it. A postmaster writes by hand too, but returns no header.
     ///
-    /// - Parameter hasStatus: it has a status part.
+    /// - Parameter hasStatus: whether the message has a status part.
     func isSurelyReport(hasStatus: Bool) -> Bool {
         if hasStatus && self.isDeclared { return true }
         guard self.isFromMailSystem || self.isDeclared, !self.subjectBegins(with: .answer) else {

@@ -1,7 +1,15 @@
-// TextRecipients.swift - the recipients that a text for people names, and the reason for each.
+// TextRecipients.swift - extracts the recipients, and the reason for each, from a bounce in prose.
 //
-// Rule      reports list their recipients at the start of a line. Only if no line begins with one
-//           do addresses within sentences count.
+// The text of a bounce also mentions addresses that have not failed, such as the sender's or a help
+// desk's. So each address is ranked by its place in its line, and only the best rank that occurs is
+// used: first the addresses that begin a line, then those after a word such as "to", then a `To:`
+// line, and then any other place. The last two ranks yield only one recipient, which is marked as
+// uncertain. An address after a word such as "contact" is ignored. The sender's address is used
+// only if it begins a line and there is no other candidate.
+//
+// The reason is the passage about the address that has a reply code, or else the first passage. For
+// example, a text has the lines "Please contact help@example.org" and "<ann@example.org>: 550 User
+// unknown". The only recipient is ann@example.org, with the reason "550 User unknown".
 
 import SMTP
 
@@ -35,7 +43,7 @@ struct TextRecipients {
     /// Lines that begin another recipient's reason.
     private var starts: Set<Int> = []
 
-    /// - Parameter senders: they count only where nobody else is named.
+    /// - Parameter senders: the sender's addresses, which are used only if the text has no others.
     init(_ lines: [TextLine], senders: [String]) {
         self.lines = lines
         for index in lines.indices { self.read(line: index) }
@@ -84,7 +92,7 @@ struct TextRecipients {
         }
     }
 
-    /// Nil if the address has another role, such as the sender or somebody to ask.
+    /// Returns nil if the address has another role, such as the sender or somebody to ask.
     private func place(after before: TextLine, isFirst: Bool, line: Int) -> Place? {
         let words = before.split { !Syntax.isAlphanumeric($0) && $0 < 0x80 }
         if isFirst, words.allSatisfy({ $0.allSatisfy(Syntax.isDigit) }) {
@@ -155,7 +163,7 @@ struct TextRecipients {
         return self.passage(rest, after: entry.line)
     }
 
-    /// Up to an empty line, the next recipient, or the line that announces the copy.
+    /// Returns the text up to an empty line, the next recipient, or the announcement of the copy.
     private func passage(_ first: TextLine, after line: Int) -> TextLine {
         let limit = 2 * ReportReading.Limit.diagnosticBytes
         var text = Array(first.trimmed.prefix(limit))

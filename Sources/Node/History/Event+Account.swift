@@ -1,6 +1,14 @@
-// Event+Account.swift - the events that an account may see, and how they look to it.
+// Event+Account.swift - selects and redacts the events that an account may see.
 //
-// Order     filters are matched against what is shown, so no search can find what is hidden.
+// A stored event contains details that belong to the operator or to other customers. `shown(to:)`
+// omits the events of other accounts, and those of copies that the operator's rules have added.
+// From the remaining events, it removes the node, the pool, the remote host and the target of an
+// alias. It also redacts a reply that was given for somebody else's mail.
+//
+// Filters are matched against the redacted event, so no search can find what is hidden. For
+// example, the operator copies all mail to archive@example.com. An account that searches for this
+// address finds nothing, and its messages' counts of recipients do not include the copy.
+//
 // See       Docs/Internals/Access.md.
 
 package import MailQueue
@@ -8,7 +16,7 @@ package import Primitives
 import SMTP
 
 extension Event {
-    /// Nil if the event is not this managed account's, or is of a copy for the operator.
+    /// Returns nil if the event belongs to another account, or to a copy for the operator.
     package func shown(to account: AccountID) -> Event? {
         let (roles, index) = (self.message.roles, self.details.recipient)
         let original = self.original.isEmpty ? nil : self.original

@@ -1,16 +1,21 @@
-// BatchAdmission.swift - admits several whole messages side by side, so that they share syncs and
-// log entries.
+// BatchAdmission.swift - admits the messages of a batch concurrently.
 //
-// Gives     one outcome for each, in their order. Each message stands alone.
-// Limits    `Limit`.
+// A message is accepted only after a disk sync and a commit to the replicated log. If a batch's
+// messages were admitted one by one, each would wait for its own sync. So up to 64 messages are in
+// progress at once, and share syncs and commits. Each message is accepted or refused independently,
+// and the outcomes are returned in the order of the messages.
+//
+// For example, a batch of 1,000 starts 64 messages, and starts another whenever one finishes. If
+// the queue times out for one message, the messages that have not started are refused as
+// `unavailable`, since each of them would wait just as long.
 
 package import MailPolicy
 import NIOCore
 
-/// Confined to one event loop.
+/// An instance is confined to one event loop.
 private final class BatchAdmission {
     enum Limit {
-        /// Messages in progress. Each may have a connection to every filter.
+        /// At most this many messages are in progress. Each may have a connection to every filter.
         static let window = 64
     }
 

@@ -1,16 +1,25 @@
-// AccessList.swift - one list of access rules, indexed: finds the first rule that matches.
+// AccessList.swift - finds the first access rule that matches a recipient, without trying all
+// rules.
 //
-// Takes     rules in their order; then what is known about one recipient.
-// Gives     the first rule whose conditions all hold, without trying the others.
-// How       each rule is filed under the entries of one of its lists. Only rules that are filed
-//           under the subject's own client, user, sender or recipient are tried.
+// Access rules are checked for every recipient, and there can be very many. A rule has up to four
+// lists of patterns: clients, users, senders and recipients. All its lists must match, so it is
+// enough to file the rule under one list, in a `PatternIndex`. `append` chooses the list whose
+// entries the fewest earlier rules share. A lookup tries only the rules that are filed under the
+// message's own client, user, sender or recipient.
+//
+// For example, 100,000 rules have the same client, and each has a different sender. They are filed
+// by sender, so a lookup tries one rule.
+//
+// A rule cannot be filed under a list that is empty, has only exceptions, or has more than 20,000
+// entries. A rule without any other list is a candidate in every lookup.
+//
 // See       Docs/Internals/Reception.md#access-rules.
 
 package import Primitives
 
-/// What a rule is asked about.
+/// The subject holds the facts about one recipient that a rule can test.
 package struct AccessSubject: Sendable {
-    /// Nil if a balancer hides it.
+    /// The client is nil if a load balancer hides its address.
     package var client: NetworkPattern?
     package var user: UserPattern?
     package var from: AddressPattern?
@@ -70,7 +79,7 @@ package struct AccessList: Sendable {
     private var users = PatternIndex<UserPattern>()
     private var from = PatternIndex<AddressPattern>()
     private var to = PatternIndex<AddressPattern>()
-    /// The rules that are filed under nothing.
+    /// These rules are in no index.
     private var others: [Int] = []
 
     package init() {}
@@ -94,7 +103,8 @@ package struct AccessList: Sendable {
         }
     }
 
-    /// Nil if no rule can be filed under this list.
+    /// Returns how many rules share the list's most used entry, or nil if no rule can be filed
+    /// under this list.
     private static func crowd<Pattern>(
         _ list: PatternList<Pattern>, in index: PatternIndex<Pattern>
     ) -> Int? {

@@ -1,7 +1,14 @@
-// LookupTable.swift - one version of a lookup table, searched in the bytes that are replicated.
+// LookupTable.swift - searches one version of a lookup table, such as a list of aliases.
 //
-// Why       a node needs no index of its own, so a million rows are usable in the same turn of the
-//           loop that applies their last log entry.
+// A table can have a million rows, and a new version must be usable as soon as a node applies its
+// last log entry. There is no time to build an index. So the table is searched in the form in which
+// it is replicated: sorted "pages" of text. The hash of a key selects a page, and a binary search
+// finds the key's line in that page.
+//
+// `find` tries the most specific key first. For example, with the delimiter "+", it looks up
+// ann+news@example.com, and then ann@example.com. It then tries the regular expressions in order,
+// and finally wider keys, such as that of the whole domain.
+//
 // Format    every page but the last has lines "KEY\tVALUE\n", sorted by their bytes. The key's
 //           `StableHash` chooses the page. The first line of the last page lists the prefix lengths
 //           of all networks. Its other lines are the regular expressions, in their order.
@@ -11,7 +18,7 @@ import Primitives
 import Synchronization
 
 package final class LookupTable: Sendable {
-    /// It is compiled when it is first needed, so that the node's loop compiles nothing.
+    /// An expression is compiled at its first use, so that the node's loop compiles nothing.
     private final class Expression: Sendable {
         let text: String
         private let known = Mutex<RegularExpression?>(nil)
@@ -36,7 +43,7 @@ package final class LookupTable: Sendable {
     private let prefixes: [Int]
     private let expressions: [(expression: Expression, value: String)]
 
-    /// - Parameter earlier: lends the expressions that it has already compiled.
+    /// - Parameter earlier: a previous version, whose compiled expressions are reused.
     package init?(name: String, pages: [[UInt8]], after earlier: LookupTable? = nil) {
         guard pages.count >= 2, let last = pages.last else { return nil }
         let lines = last.split(separator: Self.newline, omittingEmptySubsequences: false)

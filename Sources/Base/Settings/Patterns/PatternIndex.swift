@@ -1,8 +1,18 @@
 // PatternIndex.swift - finds the first rule whose pattern matches, among any number of patterns.
 //
-// Takes     patterns, each with the number of its rule; then an address, as the pattern that
-//           matches nothing else.
-// Gives     the lowest number, after one look-up for each shape of pattern that is in use.
+// A list can have many thousands of patterns, which is too many to try for each recipient. But the
+// patterns have few "shapes". A shape says which parts a pattern leaves open, such as "any /24
+// network", or "any local part, below a domain of two labels". Of each shape, at most one pattern
+// matches a given address, or two if the address has a tag. The index computes that pattern for
+// each shape in use, looks it up in one hash table, and returns the lowest rule number found.
+//
+// For example, a list has 50,000 networks, each a /16 or a /24. The client 192.0.2.7 needs two
+// lookups: 192.0.0.0/16 and 192.0.2.0/24. Regular expressions have no shape, and are tried in
+// order.
+//
+// An address is passed as the pattern that matches only itself. So the same lookup, given a wider
+// pattern, finds an earlier rule that hides a later rule.
+//
 // See       Docs/Internals/Reception.md#access-rules.
 
 /// Why a text is not a pattern.
@@ -15,7 +25,7 @@ package struct PatternFault: Error, Equatable, Sendable {
 
 /// A set of addresses or names, as an operator writes it.
 package protocol RulePattern: Hashable, Sendable, CustomStringConvertible {
-    /// For the reference: "address patterns".
+    /// The reference uses this name, such as "address patterns".
     static var pluralName: String { get }
 
     init(parsing text: String) throws(PatternFault)
@@ -27,7 +37,7 @@ package protocol RulePattern: Hashable, Sendable, CustomStringConvertible {
     /// Calls `visit` with each pattern of that shape that covers this one.
     func widened(to shape: Int, _ visit: (Self) -> Void)
 
-    /// Whether this matches all that `other` matches. False if that cannot be told.
+    /// Returns whether this pattern matches all that `other` matches, or false if that is unknown.
     func covers(_ other: Self) -> Bool
 }
 

@@ -1,10 +1,21 @@
-// LookupLoading.swift - replaces or removes a lookup table, all at once.
+// LookupLoading.swift - replaces or removes a lookup table atomically.
 //
-// Order     1 Parse the text on another thread. 2 Commit the pages that the cluster lacks, in small
-//           batches. 3 Commit one batch that puts the head, requires each of its pages, and deletes
-//           the other pages. A kill before step 3 leaves the old table in force.
-// Race      1 Load A stores pages. 2 Load B ends, and deletes them. 3 A's last batch is a conflict,
-//           so A compares with B's table and stores its pages again.
+// A large table does not fit into one log entry, but mail must never see half a table. So a table
+// is stored as "pages", each a replicated row that is named after its digest, and a "head", which
+// lists the digests of the current pages. A load has three steps:
+//
+// 1. It parses the text into pages, on another thread.
+// 2. It commits the pages that the cluster lacks, in small batches. If one value has changed, that
+//    is one page.
+// 3. It commits one batch that replaces the head, requires each listed page to exist, and deletes
+//    the other pages. A crash before this step leaves the old table in force.
+//
+// Two loads may race. For example, load A stores its pages, and then load B finishes and deletes
+// them. A's last batch fails, so A compares its table with B's, and stores its pages again. A load
+// makes at most three attempts.
+//
+// A failed export must not empty a table. So a load needs `--force` if its text is empty, lacks the
+// final newline, or would remove more than half of the rows.
 
 import API
 import Cluster

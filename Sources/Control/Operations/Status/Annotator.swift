@@ -1,8 +1,17 @@
-// Annotator.swift - decides which annotations the leader stores.
+// Annotator.swift - decides which annotations the leader stores for the charts.
 //
-// Takes     the stored rows, and what the leader sees now.
-// Gives     rows to put. A span is open exactly while its condition holds, so a new leader goes on
-//           where the old one stopped.
+// An annotation explains a change in a chart: it marks the time during which a node was
+// unreachable, or a provider paused deliveries. Each annotation is a replicated row, which is
+// "open" until it has an end time. Every 5 seconds, the leader compares the open rows with the
+// conditions that it sees, and opens or closes rows to match. So a new leader needs no handover,
+// and the next comparison repeats a lost write.
+//
+// For example, one leader opens the row "node c is unreachable", and then restarts. The next leader
+// can reach node c, finds the open row, and closes it.
+//
+// Mail can cause any number of pauses, so at most 100 rows of pauses are open. A pause that recurs
+// within 5 minutes reopens its previous row.
+//
 // See       Annotations; Docs/Internals/History.md#statistics.
 
 import Cluster
@@ -15,9 +24,10 @@ import SMTP
 enum Annotator {
     /// A pause that returns within this time continues the one before.
     static let pauseGap = Duration.seconds(300)
-    /// Longer than the time between two looks, so that no short pause is missed.
+    /// An ended pause is still reported for this long. That exceeds the time between two
+    /// comparisons, so no short pause is missed.
     private static let pauseEcho = Duration.seconds(6)
-    /// Open pauses; further sites get none.
+    /// At most this many pauses are open. Further providers get no annotation.
     static let pausesMax = 100
 
     /// - Parameter present: an open row for each condition that holds now.
@@ -59,7 +69,7 @@ enum Annotator {
         }
     }
 
-    /// One for each site that pauses or blocks an address.
+    /// Returns one annotation for each provider that pauses or blocks a source address.
     static func pauses(_ pace: PaceSnapshot) -> [Annotation] {
         var sites: Set<String> = []
         return pace.table.records.filter {

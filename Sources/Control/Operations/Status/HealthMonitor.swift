@@ -1,7 +1,13 @@
-// HealthMonitor.swift - every node logs cluster health changes, since a dead node cannot.
+// HealthMonitor.swift - turns the cluster's status into log lines and gauges.
 //
-// Takes     the reasons of `cluster status`, every few seconds.
-// Gives     a warning with a remedy for each persistent reason; a notice when it clears; gauges.
+// A dead node cannot log its own failure, so every node logs the health of the whole cluster. Every
+// few seconds, the monitor receives the problems that `cluster status` would show, and updates the
+// gauges. It logs one warning, with the remedy, when two consecutive checks find a problem, and one
+// notice when two consecutive checks no longer find it.
+//
+// For example, a node that restarts and misses one check causes no warning. A node that is down for
+// an hour causes one warning that it is unreachable on each other node, and not one for each check.
+//
 // See       HealthInputs (the sentences); alarms have lines of their own.
 
 import API

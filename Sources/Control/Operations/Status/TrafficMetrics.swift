@@ -1,7 +1,16 @@
-// TrafficMetrics.swift - keeps the gauges of a TrafficSample up to date.
+// TrafficMetrics.swift - updates the Prometheus gauges of providers and accounts.
 //
-// Cost      nothing for a message. Every 15 s, a task reads two minutes of the statistics, and the
-//           node's loop copies the load of each account that has mail.
+// A counter for each account would give a large cluster tens of thousands of series. Instead, every
+// 15 seconds, each node computes a `TrafficSample` from the replicated statistics of the current
+// and the previous minute, and from the queue's load for each account that has mail. So the gauges
+// add no work for a message, and all nodes derive them from the same data. Each gauge has only its
+// top ten accounts, and the series of other accounts are removed.
+//
+// For example, a sample at 12:01:30 covers the 90 seconds since 12:00:00. If 900 recipients were
+// delivered to a provider in that time, the gauge shows 10 a second.
+//
+// A node that cannot read the current state records an empty sample, so that it does not contradict
+// the other nodes.
 
 import API
 import Cluster
@@ -90,7 +99,7 @@ extension StatusService {
         sample.add(
             reported: reported.map { ($0.name, $0.finding.badMailboxes, $0.finding.complaints) })
 
-        // The minute before this one, and this one so far.
+        // The sample covers the previous minute and the elapsed part of the current minute.
         let start = Resolution.minute.start(of: Resolution.minute.period(of: wall) - 1)
         let seconds = Double(wall.milliseconds - start.milliseconds) / 1000
         var query = StatsQuery()

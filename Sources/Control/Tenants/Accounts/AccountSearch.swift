@@ -1,7 +1,14 @@
-// AccountSearch.swift - lists the managed accounts: filtered, ordered and in pages.
+// AccountSearch.swift - lists the managed accounts, with filters, sorting and pages.
 //
-// Cost      a filter or an order visits every account, but reads only memory. The node's loop is
-//           held for one slice at a time. Only the accounts of the page become documents.
+// An operator with thousands of accounts needs to find the few that cause trouble. For example,
+// `sort=worst` lists first the accounts that are reported for their bounces or complaints, then the
+// paused accounts, and then the rest, each group by severity.
+//
+// Such an order must visit every account. It reads only the records that the automatic pause has in
+// memory, and neither statistics nor history. Those records belong to the node's event loop, which
+// also handles mail, so the search ranks 500 accounts at a time. Only the accounts of the requested
+// page are converted into JSON documents.
+//
 // See       AccountService; Docs/Guides/Accounts.md.
 
 package import API
@@ -16,13 +23,13 @@ private struct AccountSearch: Sendable {
     enum Order: String { case name, worst, queued }
     enum State: String { case active, paused, reported }
 
-    /// Accounts to rank before yielding the event loop.
+    /// The search ranks this many accounts before it yields the event loop.
     static let sliceAccounts = 500
 
     let text: [UInt8]
     let state: State?
     let order: Order
-    /// Nil: the order is by name, and so is `after`.
+    /// The offset is nil if the order is by name. The query's `after` is then a name.
     let offset: Int?
 
     init(_ query: AccountsQuery) throws(APIError) {
@@ -47,7 +54,7 @@ private struct AccountSearch: Sendable {
         return (0...name.count - self.text.count).contains { name[$0...].starts(with: self.text) }
     }
 
-    /// The higher comes first. Nil: the account lacks the wanted state.
+    /// Returns nil if the account lacks the requested state. A higher rank is listed first.
     func rank(_ row: ManagedAccount, in queue: borrowing MailQueue, at now: WallTime) -> Rank? {
         if self.state == .paused, row.pause == nil { return nil }
         if self.state == .active, row.pause != nil || row.life != .active { return nil }
@@ -87,7 +94,7 @@ extension AccountService {
         return list
     }
 
-    /// Equal ones go by name, so all nodes agree.
+    /// Accounts of equal rank are ordered by name, so that all nodes agree.
     private func accounts(
         foundBy search: AccountSearch, of platform: String?
     ) async throws -> [ManagedAccount] {

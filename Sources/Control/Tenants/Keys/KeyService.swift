@@ -1,7 +1,14 @@
-// KeyService.swift - makes and revokes keys.
+// KeyService.swift - creates and revokes API keys.
 //
-// Order     a key's secret leaves this file only after its entry is committed. `APIKeyDirectory`
-//           relies on that.
+// An API key must work at every node, so it is a row of a replicated table. The row has a hash of
+// the secret, which verifies bearer tokens, and the encrypted secret, for protocols in which the
+// client signs with it. Each change is committed together with its audit entry. A client must
+// receive the secret only after that commit; `APIKeyDirectory` relies on this order.
+//
+// A revoked or expired key retains its row for a while, so an account could fill the table by
+// creating and revoking keys. `roomForKey` prevents that. For example, an account at its limit of
+// 100 rows has 3 active and 97 revoked keys. The batch that stores its next key deletes the oldest
+// of the revoked keys.
 
 package import API
 package import Admission
@@ -57,7 +64,7 @@ package final class KeyService: Sendable {
         return key
     }
 
-    /// The key as the whole cluster has it now.
+    /// Returns the key's newest committed row, after this node has caught up with the leader.
     func currentKey(_ id: String) async throws(NodeError) -> Versioned<APIKey>? {
         try await self.node.awaitQuorum()
         try await self.node.readBarrier()

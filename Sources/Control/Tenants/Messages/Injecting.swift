@@ -1,9 +1,21 @@
-// Injecting.swift - queues messages that came over HTTP, each at most once for its key.
+// Injecting.swift - queues messages from HTTP requests, at most once for each idempotency key.
 //
-// Order     a key is looked up before and after the attempt. Before, so that a repeated request
-//           stores no body and is answered even if new mail is refused. After, because the same key
-//           may have been on its way through another node: only `apply` decides.
-// Cost      each step visits another thread once, however many messages there are.
+// A client that gets no response cannot know whether its message was queued. It can repeat the
+// request at any node with the same idempotency key. The replicated queue stores the key in the log
+// entry that queues the message, and refuses a second message with that key.
+//
+// 1. `inject` looks the key up. So a repeated request stores no body, and gets its original queue
+//    id even while new mail is refused.
+// 2. A message with an unused key goes through admission.
+// 3. After a refusal, the key is looked up again. For example, a request and its retry reach two
+//    nodes at once, and both pass step 1. The queue refuses the later message. Its node now finds
+//    the key, and returns the queue id of the earlier message.
+//
+// In a batch, each message's key consists of the request's key and the message's index. Before a
+// batch queues anything, the node catches up with the leader and looks up all 1,000 possible
+// indexes, to detect a list that has changed since the first request. Each step visits another
+// thread once, however many messages there are.
+//
 // See       IdempotencyKey, NodeCancels (a message with a key is never cancelled).
 
 import API
@@ -130,7 +142,7 @@ extension MessageService {
         return try await self.results(of: answers, to: keys)
     }
 
-    /// Nil where nothing speaks against the key.
+    /// Translates the answers into results. A result is nil if its message may be admitted.
     private func results(
         of answers: [IdempotencyKey.Answer?], to keys: [IdempotencyKey?]
     ) async throws(NodeError) -> [InjectionResult?] {

@@ -1,10 +1,19 @@
-// ReportService.swift - takes the bounces and complaints that come by mail, on any node.
+// ReportService.swift - processes the bounces and complaints that arrive by mail.
 //
-// Steps     1 Read. 2 Find the token's copy. 3 Commit the event. 4 Keep the report if it is in
-//           doubt. 5 Have admission pass it on. After a failure the client sends it again, and
-//           each step that is done has no second effect.
-// Limits    `Limit` and `ReportSlots`; beyond one, the client is told to try later.
-// Effect    MailQueue's LateEvents applies the event: there a complaint or a bounce suppresses.
+// Such a "report" can reach any node, any number of times, and must cause at most one event. A
+// token in its address, or in the header that it returns, identifies the "copy": one message as
+// sent to one recipient. Before the client gets its 250, the service:
+//
+// 1. parses the report on a dedicated thread;
+// 2. finds the token's copy in the history, or else from the report's content;
+// 3. commits the event, which `LateEvents` applies, and which may suppress the address;
+// 4. stores the report for review if it is in doubt, or has no valid token;
+// 5. tells admission whether to forward the report to the original sender.
+//
+// A repeated step has no second effect. For example, a node crashes after step 3, and the client
+// sends the report to another node. That node finds the event already counted, and completes the
+// remaining steps. Beyond `Limit` or `ReportSlots`, the client gets 451.
+//
 // See       ReportPlan (what a report does); Docs/Internals/History.md#reports.
 
 package import Cluster
@@ -25,7 +34,7 @@ import Synchronization
 
 package final class ReportService: ReportIntake {
     enum Limit {
-        /// Reports without a valid token that this node keeps in `period`.
+        /// This node stores at most this many reports without a valid token in each `period`.
         static let strangers = 60
         static let period = Duration.seconds(60)
     }
@@ -47,7 +56,8 @@ package final class ReportService: ReportIntake {
     /// In a domain that has mailboxes too, a shorter local part is no damaged token.
     static let tokenLikeBytes = 36
 
-    /// A crafted report takes long to read. Without a token, it reaches only the second.
+    /// A crafted report can take long to parse. Mail to the complaints' address needs no token, so
+    /// it has a separate thread, and cannot delay bounces.
     private static let returnedReader = DedicatedThreads(count: 1)
     private static let complaintsReader = DedicatedThreads(count: 1)
 
@@ -218,7 +228,7 @@ package final class ReportService: ReportIntake {
         return .passOn(to: copy.sender, facts)
     }
 
-    /// Nil if its account has been deleted.
+    /// Returns nil if the copy cannot be identified, or if its account has been deleted.
     private func copy(of token: ReportToken, _ reading: ReportReading) async throws -> SentCopy? {
         let tokens = self.tokens
         var copy = try await self.feedback.lookUp(
@@ -239,7 +249,8 @@ package final class ReportService: ReportIntake {
         return self.accounts.row(copy.account.name)?.id == copy.account ? copy : nil
     }
 
-    /// Returns false if it is kept already. A copy has one place, so its token fills no pool.
+    /// Stores the report for review, or returns false if it is already stored. Each copy has at
+    /// most one row, so one token cannot fill the store.
     private func keep(
         _ report: IncomingReport, _ reading: ReportReading, _ cause: ReportForReview.Cause,
         id: UInt64,

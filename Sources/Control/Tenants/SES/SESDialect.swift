@@ -1,6 +1,24 @@
-// SESDialect.swift - lets in requests that an AWS SDK has signed, and refuses in SES's terms.
+// SESDialect.swift - authenticates requests from AWS SDKs, and returns errors in SES's format.
 //
-// Order     the signature's form, its time and the key's state are checked before the body is read.
+// An application that was written for Amazon SES sends no bearer token. Its SDK signs each request
+// with the API key's secret (AWS Signature Version 4). `Authentication` uses this `Dialect` to
+// check such a request before any handler runs:
+//
+// 1. The form of `Authorization`, its scope and its time are checked.
+// 2. The API key is looked up. It must be active, and belong to an account.
+// 3. Only then is the body read and hashed.
+// 4. The signature is compared in constant time. The key's state is checked again, and then its
+//    role.
+//
+// Step 4 decrypts the stored secret, and derives a signing key for the day and the region. That
+// signing key is cached once it has verified a request. The cache needs no invalidation, since it
+// never decides whether an API key is valid.
+//
+// A proxy may have changed what the client signed. For example, it replaces `Host:
+// mail.example.com` by a node's address. So a signature that does not match is also tried with
+// `X-Forwarded-Host`, with `api.url`, and with the path's usual encoding. This grants nothing: each
+// attempt needs the secret, and covers the same operation, query and body.
+//
 // See       Dialect; Docs/Internals/Reception.md#ses.
 
 package import API
@@ -103,7 +121,7 @@ extension Response {
 }
 
 extension SESError: APIErrorConvertible {
-    /// For the log and the audit log.
+    /// The log and the audit log record this form of the error.
     package var apiError: APIError {
         let status = self.status(in: .v2)
         return APIError(

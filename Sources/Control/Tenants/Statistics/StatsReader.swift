@@ -1,7 +1,18 @@
-// StatsReader.swift - adds up the stored buckets that a request is about, under the names it shows.
+// StatsReader.swift - sums the stored statistics that a request selects.
 //
-// Cost      runs on the caller's thread. An account's request reads one section of each period.
-// Limits    further names count as `(other)`, so that no request takes memory without a bound.
+// Statistics are stored for each period (a minute, an hour or a day) as "buckets". A bucket has the
+// counters of one combination, such as an account and a provider. The reader visits the buckets of
+// the requested periods. `StatsScope` decides whether the caller may see a bucket, and under which
+// name. Buckets with the same name are summed into one `Group`.
+//
+// For example, an account requests a week's statistics by provider. The reader scans only the
+// section of each period that contains this account, and skips the buckets of other accounts.
+// Built-in providers keep their names. All others become `(other)`, because a name could reveal one
+// of the operator's hosts. Names beyond `rowsMax` also become `(other)`, which bounds the memory.
+//
+// The reader runs on the caller's thread, from a `StatisticsView` of one moment. It skips the row
+// of a period that has closed since that moment, because the view still has that period as an open
+// one.
 
 import API
 import Cluster
@@ -12,9 +23,9 @@ import Tables
 
 /// Whose mail a request may see, and how its buckets are named.
 struct StatsScope: Sendable {
-    /// Nil: all mail.
+    /// A nil account selects the mail of all accounts.
     var account: String?
-    /// The account itself asks.
+    /// This is true if the request comes from the account itself.
     var isConfined = false
     var by: StatsRequest.Grouping?
     var accounts: ResidentRows<ManagedAccount>
@@ -49,10 +60,10 @@ struct StatsScope: Sendable {
         }
     }
 
-    /// The most names, and the most rows of an answer.
+    /// This limits both the names and the rows of a response.
     var rowsMax: Int { self.isConfined ? 20_000 : 120_000 }
 
-    /// Nil: the bucket is not part of the answer.
+    /// Returns the name to show, or nil if the bucket is not part of the response.
     func name(of bucket: PackedTallies.Bucket) -> String? {
         guard self.isIncoming.map({ $0 == bucket.isIncoming }) ?? true else { return nil }
         let owner = bucket.owner
@@ -79,11 +90,11 @@ struct StatsScope: Sendable {
 }
 
 struct StatsReader {
-    /// The buckets with one name.
+    /// A group is the sum of the buckets that are shown under one name.
     struct Group {
         let name: String
         var tally = Tally()
-        /// At least the number of periods that have events.
+        /// This is an upper bound on the number of periods that have events.
         var periods = 0
         fileprivate var lastPeriod: Int64?
     }
@@ -92,7 +103,7 @@ struct StatsReader {
     private let view: StatisticsView
     private let request: StatsRequest
     private let scope: StatsScope
-    /// Indexes of `groups`, by name; and by the key of a bucket, nil if that does not count.
+    /// These map names and bucket keys to indexes of `groups`. An excluded bucket maps to nil.
     private var byName: [String: Int] = [:]
     private var byKey: [ArraySlice<UInt8>: Int?] = [:]
     private(set) var groups: [Group] = []
@@ -142,7 +153,7 @@ struct StatsReader {
             }
             index = self.byName[name]
         }
-        // A copy, since the slice would keep its whole row in memory.
+        // The key is copied, since the slice would keep its whole row in memory.
         if self.byKey.count < self.scope.rowsMax {
             self.byKey[Array(bucket.key)[...]] = .some(index)
         }

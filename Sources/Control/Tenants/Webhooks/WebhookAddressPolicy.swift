@@ -1,23 +1,33 @@
-// WebhookAddressPolicy.swift - which URLs and addresses an account's webhook may have.
+// WebhookAddressPolicy.swift - decides which addresses an account's webhook may connect to.
 //
-// Rule      an address is judged just before the connection to it, so DNS cannot change in between.
+// Customers choose their webhooks' URLs, but the requests come from inside the operator's network.
+// Without a check, a customer could reach internal services (server-side request forgery). The
+// operator's `deny` list applies first, and then the `allow` list. Any other address must be a
+// public unicast address that is not this machine's, and needs HTTPS unless plain HTTP is allowed.
+// A NAT64 address is checked as the IPv4 address that it contains.
+//
+// `objection` rejects a URL that no DNS answer could make acceptable. `permits` checks each
+// resolved address just before the client connects to exactly that address, so the DNS cannot
+// change in between. For example, if a customer later points the webhook's host name at 10.0.0.5,
+// no connection is made. The error omits that address, which may be the operator's secret.
+//
 // Standard  RFC 6890 and IANA's registries of special addresses; RFC 6052 §2.1 (NAT64).
 
 import Primitives
 import Settings
 
 struct WebhookAddressPolicy: Sendable {
-    /// Multicast, broadcast, and a cloud's address for its own services are among them.
+    /// The reserved ranges include multicast, broadcast, and clouds' internal service addresses.
     private static let reserved = Self.ranges(
         "0.0.0.0/8 10.0.0.0/8 100.64.0.0/10 127.0.0.0/8 168.63.129.16 169.254.0.0/16 172.16.0.0/12 "
             + "192.0.0.0/24 192.88.99.0/24 192.168.0.0/16 198.18.0.0/15 224.0.0.0/3 "
-            // Teredo and 6to4, which tunnel to any IPv4 address.
+            // These ranges cover Teredo and 6to4, which tunnel to any IPv4 address.
             + "2001::/23 2002::/16")
     private static let unicast = Self.ranges("0.0.0.0/0 2000::/3")
     private static let nat64 = Self.ranges("64:ff9b::/96")
 
     var settings = Settings.AccountWebhooks()
-    /// This machine's addresses. No firewall stands before them.
+    /// These are this machine's addresses, which no firewall protects from its own requests.
     var own: [IPAddress] = []
 
     private static func ranges(_ text: String) -> [AddressRange] {
@@ -39,7 +49,7 @@ struct WebhookAddressPolicy: Sendable {
             && !isIn(Self.reserved) && !self.own.contains(address)
     }
 
-    /// Why no request to the URL can be permitted, whatever the DNS says.
+    /// Returns the reason why the URL is forbidden whatever the DNS says, or nil if there is none.
     func objection(to url: WebURL) -> String? {
         let host = url.server.host
         if let address = IPAddress(host) {
@@ -57,7 +67,7 @@ struct WebhookAddressPolicy: Sendable {
         return url.isSecure || mayBePlain ? nil : self.refusal(of: url)
     }
 
-    /// It names no address that the DNS has given, which may be the operator's secret.
+    /// Returns the error text. It omits the resolved address, which may be the operator's secret.
     func refusal(of url: WebURL) -> String {
         url.isSecure || self.settings.allowsPlainHTTP
             ? "\(url.server.host) has no public address, and the operator has not allowed it"

@@ -1,8 +1,18 @@
-// WebhookDriver.swift - reads, posts and saves for a WebhookEngine while this node leads.
+// WebhookDriver.swift - performs the I/O of a `WebhookEngine` while this node is the leader.
 //
-// Order     a position is saved only after the endpoint has confirmed. A new leader starts at the
-//           saved position, so events may arrive twice, but none is left out.
-// Rule      no request is made of events that were read before an erasure.
+// The engine decides which events to post, but does no I/O. Four times a second, or at once if more
+// events are waiting, the driver polls its `WebhookStore` for new events and changed webhooks, and
+// passes them to the engine. It runs each of the engine's jobs in a task, which posts a batch
+// through the `WebhookTransport`. It then lets the store save each webhook's position in the
+// history.
+//
+// A position passes an event only after the endpoint has confirmed that event. For example, the
+// endpoint confirms events 1 to 10, and the leader crashes while the saved position is still 5. The
+// next leader posts events 6 to 10 again. So an event may arrive twice, but is never skipped.
+//
+// Buffered events may contain an address that has since been erased. After an erasure, the driver
+// therefore drops all buffers, and the events are read again before the next request.
+//
 // See       Docs/Internals/History.md#webhooks.
 
 import History
@@ -19,12 +29,13 @@ where Store.Hook == Transport.Hook {
     private let transport: Transport
     /// Positions move this often without events too, so that they stay within `history.keep`.
     private var idleInterval: Duration
-    /// Each leadership has its own.
+    /// Each leadership has its own engine.
     private var engine: Engine?
     private var isLeading = false
-    /// True during a save that requests wait for. If it hangs, the next leader repeats them all.
+    /// New requests wait while this is true. If a save hung while requests continued, the next
+    /// leader would repeat all those requests.
     private var holdsJobs = false
-    /// The time between two polls. Cancelling it brings the next poll forward.
+    /// This task sleeps between two polls. Cancelling it brings the next poll forward.
     private var pause: Task<Bool, Never>?
     private var jobs: [UInt64: Task<Void, Never>] = [:]
     private var jobCount: UInt64 = 0
@@ -52,7 +63,7 @@ where Store.Hook == Transport.Hook {
         } while await Self.sleep(self.pollInterval)
     }
 
-    /// False if the task is cancelled.
+    /// Returns false if the task is cancelled.
     private static func sleep(_ time: Duration) async -> Bool {
         do { try await Task.sleep(for: time) } catch { return false }
         return true

@@ -1,8 +1,22 @@
-// WebhookEngine.swift - the batches, waits and positions of webhooks, for one leadership.
+// WebhookEngine.swift - decides which events each webhook receives next, and when.
 //
-// Takes     pages of one pass over the history; changed webhooks; the results of its jobs.
-// Gives     jobs, at most one for each webhook at a time; the rows that save its progress.
-// Never     a clock or I/O (see WebhookDriver).
+// A cluster can have thousands of webhooks, so they cannot all poll the event history. The leader
+// reads the history once for the webhooks of all accounts; this is the "shared pass". The engine
+// appends each event to the buffer (`WebhookStream`) of every webhook whose account and filters
+// match. A webhook without events has no task, timer or log entry.
+//
+// A webhook with waiting events gets a "job", which posts one batch. Each webhook has at most one
+// job at a time, so its events stay in order. For example, `take` receives a bounce of the account
+// `shop`, and buffers it for that account's webhook. `nextJob` returns a job, whose request gets
+// 503. `end` sets a timer, and `advance` later queues the webhook again.
+//
+// All buffers together hold about 64 MiB at most, and failing or slow endpoints get no more events
+// once half of that is in use. A buffer is dropped if its retry is more than 30 seconds away. No
+// event is lost that way, because the webhook's next job reads the events from the history again.
+//
+// The engine has no clock and does no I/O; `WebhookDriver` runs the jobs. An engine lasts for one
+// leadership, and `rows` returns the progress that must be stored for the next leader.
+//
 // See       WebhookRetry; WebhookPolicy; Docs/Internals/History.md#webhooks.
 
 import History
@@ -29,13 +43,13 @@ struct WebhookEngine<Hook: WebhookSubscription> {
 
     /// The pass has handed out all events up to here.
     private(set) var head: EventPosition
-    /// Those with a webhook.
+    /// These accounts have a webhook.
     private(set) var accounts: Set<String> = []
-    /// The size of all streams' items.
+    /// This is the total size of all streams' items.
     private(set) var bytes = 0
-    /// The last event that a webhook was given.
+    /// This is the position of the last event that was offered to a webhook.
     private(set) var lastGiven = EventPosition(index: 0)
-    /// Iterated only in the order of its keys.
+    /// The dictionary is iterated only in the order of its keys.
     private var streams: [RowKey: WebhookStream<Hook>] = [:]
     private var keys: [String: [RowKey]] = [:]
     private var scheduler: WebhookScheduler
@@ -119,7 +133,7 @@ struct WebhookEngine<Hook: WebhookSubscription> {
 
     // MARK: Events and time.
 
-    /// The webhooks of an account, and those of its platform.
+    /// Returns the webhooks of an account and of its platform.
     private func hooks(ofAccount name: String, _ scope: AccountScope?) -> [RowKey] {
         let own = self.keys[name] ?? []
         guard let platform = scope?.platformOwner(ofAccount: name) else { return own }
@@ -197,7 +211,7 @@ struct WebhookEngine<Hook: WebhookSubscription> {
         return nil
     }
 
-    /// Nil if there is nothing to do, or the webhook has changed since the job began.
+    /// Returns nil if there is nothing to do, or if the webhook has changed since the job began.
     func step(of job: Job) -> Step? {
         guard let stream = self.streams[job.turn.key], stream.hook == job.hook,
             stream.hook.isEnabled, stream.hasWork

@@ -1,7 +1,16 @@
-// WebhookRetry.swift - whether and when a request to a webhook of either kind is retried.
+// WebhookRetry.swift - decides whether and when a request to a webhook is retried.
 //
-// Rule      a batch is repeated until the endpoint confirms it. No number of failures ends that.
-//           One that it keeps refusing is halved, until the event at fault stands alone.
+// An endpoint's outage must not lose events. So a failed batch is retried until the endpoint
+// confirms it, with no limit on the attempts. `HTTPBackoff` computes each wait, and takes
+// `Retry-After` into account. The status 410 suspends a webhook whose policy has
+// `suspendsWhenGone`.
+//
+// The batch itself may be the cause of the failure. It is halved at once after the status 413, and
+// from the third refusal on if the response may concern the content. For example, an endpoint
+// rejects every batch that contains one particular event. The batches shrink, the events before
+// that event are delivered, and finally the event is retried alone, so that its owner can identify
+// it.
+//
 // Standard  RFC 9110 §10.2.3 (Retry-After).
 
 import History
@@ -65,7 +74,7 @@ extension WebhookStream {
             self.retry.wait(retryAfter: attempt.retryAfter, now: answeredAt, random: random))
     }
 
-    /// False if the batch cannot be smaller.
+    /// Halves the batch, or returns false if the batch cannot be smaller.
     private mutating func halve(_ page: EventPage) -> Bool {
         // The limit of a page does not count its gaps.
         let count = page.events.count + (Self.postsWholePages ? 0 : page.gaps.count)

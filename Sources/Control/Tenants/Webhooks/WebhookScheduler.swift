@@ -1,7 +1,14 @@
-// WebhookScheduler.swift - which webhook may open a connection next.
+// WebhookScheduler.swift - decides which webhook may make a request next.
 //
-// Rule      first come, first served in each lane. An account's failing endpoints get few turns.
-//           A turn covers the reading of events, the DNS lookup and the request.
+// An endpoint that hangs occupies a connection until its request times out. With a single pool,
+// enough such endpoints would stop all webhooks. So webhooks wait in three "lanes": healthy,
+// untried, and unhealthy (failing or slow). Each lane is a FIFO queue with its own limit of
+// concurrent "turns". A turn covers reading the events, the DNS lookup and the request.
+//
+// An account has at most `AccountWebhook.slotsMax` turns at once, and at most four in the unhealthy
+// lane. For example, if ten endpoints of one account are known to hang, four are retried at a time.
+// The other six are parked, and rejoin the lane when one of the account's turns ends. Healthy
+// endpoints do not wait for any of them.
 
 import MailQueue
 import NIOCore
@@ -28,7 +35,7 @@ struct WebhookScheduler {
     private struct Share {
         var open = 0
         var unhealthy = 0
-        /// Turns that came while the account was at a limit.
+        /// These turns became due while the account was at a limit.
         var parked: [Turn] = []
     }
 

@@ -1,7 +1,18 @@
-// WebhookStream.swift - the events on their way to one webhook.
+// WebhookStream.swift - buffers the events that one webhook has yet to confirm.
 //
-// Rule      a live stream is given its events by the one pass over the history. One that is behind
-//           reads them itself. Either way, `items` has all its events up to `readTo`.
+// A slow endpoint must neither exhaust the leader's memory nor delay other webhooks. So a stream is
+// in one of two states. A "live" stream receives its events from the shared pass, in which the
+// leader reads the history once for all webhooks. A stream that is "behind" ignores that pass, and
+// reads the history itself, one page at a time. In both states, `items` has all the webhook's
+// unconfirmed events up to the position `readTo`.
+//
+// For example, an endpoint is too slow for a newsletter's events. Its stream falls behind when 4
+// MiB are waiting. The stream posts those events, and then reads on from `readTo`. It becomes live
+// again when a read reaches the position of the shared pass.
+//
+// A stream does not keep events from expiring. A range of events that the history no longer has is
+// posted as a "gap".
+//
 // See       WebhookEngine, which owns the streams.
 
 import API
@@ -21,7 +32,7 @@ struct WebhookItem: Equatable, Sendable {
     let content: Content
     let before: EventPosition
     let after: EventPosition
-    /// About its size in memory, and as JSON.
+    /// This estimates the item's size, both in memory and as JSON.
     let bytes: Int
 
     var time: WallTime? {
@@ -31,7 +42,7 @@ struct WebhookItem: Equatable, Sendable {
         }
     }
 
-    /// In the order of the stream.
+    /// Returns the page's events and gaps in the order in which they are posted.
     static func all(of page: EventPage) -> [Self] {
         let events = zip(page.events, page.positions).map { event, position in
             let reply = event.details.verdict?.reply.lines.reduce(0) { $0 + $1.utf8.count } ?? 0
@@ -55,12 +66,12 @@ struct WebhookStream<Hook: WebhookSubscription> {
     private static var batchBytesMax: Int { 512 << 10 }
     private static var bytesMax: Int { 4 << 20 }
     private static var readEventsMin: Int { 50 }
-    /// Such a stream is never live.
+    /// A stream that posts whole pages is never live.
     static var postsWholePages: Bool { Hook.policy.batching == .wholePages }
 
     enum Phase: Equatable {
         case idle, queued, busy
-        /// Until this tick of the engine.
+        /// The stream waits until this tick of the engine.
         case waiting(Int64)
         /// No job follows in this engine.
         case suspended
@@ -70,7 +81,7 @@ struct WebhookStream<Hook: WebhookSubscription> {
     var phase = Phase.idle
     var lane = WebhookScheduler.Lane.untried
     var retry = HTTPBackoff()
-    /// Without its position.
+    /// The position in this row is always nil; `position(head:)` computes it.
     var progress: WebhookProgress
     var limit: WebhookBatchLimit
     /// The next job lets events gather for this long.
@@ -87,7 +98,7 @@ struct WebhookStream<Hook: WebhookSubscription> {
     private(set) var lastBatchEnd: EventPosition
     /// Whether the stream's last own read has reached the end of the history.
     private var hasReadToEnd = false
-    /// Valid while there are items.
+    /// This position is valid only while there are items.
     private var confirmed: EventPosition
 
     init(_ hook: Hook, _ saved: WebhookProgress?, at: EventPosition, head: EventPosition) {
@@ -147,7 +158,7 @@ struct WebhookStream<Hook: WebhookSubscription> {
         self.progress.lostUntil = gap.until ?? gap.from ?? self.hook.createdAt
     }
 
-    /// The next request's content; nil without items.
+    /// Returns the next request's content, or nil if there are no items.
     func batch() -> EventPage? {
         guard let first = self.items.first else { return nil }
         var page = EventPage(next: first.after)

@@ -1,9 +1,18 @@
-// WebhookWatermarkWriter.swift - saves how far the accounts' webhooks have come, once a second.
+// WebhookWatermarkWriter.swift - saves the positions of the accounts' webhooks once a second.
 //
-// Order     the positions of all that are behind a watermark are stored before it, or with it.
-//           No position is dropped before that watermark is stored.
-// Why       the watermark is where the pass stood a second ago, so an endpoint that answers within
-//           that time needs no row.
+// A new leader must know up to which event each webhook has been served. Storing every position
+// after every request would flood the replicated log. So all webhooks that keep up share one
+// position, the "watermark": the point to which the leader had read the history a second ago. Only
+// a webhook that is behind the watermark needs its own position, in a `WebhookProgress` row.
+//
+// For example, 1,000 endpoints respond within a second, and one is down. The writer stores the
+// position of the failing webhook, and after that usually only the watermark: one row each second.
+//
+// A large update takes several batches, and the leader may crash between them. So the positions
+// behind a new watermark are stored before that watermark or with it, and no position is deleted
+// before the watermark is stored. Each batch is a compare-and-set on the watermark's row. A former
+// leader's late batch therefore either fails, or changes the row's random stamp, which makes the
+// new leader compare all rows again.
 
 import Cluster
 import MailQueue
@@ -53,14 +62,14 @@ struct WebhookWatermarkWriter {
         }
     }
 
-    /// Never iterated.
+    /// These webhooks are failing. The set is never iterated.
     private(set) var failing: Set<RowKey> = []
-    /// The stamp that this writer has last seen or stored. Nil: all rows must be compared.
+    /// This writer has last seen or stored this stamp. If it is nil, all rows must be compared.
     private var stamp: UInt64?
     private var last: (time: Instant, head: EventPosition)?
     private var storedAt: Instant?
 
-    /// What is to be stored now, in this order. Give the result to `stored`.
+    /// Returns the batches to store now, in order. Report the result of storing them to `stored`.
     mutating func batches(
         _ engine: inout WebhookEngine<AccountWebhook>, over saved: Saved, now: Instant,
         idleInterval: Duration,
@@ -106,7 +115,7 @@ struct WebhookWatermarkWriter {
         return batches
     }
 
-    /// - Parameter stamp: of the last batch; nil if any may have failed.
+    /// - Parameter stamp: the last batch's stamp, or nil if any batch may have failed.
     mutating func stored(_ stamp: UInt64?) { self.stamp = stamp }
 
     /// A former leader's late batch fails here, or makes this one fail; they never mix.

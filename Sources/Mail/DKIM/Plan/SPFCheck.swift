@@ -1,6 +1,14 @@
-// SPFCheck.swift - whether a domain's SPF record allows an address.
+// SPFCheck.swift - evaluates whether a domain's SPF record allows an IP address to send its mail.
 //
-// Never     refuses mail; it only advises. A record with macros is reported as not checked.
+// Operators need to know whether their mail will pass SPF before a receiver rejects it. This check
+// evaluates the record as a receiver would. The result is only advice, and never refuses mail.
+//
+// The check parses all terms, and then the first matching term decides. For example, `v=spf1
+// ip4:192.0.2.0/24 ~all` allows 192.0.2.7. Any address outside that network is `notAllowed`, a
+// result that covers SPF's fail, softfail and neutral. A record is `broken` if it is malformed or
+// exceeds `Limit`. Macros are not expanded: if the evaluation reaches one, the record is reported
+// as not checked.
+//
 // Standard  RFC 7208 §4.5, §4.6 (with its limits), §5, §6.1.
 
 import Primitives

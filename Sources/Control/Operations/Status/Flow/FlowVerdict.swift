@@ -1,9 +1,18 @@
-// FlowVerdict.swift - decides from totals whether mail flows.
+// FlowVerdict.swift - decides whether mail is flowing through the cluster.
 //
-// Takes     what has become of the newest mail, and how each node has answered its clients.
-// Gives     one state for the cluster, and a finding for the cluster, a node or an account.
-//           It also gives the probes that would decide what the mail leaves open.
-// Never     reads a node or a clock.
+// All nodes can be healthy while no mail moves, as when a firewall closes port 25. So the status
+// also examines the mail: what became of the newest messages, and how each node has answered its
+// clients. The verdict is one state for the cluster, and findings about the cluster, a node or an
+// account. A total outage gives `stopped`, and a partial outage `impaired`. Otherwise the state is
+// `flowing` if mail was delivered in the last two minutes, and `idle` if not.
+//
+// A few messages may leave the cause open. For example, one message that cannot connect may mean a
+// dead domain or a closed port. The verdict then lists the probes (test connections) that would
+// decide the question, and a later verdict receives their results. If only this node's probes show
+// a total outage, another node must agree, unless no other node is reachable.
+//
+// The verdict is a pure function of `FlowInputs`, and reads neither a node nor a clock.
+//
 // See       DeliveryOutage, IntakeFindings, NodeFindings; Docs/Reference/Status.md#mail-flow.
 
 import API
@@ -13,7 +22,7 @@ import Primitives
 
 struct FlowInputs {
     var hasQuorum = true
-    /// Deliveries in the queue; nil while the node catches up.
+    /// These count the deliveries in the queue. The value is nil while the node catches up.
     var queue: (waiting: Int, held: Int)? = (0, 0)
     var recent = FlowSurvey()
     /// The reachable nodes, by name. A node of an earlier release has empty vitals.
@@ -71,7 +80,7 @@ struct FlowInputs {
 }
 
 struct FlowVerdict: Sendable {
-    /// Findings about accounts and clients, of each kind.
+    /// At most this many accounts or clients get a finding of each kind.
     static let namedMax = 5
     /// A node reports the same failure of a filter only every 10 seconds. A probe must therefore be
     /// this much newer than the last report to be newer than the last failure.
@@ -80,7 +89,7 @@ struct FlowVerdict: Sendable {
     private(set) var state = FlowState.idle
     private(set) var sentence = ""
     var warnings: [StatusReason] = []
-    /// Of nodes. Only these make the cluster degraded.
+    /// These findings concern nodes. Only they make the cluster degraded.
     var faults: [StatusReason] = []
     /// The outages that stop all mail as far as this node can tell. They inform the nodes that have
     /// started since, and confirm the failures of other nodes' probes.
@@ -122,7 +131,7 @@ struct FlowVerdict: Sendable {
             : queue.waiting == 0 ? "no mail is waiting" : waits
     }
 
-    /// The worst outage speaks for the cluster.
+    /// Adds an outage. The worst outage determines the cluster's state and sentence.
     mutating func add(outage: StatusReason, isTotal: Bool) {
         self.warnings.append(outage)
         guard !self.state.isOutage || isTotal && self.state != .stopped else { return }
@@ -159,7 +168,7 @@ struct FlowVerdict: Sendable {
             } else {
                 self.add(outage.finding, isTotal: outage.isTotal, isByProbe: isByProbe, inputs)
             }
-            // Every account would repeat it.
+            // An outage of several accounts is not reported again for each account.
             if outage.accounts.count > 1 { return }
         }
         self.warnings += inputs.recent.accounts.compactMap { name, series in
