@@ -20,6 +20,9 @@ package import Primitives
 package import Tables
 
 package struct CheckSchedule: Sendable {
+    /// The interval is the time for which a record has been awaited, divided by this number.
+    private static let waitDivisor: Int = 20
+
     package enum Limit {
         package static let startsPerSecond = 50
         package static let running = 200
@@ -41,7 +44,9 @@ package struct CheckSchedule: Sendable {
     package static func interval(for row: SigningDomain, at now: WallTime) -> Duration {
         let since = row.keys.filter { $0.record != .fits }.map(\.since).max()
         guard let since else { return Limit.intervals.upperBound }
-        return min(max((now - since) / 20, Limit.intervals.lowerBound), Limit.intervals.upperBound)
+        return min(
+            max((now - since) / Self.waitDivisor, Limit.intervals.lowerBound),
+            Limit.intervals.upperBound)
     }
 
     /// Schedules each domain at a random time within its interval. A new leader calls this.

@@ -28,6 +28,9 @@ package struct KeyFile: Sendable {
 }
 
 package struct KeyFiles: Sendable {
+    /// An RSA key of any other size causes a warning.
+    private static let usualRSABits: ClosedRange<Int> = 2048...4096
+
     package enum Limit {
         package static let files = 10_000
         package static let rsaBits = 1024...8192
@@ -102,7 +105,7 @@ package struct KeyFiles: Sendable {
             let known = KnownKey(name, kind: kind, fingerprint: key.publicKey.fingerprint)
             let time = max(0, Int64(modified.tv_sec &* 1000 &+ modified.tv_nsec / 1_000_000))
             file.content = (key, DatedKey(known, time: WallTime(milliseconds: time)))
-            if kind == .rsa, !(2048...4096).contains(bits) {
+            if kind == .rsa, !Self.usualRSABits.contains(bits) {
                 file.warnings.append("\(path) has \(bits) bits; providers ask for 2048")
             }
             if !FileAccess.system.exposure(path).isEmpty {

@@ -19,6 +19,9 @@ import MailQueue
 package import Primitives
 
 package struct ReportToken: Hashable, Sendable {
+    /// The time in a waiting message's token advances this often within one lifetime.
+    private static let stepsPerLifetime: Int64 = 8
+
     /// This header field's value is the token, a space, and the encrypted `Addressee`.
     package static let fieldName = "Posthouse-Token"
     /// This is the longest local part (RFC 5321 §4.5.3.1.1).
@@ -50,7 +53,7 @@ package struct ReportToken: Hashable, Sendable {
     /// The time for a token that is made `now`. It stays the same over many attempts, since
     /// greylisting remembers the sender. But mail that was held must not leave with an old one.
     package static func time(acceptedAt: WallTime, now: WallTime, lifetime: Duration) -> WallTime {
-        let step = max(1, lifetime.inMilliseconds / 8)
+        let step = max(1, lifetime.inMilliseconds / Self.stepsPerLifetime)
         let age = max(0, now.milliseconds - acceptedAt.milliseconds)
         return WallTime(milliseconds: acceptedAt.milliseconds + age - age % step)
     }

@@ -71,6 +71,13 @@ extension Block {
 }
 
 extension EventStore {
+    /// The file that records which owners have lost events is read up to this size.
+    private static let lossFileBytesMax: Int = 64 << 20
+    /// Even a small segment uses this many bytes of the budget for rewriting.
+    private static let segmentCostMin: Int = 16 << 10
+    /// Thinning aims to free at least the size of the events divided by this number.
+    private static let thinningDivisor: Int = 16
+
     private static let sampleBlocks = 64
     private static let thinnedBytesPerCall = 8 << 20
     /// A disk can be short of space for days, while the history has nothing more to give.
@@ -90,7 +97,7 @@ extension EventStore {
     func loadThinning() throws(FileFault) {
         self.thinning = ThinningProgress()
         let path = "\(self.folder.path)/\(self.thinnedName)"
-        let bytes = try self.folder.files.contents(path, limit: 64 << 20) ?? []
+        let bytes = try self.folder.files.contents(path, limit: Self.lossFileBytesMax) ?? []
         for line in String(decoding: bytes, as: UTF8.self).split(separator: "\n") {
             let fields = line.split(separator: " ", maxSplits: 2, omittingEmptySubsequences: false)
             guard fields.count == 3, let index = UInt64(fields[0]), let time = Int64(fields[1])
@@ -129,7 +136,7 @@ extension EventStore {
                 if isForDisk { self.thinning.failedAt = self.now }
                 return isForDisk
             }
-            budget -= max(segment.bytes, 16 << 10)
+            budget -= max(segment.bytes, Self.segmentCostMin)
             self.thinning.position = segment.last
             try self.thin(segment)
         }
@@ -158,7 +165,7 @@ extension EventStore {
             ledger.add(bytes, to: owner)
             keepers[owner.keeper, default: OwnerLedger()].add(bytes, to: owner)
         }
-        let freed = max(missing, (ledger.total - mail.total) / 16)
+        let freed = max(missing, (ledger.total - mail.total) / Self.thinningDivisor)
         self.thinning.owed = [:]
         for (keeper, excess) in ledger.excessOfKeepers(over: ledger.total - freed) {
             guard let own = keepers[keeper] else { continue }

@@ -25,6 +25,11 @@ package import SMTP
 package import Storage
 
 package struct HistoryLimits: Equatable, Sendable {
+    /// This limits the size of a segment, however large the history is.
+    private static let largestSegmentBytes: Int = 4 << 20
+    /// Expiry deletes whole segments, so the limits of size and age each span this many segments.
+    private static let segmentsPerLimit: Int = 16
+
     package var keep: Duration
     package var bytes: Int
     /// With less free space, events are deleted.
@@ -44,8 +49,8 @@ package struct HistoryLimits: Equatable, Sendable {
     }
 
     package var lastFreeBytes: Int { self.freeBytesMin - self.sparingBytes }
-    var segmentBytes: Int { min(4 << 20, self.bytes / 16) }
-    var segmentTime: Duration { self.keep / 16 }
+    var segmentBytes: Int { min(Self.largestSegmentBytes, self.bytes / Self.segmentsPerLimit) }
+    var segmentTime: Duration { self.keep / Self.segmentsPerLimit }
 }
 
 package struct HistoryStatus: Equatable, Sendable {
@@ -63,6 +68,11 @@ package struct HistoryStatus: Equatable, Sendable {
 }
 
 package final class EventStore {
+    /// A file that stores a log index has a u64 and its checksum.
+    private static let indexFileBytes: Int = 12
+    /// The status lists the largest owners for this long after they have lost events.
+    private static let thinningReportTime: Duration = .seconds(600)
+
     /// After a failure, nothing is written for this long.
     private static let restTime = Duration.seconds(2)
     /// A checkpoint does not wait for a failure that has lasted this long.
@@ -192,7 +202,8 @@ package final class EventStore {
     private func readIndex(_ suffix: String) -> UInt64 {
         do {
             let path = "\(self.folder.path)/\(hex(self.cluster.raw)).\(suffix)"
-            guard let bytes = try self.folder.files.contents(path, limit: 12) else { return 0 }
+            guard let bytes = try self.folder.files.contents(path, limit: Self.indexFileBytes)
+            else { return 0 }
             var reader = ByteReader(bytes)
             let index = try reader.u64()
             return try reader.u32() == CRC32C.checksum(Array(bytes[..<8])) ? index : 0
@@ -326,7 +337,7 @@ package final class EventStore {
         do { try self.limitTranscripts() } catch { self.note(error) }
         var isThinning = false
         self.attempt { isThinning = try self.thin(isOutOfSpace: self.status.isOutOfSpace) }
-        let isRecent = self.thinning.deletedAt.map { now - $0 < .seconds(600) } ?? false
+        let isRecent = self.thinning.deletedAt.map { now - $0 < Self.thinningReportTime } ?? false
         self.status.largestOwners = isRecent ? self.thinning.summary : nil
         do { try self.makeRoom(isThinning: isThinning) } catch { self.note(error) }
         let isWorking = self.attempt {

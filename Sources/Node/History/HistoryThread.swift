@@ -16,6 +16,9 @@ package import Primitives
 package import Storage
 
 package final class HistoryThread: Sendable {
+    /// A buffer that has held this many batches is freed instead of reused.
+    private static let spareBatchesMax: Int = 8
+
     private static let waitingBytesMax = 64 << 20
     /// Fewer waiting bytes do not wake the thread.
     private static let batchBytes = 256 << 10
@@ -176,7 +179,7 @@ package final class HistoryThread: Sendable {
             let end = place + 1 < runs.count ? runs[place + 1].start : spare.count
             store.add(run.range, of: run.cluster, spare.bytes, span: run.start..<end)
         }
-        spare.bytes.removeAll(keepingCapacity: spare.count < 8 * Self.batchBytes)
+        spare.bytes.removeAll(keepingCapacity: spare.count < Self.spareBatchesMax * Self.batchBytes)
         for job in jobs { job(store) }
         return !isClosed
     }

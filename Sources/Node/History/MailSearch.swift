@@ -45,6 +45,9 @@ package struct SearchCursor: Hashable, Sendable {
 }
 
 package struct MailSearch: Sendable {
+    /// No log reaches this index, so a search from here begins with the newest event.
+    private static let indexBeyondLog: UInt64 = 1 << 62
+
     /// One request may search for this long.
     package static let timeMax = Duration.seconds(2)
     /// A search occupies the store for this long at a time.
@@ -134,7 +137,8 @@ package struct MailSearch: Sendable {
     /// Ids are used again after a recovery.
     mutating func enter(_ cluster: ClusterID) {
         self.seen = ([], [])
-        self.cursor.before = EventCursor(cluster: cluster, position: EventPosition(index: 1 << 62))
+        self.cursor.before = EventCursor(
+            cluster: cluster, position: EventPosition(index: Self.indexBeyondLog))
     }
 
     mutating func add(_ event: Event, bytes: Int) {

@@ -24,6 +24,15 @@ struct BlockRow {
 }
 
 struct SegmentIndex {
+    /// At most this many leading bits of a key select its bucket.
+    private static let bucketBitsMax: Int = 10
+    /// Buckets are added until they have fewer than this many keys on average.
+    private static let keysPerBucket: Int = 512
+    /// This many low bits of a stored word hold the number of a block.
+    private static let blockBits: Int = 10
+    /// This mask selects the number of the block from a stored word.
+    private static let blockMask: UInt32 = 1023
+
     static let headerBytes = 48
     static let blocksMax = 1024
     private static let magic: UInt32 = 0x3158_4850
@@ -54,7 +63,7 @@ struct SegmentIndex {
         self.bucketBits = Int(try reader.u32())
         self.tableCRC = try reader.u32()
         guard try reader.u32() == CRC32C.checksum(Array(header.dropLast(4))),
-            self.blocks <= Self.blocksMax, self.bucketBits <= 10
+            self.blocks <= Self.blocksMax, self.bucketBits <= Self.bucketBitsMax
         else { throw .outOfRange("index") }
     }
 
@@ -67,7 +76,9 @@ struct SegmentIndex {
             rows.u64(UInt64(bitPattern: row.newest))
         }
         (self.blocks, self.tableCRC) = (table.count, CRC32C.checksum(rows.bytes))
-        self.bucketBits = min(10, Int.bitWidth - (keys.count / 512).leadingZeroBitCount)
+        self.bucketBits = min(
+            Self.bucketBitsMax, Int.bitWidth - (keys.count / Self.keysPerBucket).leadingZeroBitCount
+        )
         let (sorted, ends) = self.byBucket(keys)
         var out = ByteWriter(capacity: self.keysStart + 4 * keys.count)
         out.u32(Self.magic)
@@ -106,7 +117,7 @@ struct SegmentIndex {
 
     private func bucket(_ key: UInt64) -> Int { Int(key >> UInt64(64 - self.bucketBits)) }
     private static func fingerprint(_ key: UInt64) -> UInt32 {
-        UInt32(truncatingIfNeeded: key >> 32) << 10
+        UInt32(truncatingIfNeeded: key >> 32) << Self.blockBits
     }
     private var bucketsStart: Int { Self.headerBytes + Self.rowBytes * self.blocks }
     private var keysStart: Int { self.bucketsStart + Self.bucketBytes << self.bucketBits }
@@ -137,7 +148,9 @@ struct SegmentIndex {
         bytes.withUnsafeBytes { all in
             for offset in stride(from: 0, to: all.count, by: 4) {
                 let word = all.loadUnaligned(fromByteOffset: offset, as: UInt32.self).littleEndian
-                if word & ~1023 == fingerprint { found.insert(Int(word & 1023)) }
+                if word & ~Self.blockMask == fingerprint {
+                    found.insert(Int(word & Self.blockMask))
+                }
             }
         }
     }

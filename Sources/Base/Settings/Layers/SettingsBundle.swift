@@ -18,6 +18,11 @@
 package import Primitives
 
 package struct SettingsBundle: Hashable, Sendable {
+    /// The decoder accepts the path of a source file up to this length.
+    private static let sourcePathBytesMax: Int = 4096
+    /// The decoder accepts line numbers up to this value.
+    private static let sourceLineMax: Int = 1 << 30
+
     /// The maximum size of `encoded`. The sealed bundle must fit into one batch of rows.
     package static let bytesMax = 3 << 20
     /// The maximum total size of `files` before compression.
@@ -123,8 +128,9 @@ package struct SettingsBundle: Hashable, Sendable {
         }
         var file: String?
         for _ in 0..<(try reader.count(atMost: reader.remaining)) {
-            if try reader.bool() { file = try reader.string(atMost: 4096) }
-            self.sources.append(Place(file: file, line: try reader.count(atMost: 1 << 30)))
+            if try reader.bool() { file = try reader.string(atMost: Self.sourcePathBytesMax) }
+            self.sources.append(
+                Place(file: file, line: try reader.count(atMost: Self.sourceLineMax)))
         }
         try self.readLargeFiles(&reader)
         self.written = self.files.removeValue(forKey: Self.writtenName)

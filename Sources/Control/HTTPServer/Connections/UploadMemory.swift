@@ -19,6 +19,9 @@ import Settings
 import Synchronization
 
 package final class UploadMemory: Sendable {
+    /// A body is large if it exceeds the largest possible body divided by this number.
+    private static let largeBodyDivisor: Int = 8
+
     typealias Piece = UploadTable<Connection>.Piece
 
     struct Connection: Hashable, Sendable {
@@ -77,7 +80,8 @@ package final class UploadMemory: Sendable {
 
     private func measure(for piece: Piece, size: Int, now: Instant) {
         let (isDue, isLarge) = self.state.withLock { state in
-            let isLarge = size > state.table.largestBody(copies: piece.copies) / 8
+            let isLarge =
+                size > state.table.largestBody(copies: piece.copies) / Self.largeBodyDivisor
             let isDue = now >= state.nextMeasurement || isLarge && piece.isLast
             if isDue { state.nextMeasurement = now + Self.measurementInterval }
             return (isDue, isLarge)

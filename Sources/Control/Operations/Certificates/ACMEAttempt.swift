@@ -34,6 +34,15 @@ import Settings
 import Tables
 
 struct ACMEAttempt {
+    /// A new certificate's validity may begin this far ahead of the node's clock.
+    private static let clockSkewMax: Duration = .seconds(300)
+    /// The members are asked at this interval whether their challenge port is open.
+    private static let portPollInterval: Duration = .milliseconds(250)
+    /// Each member has this long to say whether its challenge port is open.
+    private static let portTimeout: Duration = .seconds(2)
+    /// The shortest token has 128 bits, which take 22 characters of Base64.
+    private static let tokenLengths: ClosedRange<Int> = 22...512
+
     enum Limit {
         /// This timeout applies to the validation of all names together, and again to the issuance.
         static let waitTime = Duration.seconds(180)
@@ -151,7 +160,8 @@ struct ACMEAttempt {
             let certificate = try HeldCertificate(pem: chain + key).info
             if let missing = names.first(where: { !certificate.isFor($0) }) {
                 flaw = "it lacks the name \(missing)"
-            } else if certificate.notAfter <= now || now + .seconds(300) < certificate.notBefore {
+            } else if certificate.notAfter <= now || now + Self.clockSkewMax < certificate.notBefore
+            {
                 flaw = "it is not valid at \(now.rfc3339); check this node's clock"
                 needsNewOrder = certificate.notAfter <= now
             } else if chain.utf8.count > ACMECertificate.chainBytesMax {
@@ -172,8 +182,8 @@ struct ACMEAttempt {
         let end = SystemClock.bootTime() + Limit.portTime
         var isOpen: [Bool] = []
         repeat {
-            if !isOpen.isEmpty { try await Task.sleep(for: .milliseconds(250)) }
-            isOpen = await self.node.askMembers(.challengePort, [], timeout: .seconds(2))
+            if !isOpen.isEmpty { try await Task.sleep(for: Self.portPollInterval) }
+            isOpen = await self.node.askMembers(.challengePort, [], timeout: Self.portTimeout)
                 // An unreachable node is left out, as it is by a load balancer.
                 .compactMap { (try? $0.answer.get()).map { $0 == [1] } }
         } while isOpen.contains(false) && SystemClock.bootTime() < end
@@ -259,7 +269,7 @@ struct ACMEAttempt {
 
     /// A token has at least 128 bits, in Base64 for URLs.
     static func isToken(_ text: String) -> Bool {
-        (22...512).contains(text.utf8.count)
+        Self.tokenLengths.contains(text.utf8.count)
             && text.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "-_".contains($0)) }
     }
 

@@ -27,6 +27,9 @@ import Raft
 package import Settings
 
 package actor AccessTokens: OAuthTokenSource {
+    /// A wait for running renewals checks at this interval whether they have ended.
+    private static let renewalPollInterval: Duration = .milliseconds(50)
+
     enum Limit {
         /// The longest pause between failed attempts, unless the endpoint asks for a longer one.
         static let pause = Duration.seconds(60)
@@ -101,7 +104,7 @@ package actor AccessTokens: OAuthTokenSource {
         while self.entries.contains(where: { !$0.refreshToken.isEmpty && $1.renewal != nil }),
             SystemClock.bootTime() < end
         {
-            do { try await Task.sleep(for: .milliseconds(50)) } catch { return }
+            do { try await Task.sleep(for: Self.renewalPollInterval) } catch { return }
         }
     }
 

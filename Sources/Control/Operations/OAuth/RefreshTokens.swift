@@ -36,6 +36,9 @@ import Settings
 import Tables
 
 actor RefreshTokens {
+    /// The table is read in pages of this many rows.
+    private static let rowsPerPage: Int = 1000
+
     enum Limit {
         /// Another node's claim is taken over when it has been seen unchanged for this long.
         static let claim = Duration.seconds(30)
@@ -117,7 +120,8 @@ actor RefreshTokens {
     private func rows() async throws(NodeError) -> [Versioned<RefreshGrant>] {
         var (rows, after) = ([Versioned<RefreshGrant>](), RowKey?.none)
         repeat {
-            let page = try await self.node.tables.page(RefreshGrant.self, after: after, limit: 1000)
+            let page = try await self.node.tables.page(
+                RefreshGrant.self, after: after, limit: Self.rowsPerPage)
             (rows, after) = (rows + page.rows, page.next)
         } while after != nil
         return rows

@@ -42,6 +42,9 @@ package protocol SettingsConsumer: AnyObject, Sendable {
 }
 
 package actor SettingsReloader {
+    /// Files are compared after this delay, so that a burst of changes causes one comparison.
+    private static let comparisonDelay: Duration = .milliseconds(500)
+
     package enum Cause: Sendable { case signal, version, secret }
 
     /// A version that has failed is tried again after these pauses, which double.
@@ -330,7 +333,7 @@ package actor SettingsReloader {
         self.comparison?.cancel()
         guard adoptions != 0 else { return }
         self.comparison = Task {
-            try await Task.sleep(for: .milliseconds(500))
+            try await Task.sleep(for: Self.comparisonDelay)
             let adopted = await self.node.managedSettings().adopted
             let found = await FileComparison(self.current.settings, self.adopters) { kind, name in
                 adopted?[AdoptedObject.key(kind, name)]?.digest

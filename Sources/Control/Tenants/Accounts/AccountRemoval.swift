@@ -31,6 +31,9 @@ import Synchronization
 import Tables
 
 extension AccountService {
+    /// One batch deletes at most this many of an account's rows.
+    private static let rowsPerRemovalBatch: Int = 1000
+
     /// How long a request waits for the removal.
     private static let removalTimeout = Duration.seconds(5)
 
@@ -171,7 +174,7 @@ extension AccountService {
         repeat {
             let view = try await self.node.read { $0.tables.view(of: table, at: $1) }
             let page = try await self.node.tables.page(
-                of: view, prefix: account.row.key, after: after, limit: 1000)
+                of: view, prefix: account.row.key, after: after, limit: Self.rowsPerRemovalBatch)
             var batch = TableBatch()
             for row in page.rows { batch.add(table.id, row.key, nil, if: .always, else: .skip) }
             try await self.commit(batch, whileRemoving: account)

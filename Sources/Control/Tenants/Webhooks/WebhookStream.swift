@@ -24,6 +24,9 @@ import SMTP
 
 /// An event or a gap, with the positions around it.
 struct WebhookItem: Equatable, Sendable {
+    /// This is the estimated size of an item without its reply, tags and `meta`.
+    private static let baseBytes: Int = 1000
+
     enum Content: Equatable, Sendable {
         case event(Event)
         case gap(Gap)
@@ -49,14 +52,15 @@ struct WebhookItem: Equatable, Sendable {
             let own = event.message.meta.utf8.count + event.message.tags.text.utf8.count
             return Self(
                 content: .event(event), before: EventPosition(index: event.index - 1),
-                after: position, bytes: 1000 + own + reply)
+                after: position, bytes: Self.baseBytes + own + reply)
         }
         let gaps = page.gaps.map { gap in
             // The events of small owners remain within a gap, and are posted before it.
             let start = EventPosition(index: gap.range.after)
             let end = EventPosition(index: gap.range.last)
             let within = page.positions.last { $0 < end } ?? start
-            return Self(content: .gap(gap), before: max(start, within), after: end, bytes: 1000)
+            return Self(
+                content: .gap(gap), before: max(start, within), after: end, bytes: Self.baseBytes)
         }
         return gaps.isEmpty ? events : (events + gaps).sorted { $0.after < $1.after }
     }

@@ -21,6 +21,9 @@ import Primitives
 import Tables
 
 struct WebhookWatermarkWriter {
+    /// A batch that is not committed within this time is treated as failed.
+    private static let commitTimeout: Duration = .seconds(2)
+
     static let interval = Duration.seconds(1)
     static let rowsPerBatch = 1000
     /// A new leader reads at most about this many entries again that concerned no webhook.
@@ -126,7 +129,7 @@ struct WebhookWatermarkWriter {
             stamp = Secrets.randomWord()
             do {
                 let action = Command.Action.change(batch.changes(stamp: stamp, over: version))
-                _ = try await node.propose(action, timeout: .seconds(2))
+                _ = try await node.propose(action, timeout: Self.commitTimeout)
                 let now = try await node.read { Saved($0.tables, at: $1) }
                 guard now.watermark?.stamp == stamp else { return nil }
                 version = now.version

@@ -20,6 +20,11 @@ import SMTP
 import Storage
 
 final class TranscriptStore {
+    /// The capacity has this many parts. A file holds at most one, and a full store frees one.
+    private static let capacityParts: Int = 16
+    /// The numbers of transcripts advance by this much for each millisecond of the clock.
+    private static let numbersPerMillisecond: UInt64 = 1000
+
     enum Limit {
         /// Transcripts get at most this part of `history.size`, and at most `bytes`.
         static let divisor = 8
@@ -39,7 +44,7 @@ final class TranscriptStore {
     init(_ folder: SegmentFolder) { self.folder = folder }
 
     var bytes: Int { self.files.reduce(0) { $0 + $1.bytes } }
-    private var fileBytes: Int { min(Limit.fileBytes, self.capacity / 16) }
+    private var fileBytes: Int { min(Limit.fileBytes, self.capacity / Self.capacityParts) }
     private func path(_ name: String) -> String { "\(self.folder.path)/\(name)" }
 
     /// A file that fails is removed, since an erasure could not clean it.
@@ -74,7 +79,8 @@ final class TranscriptStore {
 
     func add(_ transcripts: [Transcript], at now: WallTime) throws(FileFault) {
         // Numbers follow the clock, so that a cursor outlasts a restart with an empty store.
-        self.lastNumber = max(self.lastNumber, UInt64(clamping: now.milliseconds) * 1000)
+        self.lastNumber = max(
+            self.lastNumber, UInt64(clamping: now.milliseconds) * Self.numbersPerMillisecond)
         var rest = transcripts[...]
         while !rest.isEmpty {
             if (self.files.last?.bytes ?? .max) > self.fileBytes {
@@ -115,7 +121,7 @@ final class TranscriptStore {
         for file in self.files {
             for (owner, bytes) in file.owners { ledger.add(bytes, to: owner) }
         }
-        var owed = ledger.excess(over: self.capacity - self.capacity / 16)
+        var owed = ledger.excess(over: self.capacity - self.capacity / Self.capacityParts)
         for file in self.files where file.owners.keys.contains(where: { owed[$0] != nil }) {
             try self.remove(from: file.name) { record in
                 guard let left = owed[record.head.owner] else { return false }

@@ -27,6 +27,13 @@ import SMTP
 import Synchronization
 
 final class Authenticator: Sendable {
+    /// The random secret `key` has this size.
+    private static let keyBytes: Int = 32
+    /// A decoy salt has this size if there is no real salt to imitate.
+    private static let decoySaltBytes: Int = 16
+    /// The server's part of a SCRAM nonce has this many random bytes.
+    private static let scramNonceBytes: Int = 18
+
     enum Limit {
         /// This many checks from users' homes may wait, and as many from other networks.
         static let waiting = 4096
@@ -65,7 +72,7 @@ final class Authenticator: Sendable {
 
     private let state = Mutex(State())
     private let guesses: PasswordGuessLimiter
-    private let key = Secrets.randomBytes(32)
+    private let key = Secrets.randomBytes(Authenticator.keyBytes)
     private let verify: @Sendable ([UInt8], String) async -> Bool
 
     /// - Parameter verify: computes the slow hash.
@@ -182,11 +189,13 @@ final class Authenticator: Sendable {
         let model = ScramVerifier(text: other)
         let salt = HMACSHA256.authenticate(Array(scram.user.utf8), key: Array(other.utf8) + [0])
         let decoy = (
-            Array(salt.bytes.prefix(model?.salt.count ?? 16)),
+            Array(salt.bytes.prefix(model?.salt.count ?? Self.decoySaltBytes)),
             model?.iterations ?? ScramVerifier.newIterations
         )
         let verifier = credential.hash.flatMap(ScramVerifier.init(text:))
-        return .challenge(scram.challenge(verifier, decoy: decoy, random: Secrets.randomBytes(18)))
+        return .challenge(
+            scram.challenge(
+                verifier, decoy: decoy, random: Secrets.randomBytes(Self.scramNonceBytes)))
     }
 
     /// A challenge means success: it is the server's last message.

@@ -24,6 +24,9 @@ import Synchronization
 
 /// A login is checked against a credential.
 struct Credential: Sendable {
+    /// The id of an API key has this length, including its prefix.
+    private static let keyIDBytes: Int = 20
+
     let name: String
     let stored: StoredPassword
     let isFromFile: Bool
@@ -40,7 +43,8 @@ struct Credential: Sendable {
     /// The name belongs to no user, and does not look like a `KeyToken`'s id. So a revoked key is
     /// still refused. Otherwise a test key's mail would be delivered as the mail of its network.
     var isMadeUp: Bool {
-        self.stored == .none && !(self.name.hasPrefix("PH") && self.name.utf8.count == 20)
+        self.stored == .none
+            && !(self.name.hasPrefix("PH") && self.name.utf8.count == Self.keyIDBytes)
     }
 }
 

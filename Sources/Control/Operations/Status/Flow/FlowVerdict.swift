@@ -80,6 +80,9 @@ struct FlowInputs {
 }
 
 struct FlowVerdict: Sendable {
+    /// Mail is flowing if a delivery has succeeded within this time.
+    private static let flowingWindow: Duration = .seconds(120)
+
     /// At most this many accounts or clients get a finding of each kind.
     static let namedMax = 5
     /// A node reports the same failure of a filter only every 10 seconds. A probe must therefore be
@@ -122,7 +125,7 @@ struct FlowVerdict: Sendable {
         self.judgeFilters(inputs)
         self.compareNodes(inputs)
         guard !self.state.isOutage else { return }
-        let delivers = inputs.recent.delivers(within: .seconds(120))
+        let delivers = inputs.recent.delivers(within: Self.flowingWindow)
         self.state = delivers ? .flowing : .idle
         let waits = queue.waiting == 1 ? "1 delivery waits" : "\(queue.waiting) deliveries wait"
         self.sentence =

@@ -14,6 +14,9 @@
 package import Primitives
 
 package struct RecordedFields {
+    /// These are the ASCII bytes of "reply-to", packed like `name`.
+    private static let packedReplyTo: UInt64 = 0x7265_706C_792D_746F
+
     package enum Limit {
         /// A longer subject is cut, and ends with an ellipsis.
         package static let subjectBytes = 300
@@ -123,7 +126,7 @@ package struct RecordedFields {
             self.field = .subject
             self.awaitsSubject = false
             self.hasSubject = true
-        } else if self.name == 0x7265_706C_792D_746F, self.nameBytes == 8 {
+        } else if self.name == Self.packedReplyTo, self.nameBytes == 8 {
             self.field = .replyTo
             self.replyToFields.seen += 1
             if (1...Limit.rawReplyToBytes).contains(self.replyTo.count) {

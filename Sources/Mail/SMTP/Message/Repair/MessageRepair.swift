@@ -17,6 +17,9 @@ import Primitives
 package import struct NIOCore.ByteBuffer
 
 package struct MessageRepair: Sendable {
+    /// A message in memory is repaired in slices of this size.
+    private static let inputSliceBytes: Int = 64 << 10
+
     private var reader: MIMEReader
     private var writer: Writer
 
@@ -57,7 +60,7 @@ package struct MessageRepair: Sendable {
         for var rest in pieces {
             // The input is sliced, so that the output is not held twice.
             while rest.readableBytes > 0,
-                let slice = rest.readSlice(length: min(rest.readableBytes, 64 << 10))
+                let slice = rest.readSlice(length: min(rest.readableBytes, Self.inputSliceBytes))
             {
                 message.writeImmutableBuffer(repair.take(slice))
             }
