@@ -61,10 +61,9 @@ package struct UncheckedDocument: Document {
 
     package init() {}
 
-    package var isEmpty: Bool {
-        self.messages == 0 && !self.hasOldEvents && self.nodes.isEmpty
-            && self.hasFormerAccounts != true
-    }
+    /// Former accounts are ignored. Otherwise a platform that has ever deleted an account would
+    /// never see a complete erasure again.
+    package var isEmpty: Bool { self.messages == 0 && !self.hasOldEvents && self.nodes.isEmpty }
 
     package mutating func visitMembers(_ visitor: inout MemberVisitor) {
         visitor.visit(
@@ -81,7 +80,7 @@ package struct UncheckedDocument: Document {
         visitor.visitIfPresent(
             "former_accounts", &self.hasFormerAccounts,
             "The platform has created accounts that it no longer has. Only the operator can search "
-                + "their data.")
+                + "their data, which `complete` does not cover.")
     }
 }
 

@@ -42,17 +42,12 @@ extension Call {
         APIError(.noSuchAccount, "this key has no account of that name")
     }
 
-    /// An unset variable in a client must not turn a request for one account into one for all.
+    /// A platform's unset variable must not turn a request for one account into one for all.
     func refuseNullAccount(in body: JSON) throws(APIError) {
-        let given: JSON? =
-            self.endpoint.spansAccounts ? body["account"] : body["filter"]?["account"]
-        guard given?.isNull == true else { return }
-        if self.caller.platformAccess != nil {
-            if self.headers[Self.accountField] != nil { return }
-            if self.request.uri.queryParameters["account"] != nil { return }
-        } else if self.isConfined {
-            return
-        }
+        guard self.caller.platformAccess != nil, self.endpoint.spansAccounts,
+            body["account"]?.isNull == true, self.headers[Self.accountField] == nil,
+            self.request.uri.queryParameters["account"] == nil
+        else { return }
         throw APIError.invalid("account is null; name an account, or leave the member out")
     }
 

@@ -131,19 +131,20 @@ def test_whole_platform_and_former_account(rig: RoleRig) -> None:
     wait_for("a free name", lambda: node.run("account", "create", "shop").returncode == 0)
     answer = erase(mall)
     rig.equal("the result", (answer["complete"], answer["unchecked"]["former_accounts"]),
-              (False, True))
+              (True, True))
     rig.check("the scope", "ask the operator" in answer["scope"])
 
 
 def test_null_account(rig: RoleRig) -> None:
     rig.start()
     null: Table = {"account": None}
-    for key in (Key(rig.relay, "mall", "platform"), Key(rig.relay, "boss", "admin")):
-        for path, body in ((ERASE, null | {"address": DANA}),
-                           ("/v1/domains", null | {"domain": "mall.test"}),
-                           ("/v1/webhooks", null | {"url": "https://a.test/", "enabled": False}),
-                           ("/v1/queue/hold", {"filter": null | {"to": DANA}})):
-            rig.refused(key.call("POST", path, body), 400, "account is null")
+    mall = Key(rig.relay, "mall", "platform")
+    for path, body in ((ERASE, null | {"address": DANA}),
+                       ("/v1/domains", null | {"domain": "mall.test"}),
+                       ("/v1/webhooks", null | {"url": "https://a.test/", "enabled": False})):
+        rig.refused(mall.call("POST", path, body), 400, "account is null")
+    answer = Key(rig.relay, "boss", "admin").call("POST", ERASE, null | {"address": DANA})
+    rig.equal("an operator's null, as in 0.4.0", answer.status, 200)
 
 
 def test_removal_beyond_one_batch(rig: RoleRig) -> None:
