@@ -1,7 +1,14 @@
-// SESMessage.swift - makes envelope and content of a request of `SendEmail` or `SendRawEmail`.
+// SESMessage.swift - converts a request of `SendEmail` or `SendRawEmail` to envelope and content.
 //
-// Rule      a member of the request wins over the raw message's field of the same meaning.
-// Never     writes a raw message's destination into its header: clients put blind copies there.
+// Applications that were written for Amazon SES submit mail in three forms. For a subject with
+// texts, this type composes a MIME message. For a raw message, it uses the client's content. For an
+// inline template, it returns a draft, which the caller fills in. Request members that only refer
+// to resources at Amazon, such as `SourceArn`, are ignored.
+//
+// A member of the request takes precedence over the raw message's field with the same meaning. For
+// example, if a request has `Destinations`, only those addresses get the message. Otherwise the
+// recipients are read from To, Cc and Bcc. The destinations are never written into a raw message's
+// header, because clients list blind copies among them.
 
 import Primitives
 package import SMTP
@@ -16,14 +23,14 @@ package struct SESMessage: Sendable {
         "FeedbackForwardingEmailAddressIdentityArn",
     ]
 
-    /// Gets the bounces. As at Amazon, they come to us first, and are passed on.
+    /// This address gets the bounces. As at Amazon, they come to us first, and are passed on.
     package private(set) var sender = ""
     package private(set) var recipients: [String] = []
-    /// Then `content` has the client's line ends.
+    /// If the message is raw, `content` has the client's line ends.
     package private(set) var isRaw = false
     package private(set) var content = ByteBuffer()
     package private(set) var tags = MessageTags()
-    /// In the client's letter case.
+    /// The list's name has the client's letter case.
     package private(set) var list: String?
     /// An inline template with its values in JSON. It replaces the envelope and `content`.
     package private(set) var template: (draft: MessageDraft, data: String)?

@@ -1,8 +1,14 @@
 // SignatureV4.swift - reads and checks the signature with which AWS SDKs prove a key's secret.
 //
-// Order     `init` checks all that needs neither the secret nor the body.
+// An AWS SDK never sends its secret. It derives a signing key from the secret and a scope, such as
+// `20260101/eu-west-1/ses/aws4_request`. With that key, it computes an HMAC over the method, the
+// path, the query, selected header fields and the body's hash. `signs` repeats that computation.
+//
+// `init` checks everything that needs neither the secret nor the body, so a malformed request is
+// refused before its body is read. The request's time must be within 15 minutes of the node's
+// clock. Any region and service are accepted, because small clients derive both from the host name.
+//
 // Standard  AWS Signature Version 4, in the field Authorization.
-// Rule      any region and service will do: small clients take both from the host's name.
 // See       Docs/Internals/Reception.md#ses.
 
 package import API
@@ -12,10 +18,10 @@ package import Primitives
 /// What a signature covers of a request, apart from its body.
 package struct SignedHead: Sendable {
     package var method: String
-    /// As it was sent, so still percent-encoded.
+    /// The path is still percent-encoded, as the client sent it.
     package var path: String
     package var query: [Parameter]
-    /// Names in lower case.
+    /// The fields' names are in lower case.
     package var fields: [Parameter]
 
     package init(method: String, path: String, query: [Parameter], fields: [Parameter]) {
@@ -24,7 +30,7 @@ package struct SignedHead: Sendable {
 
     package subscript(name: String) -> String? { self.fields.first { $0.name == name }?.value }
 
-    /// As the client may have sent it, if a proxy has changed Host or the path's spelling.
+    /// Returns the heads that the client may have sent before a proxy changed Host or the path.
     ///
     /// - Parameter url: `api.url`.
     package func beforeProxy(url: String?) -> [Self] {
@@ -51,7 +57,7 @@ package struct SignedHead: Sendable {
 
 package struct SignatureV4: Sendable {
     package enum Limit {
-        /// Between the client's clock and ours.
+        /// The client's clock may differ from ours by this much.
         package static let skew = Duration.seconds(15 * 60)
         /// The size limit of the region, and of the service.
         package static let scopeNameBytes = 64
@@ -120,7 +126,7 @@ package struct SignatureV4: Sendable {
             "\(verdict): X-Amz-Date is \(stamp), more than 15 minutes from \(now.rfc3339)")
     }
 
-    /// The same for all requests of a key in one scope.
+    /// Derives the signing key, which is the same for all requests of an API key in one scope.
     package func signingKey(secret: [UInt8]) -> [UInt8] {
         self.scope.utf8[...].texts(between: "/").reduce(Array("AWS4".utf8) + secret) {
             HMACSHA256.authenticate(Array($1.utf8), key: $0).bytes

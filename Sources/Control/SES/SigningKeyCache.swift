@@ -1,7 +1,10 @@
-// SigningKeyCache.swift - the signing keys that have lately fitted a request.
+// SigningKeyCache.swift - caches the signing keys that have recently verified an SES request.
 //
-// Why       a key takes one decryption and four HMACs to derive, and then serves a whole day.
-// Never     says whether a key is still valid: its row does. An id never gets another secret.
+// Deriving a signing key takes one decryption and four HMACs, and a client then uses the same key
+// for a whole day. The cache saves that work for the later requests.
+//
+// The cache needs no invalidation. An API key's id never gets another secret, and only the API
+// key's row decides whether the key is still valid.
 
 import Synchronization
 

@@ -1,6 +1,11 @@
 // PageFile.swift - the files of the console, which the build embeds in the program.
 //
-// A target of its own, so that only a change of the console compiles them again.
+// The web console needs no separate installation. A build plug-in turns each file of the folder
+// `Files` into a string, and this type adds its URL path and content type. For example,
+// `core/main.js` is served as `/core/main.js`, and `index.html` as `/`.
+//
+// The console is a separate target, so its files are compiled again only when they change.
+//
 // See       Docs/Internals/Access.md#console.
 
 package struct PageFile: Sendable {

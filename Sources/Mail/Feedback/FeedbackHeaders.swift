@@ -1,7 +1,16 @@
 // FeedbackHeaders.swift - the header fields that each recipient's copy of one message gets.
 //
-// Gives     Feedback-ID, the unsubscribe fields and the token, in that order. The sender's own
-//           fields of the first two kinds are left alone.
+// A complaint, a late bounce or an unsubscribe can arrive long after its message has left the
+// queue. Each recipient's copy therefore carries the data that identifies it, in these fields:
+// 1. Feedback-ID names the account and the list, so that Gmail can group its complaint rates.
+// 2. List-Unsubscribe and List-Unsubscribe-Post give list mail a one-click link for this recipient.
+// 3. The token's field identifies the message and the recipient when a report quotes the header.
+//
+// For example, mail of the account `shop` for the list `news` gets a Feedback-ID that begins with
+// `shop/news:shop:list:`. If the sender has written its own Feedback-ID or List-Unsubscribe, that
+// field stays, and no second one is added. DKIM signs the first two kinds of field. The token has
+// its own MAC.
+//
 // Standard  RFC 8058 §3.1; RFC 2369 §2 (blanks within the brackets are ignored).
 // See       Docs/Internals/History.md#feedback.
 
@@ -16,12 +25,12 @@ package struct FeedbackFields: Sendable {
     fileprivate var signedCount = 0
     fileprivate var token = 0..<0
 
-    /// Those that a DKIM signature must cover. The token has its own MAC.
+    /// A DKIM signature must cover these fields. The token has its own MAC.
     package var signed: ByteBuffer {
         self.bytes.getSlice(at: 0, length: self.signedCount) ?? ByteBuffer()
     }
 
-    /// Nil if the copy has no token, or one that is too long for an address.
+    /// Returns nil if the copy has no token, or if the token is too long for an address.
     package func returnAddress(at domain: String) -> String? {
         guard (1...ReportToken.bytesMax).contains(self.token.count) else { return nil }
         let (token, count) = (self.token, self.token.count + 1 + domain.utf8.count)

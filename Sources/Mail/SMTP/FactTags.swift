@@ -1,7 +1,12 @@
 // FactTags.swift - the optional values of a message, a verdict and an attempt.
 //
-// Raw values are stored in the log. The node that takes a message or hears a reply writes the
-// values; applying an entry only reads them. FactDeclarations.swift declares a message's facts.
+// Many features attach a value to only some messages. A fixed field for each feature would enlarge
+// every message, so such a value is stored as a "fact": a numeric tag with a text, a number or
+// bytes. For example, a message has the fact `priority` only if its priority is not normal.
+//
+// The raw values of these enums are the tags, and are stored in the log. The node that accepts a
+// message or receives a reply writes most facts, and `apply` adds or removes a few.
+// FactDeclarations.swift declares the limits of a message's facts.
 
 package import Primitives
 

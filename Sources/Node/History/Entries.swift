@@ -1,4 +1,12 @@
-// Entries.swift - walks the bytes of log entries' events without decoding them.
+// Entries.swift - iterates over stored events without decoding them.
+//
+// A search of the history reads many events and returns few. Creating strings for all of them would
+// waste time, so the readers here yield only byte ranges. `EntryReader` steps through the log
+// entries of a block, and `RecordReader` through the events of one entry.
+//
+// For example, a search for ann@example.com hashes the address into a `SearchKey`. `has` compares
+// that key with the hashes of an event's addresses and ids. Only a matching event has to be
+// decoded.
 //
 // Format    an entry: varint index, varint time (ms since 1970), node, blob (EventRecords).
 //           Entries without events are left out.
@@ -6,7 +14,7 @@
 import MailQueue
 package import Primitives
 
-/// What the index knows a message or an event by.
+/// A search key is the hash under which the index lists a message or an event.
 struct SearchKey {
     private var state: UInt64 = 0xCBF2_9CE4_8422_2325
     private(set) var isASCII = true
@@ -111,7 +119,7 @@ struct RecordReader {
     private(set) var isNewMessage = false
     private(set) var kind: UInt8 = 0
     private(set) var messageID = 0..<0, sender = 0..<0, address = 0..<0
-    /// Empty if the recipient is the one that the sender wrote.
+    /// The range is empty if the recipient is the address that the sender wrote.
     private(set) var original = 0..<0
     private(set) var message = 0..<0
     private var details = 0..<0
@@ -178,7 +186,7 @@ struct RecordReader {
         return isOf(spans.author) || isOf(spans.givenSender)
     }
 
-    /// Nil for a kind that a later version has added.
+    /// Decodes the current event. Returns nil for a kind that a later version has added.
     mutating func event(of cluster: ClusterID) throws(CodecError) -> Event? {
         guard let kind = EventKind(rawValue: self.kind) else { return nil }
         var message = ByteReader(self.bytes, range: self.message)

@@ -1,8 +1,11 @@
 // Succession.swift - how the id of a recovered cluster names the cluster that it replaces.
 //
-// Why       two old disks that return would elect a leader and deliver their mail again. The id
-//           lets them see that they were replaced, and needs no new field on disk or in the Hello.
-// Format    the upper 40 bits are a hash of the old id; the others are random.
+// Suppose that two of three nodes fail, and the operator recovers a new cluster from the third. If
+// the two old nodes returned, they could elect a leader and deliver the same mail again.
+//
+// The upper 40 bits of the new cluster's id are therefore a hash of the old id. The lowest bit is
+// 1, and the other bits are random. An old node that reads this id in a peer's Hello recognizes
+// that its cluster was replaced, and stops. This needs no new field on disk or in the Hello.
 
 package import Primitives
 

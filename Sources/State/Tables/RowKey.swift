@@ -1,7 +1,12 @@
 // RowKey.swift - the key of a row: texts and numbers, as bytes that sort as their parts do.
 //
-// Format    a number: 8 bytes, big-endian. A text: its bytes, with 0 written as 1 1 and 1 as 1 2,
-//           and then 0. So the key ("ann") is a prefix of ("ann", "x"), but not of ("anna").
+// Tables sort their rows by the bytes of the keys, and find related rows, such as those of one
+// account, by a prefix. A key with several parts must therefore preserve their order and their
+// boundaries.
+//
+// A number is written as 8 bytes, big-endian. A text is written as its bytes, followed by a 0.
+// Within a text, the byte 0 is escaped as 1 1, and the byte 1 as 1 2. For example, the key ("ann")
+// is a prefix of ("ann", "x"), but not of ("anna").
 
 package import Primitives
 
@@ -10,7 +15,7 @@ package struct RowKey: Hashable, Comparable, Sendable {
 
     package private(set) var bytes: [UInt8]
 
-    /// From the `bytes` of a key.
+    /// Recreates a key from its `bytes`.
     package init(bytes: [UInt8]) { self.bytes = bytes }
 
     /// Without texts, this is the key of a table's only row, and the prefix of all keys.
@@ -19,7 +24,7 @@ package struct RowKey: Hashable, Comparable, Sendable {
         for text in texts { self.append(text.utf8) }
     }
 
-    /// One text, which need not be UTF-8.
+    /// Creates a key from one text, which need not be UTF-8.
     package init(text: [UInt8]) {
         self.bytes = []
         self.append(text)

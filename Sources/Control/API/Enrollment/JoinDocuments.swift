@@ -1,23 +1,32 @@
-// JoinDocuments.swift - what `posthouse join` and the issuing node say to each other.
+// JoinDocuments.swift - the request of a machine that joins a cluster, and a node's answer.
+//
+// Nodes authenticate each other with certificates, but a new machine has no certificate yet. So
+// `posthouse join` sends a `JoinRequest` to an existing node, the issuer. The request has the
+// secret of a join token, and the machine's name, address and public key. The `JoinAnswer` has
+// either a certificate for that key, with the CA and the seeds, or the reason for a refusal. Each
+// document is one line of JSON.
+//
+// The same documents serve for questions. For example, a request with `dry_run` only asks whether
+// the issuer would admit the machine.
 //
 // See       Docs/Internals/Formats.md, "Enrollment".
 
 package struct JoinRequest: Document {
-    /// Alone: asks the node to prove that it knows this token.
+    /// A request with only this field asks the node to prove that it knows the token.
     package var tokenID = ""
     package var secret = ""
     package var node = ""
     /// Where peers will reach the new node.
     package var address = ""
-    /// PEM.
+    /// The key is in PEM format.
     package var publicKey = ""
     /// The node takes the place of an unreachable one with its name.
     package var replaces = false
     /// Only asks whether the request would be granted.
     package var isDryRun = false
-    /// Between nodes without a cluster: the highest founds it.
+    /// Among nodes without a cluster, the node with the highest stake founds the cluster.
     package var stake = 0
-    /// In a dry run: asks for the DNS plan of the cluster with this machine in it.
+    /// In a dry run, this field requests the DNS plan of the cluster with this machine in it.
     package var sender: SendersDocument.Node?
     /// Proves that the machine has the private key. Without a signature, the answer has no plan.
     package var signature: String?
@@ -41,7 +50,7 @@ package struct JoinRequest: Document {
 package struct JoinRefusal: Error {
     package enum Cause: String, Sendable { case token, name, request, unavailable }
     package let cause: Cause
-    /// With the next step.
+    /// The sentence also tells the operator what to do next.
     package let sentence: String
 
     package init(_ cause: Cause, _ sentence: String) {
@@ -51,7 +60,7 @@ package struct JoinRefusal: Error {
 }
 
 package struct JoinAnswer: Document {
-    /// A `JoinRefusal.Cause`; nil: granted.
+    /// The error is a `JoinRefusal.Cause`, or nil if the request is granted.
     package var error: String?
     package var reason = ""
     package var cluster = ""
@@ -65,7 +74,7 @@ package struct JoinAnswer: Document {
     /// The issuing node's routes as TOML; "" if they depend on its files.
     package var routes = ""
     package var routeSummary = ""
-    /// In a dry run, which reveals no passwords: whether `routes` would come.
+    /// A dry run must reveal no passwords, so it only says whether `routes` would be sent.
     package var hasPortableRoutes = false
     /// The node will get its settings from the cluster, so none come here.
     package var keepsSettings = false
@@ -74,7 +83,7 @@ package struct JoinAnswer: Document {
     package var proof = ""
     /// The issuing node, written like a seed.
     package var issuer = ""
-    /// From a node that has no cluster itself: it, and the empty nodes that have asked it.
+    /// A node that has no cluster yet lists itself here, and the empty nodes that have asked it.
     package var waiting: [String] = []
     /// These two answer a `sender`. Release 0.4.0 sends neither.
     package var plan: DNSPlanDocument?

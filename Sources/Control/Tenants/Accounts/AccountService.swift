@@ -1,7 +1,17 @@
 // AccountService.swift - reads and changes the managed accounts.
 //
-// Order     a change reads the row, and replaces it only if it is still the same. So two changes of
-//           one account never undo each other.
+// A managed account is created through the API, and is a row of a replicated table. Any node can
+// change the row, so two changes can overlap. `edit` therefore reads the current row, and replaces
+// it only if its version is still the same. After a conflict, `edit` starts again, and it gives up
+// after ten attempts.
+//
+// For example, an operator changes an account's rate while the account is being paused. If the
+// pause commits first, the new rate is applied again to the paused row, so neither change is lost.
+//
+// A change and its audit entry are committed together. The service then waits for the peers to
+// apply the change, because the caller's next request may reach another node. A platform can reach
+// only its own accounts. An `[[account]]` of the settings cannot be changed here.
+//
 // See       AccountRemoval; Docs/Internals/Access.md#accounts.
 
 package import API
@@ -31,7 +41,7 @@ package final class AccountService: Sendable {
     }
 
     private static let reasonBytesMax = 500
-    /// Attempts of a change while others change the same account.
+    /// A change is attempted this many times while others change the same account.
     static let attemptsMax = 10
 
     let node: NodeAccess
@@ -218,7 +228,7 @@ package final class AccountService: Sendable {
         }
     }
 
-    /// - Parameter platform: the one that asks; nil for an operator.
+    /// - Parameter platform: the requesting platform, or nil for an operator.
     func edit(
         _ given: String, of platform: String?, _ audit: AuditRow,
         _ change: (inout ManagedAccount, Platform?) async throws -> Void

@@ -1,8 +1,16 @@
 // DomainService.swift - lists, shows and checks the domains that have DKIM keys.
 //
-// Takes     the table of domains, the keys in the nodes' files, and answers of the DNS.
-// Gives     documents.
-// Never     reads a row of another owner than the request's.
+// Receivers can verify a DKIM signature only after the domain's owner has published the key in the
+// DNS. This service tells the owner which records to publish, and whether they were found. It
+// combines the replicated table of domains, the keys in the nodes' files, and answers from the DNS.
+//
+// For example, an account publishes its record and then requests example.com. `show` looks the
+// record up, waits for at most 5 seconds, and stores any change. If the account has used up its
+// allowance of lookups, it gets the result of the last check, or an error if it demanded a new one.
+//
+// Each row's key begins with its owner, which is an account or the operator. A request reads only
+// the rows of its own owner. Key files belong to the operator, so accounts never see them.
+//
 // See       DomainService+Changes, DomainService+DNS; Docs/Internals/Secrets.md#dkim.
 
 package import API
@@ -16,11 +24,11 @@ import Settings
 import Synchronization
 import Tables
 
-/// One per node; used from any thread.
+/// Each node has one service, which any thread may use.
 /// An `account` is the name that a request gives for a managed account, which may not exist. Nil
 /// means the operator. `isConfined` says that the account itself asks, so its allowance counts.
 package final class DomainService: Sendable {
-    /// By selector.
+    /// The dictionary has the DNS answer for each selector.
     typealias Answers = [String: Result<[String], DNSFailure>]
 
     enum Limit {
@@ -80,7 +88,7 @@ package final class DomainService: Sendable {
         SigningDomain.key(domain, account: account ?? "")
     }
 
-    /// In lower case and A-labels, without a final dot.
+    /// Returns the domain in lower case and A-labels, without a final dot.
     static func name(_ text: String) throws(APIError) -> String {
         guard let name = KeyName(domain: text, selector: "s")?.domain,
             name.split(separator: ".").last?.allSatisfy(\.isNumber) == false

@@ -1,7 +1,14 @@
-// NameFolding.swift - renames the entries of release 0.3.0, so that they hold for every spelling.
+// NameFolding.swift - converts the suppression entries of release 0.3.0 to normalized addresses.
 //
-// Order     one batch deletes the old row and puts the new one, so mail is stopped at every moment.
-// Cost      the leader reads the lists once, after the upgrade is finalized.
+// One address can have several spellings. For example, Unicode can write "ö" as one character, or
+// as "o" with a combining mark. A suppression must apply to all spellings, so an entry is stored
+// under a normalized, or folded, address. Entries of release 0.3.0 may have another spelling.
+//
+// After the upgrade is finalized, the leader reads all suppression lists and renames those entries.
+// One batch deletes the old row and stores the new row, so the address is suppressed at every
+// moment. If the lists are long, a marker row records that the work is done. Short lists are simply
+// read again after a restart.
+//
 // See       MailQueue/Tables/Suppression/StoredNames.
 
 import Cluster

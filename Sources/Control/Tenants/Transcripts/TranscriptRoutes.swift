@@ -1,5 +1,13 @@
 // TranscriptRoutes.swift - collects transcripts from all nodes.
 //
+// A transcript records an SMTP dialogue, and is stored only on the node that took part in the
+// dialogue. The node that receives an API request therefore asks all members, and sorts their
+// transcripts by time. A member that fails or does not answer within 5 seconds is listed as
+// missing.
+//
+// Each node numbers its own transcripts, so the cursor has one position for each node. For example,
+// the cursor `a:12,b:7` continues from position 12 on node a, and from position 7 on node b.
+//
 // Format    a request to a peer has an optional queue id, an optional rule and a cursor. The answer
 //           has the next number, whether more follows, and a blob for each transcript. An empty
 //           answer says that the node cannot tell. A cursor is `NODE:NUMBER,NODE:NUMBER`.

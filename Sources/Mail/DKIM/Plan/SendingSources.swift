@@ -1,8 +1,14 @@
 // SendingSources.swift - the public addresses that mail leaves from, and their EHLO names.
 //
-// Order     for each node: 1 the addresses that it is told to use, or that NAT is said to give it.
-//           2 A public address of its interfaces. 3 The addresses of its EHLO name, which is only
-//           an assumption. If the name has none, or may be another machine's, the plan asks.
+// The DNS plan needs each node's public address for the SPF and PTR records, but a node behind NAT
+// cannot see that address. The plan tries these sources for each node, in this order:
+// 1. The addresses that the settings tell the node to use, or state as its addresses after NAT.
+// 2. A public address of the node's interfaces.
+// 3. The addresses of the node's EHLO name. These are marked as assumed.
+//
+// For example, a node has only 10.0.0.5, and its EHLO name resolves to 203.0.113.25. The plan
+// assumes that mail leaves from 203.0.113.25. If the name has no address, or may belong to another
+// machine, the plan asks the operator instead.
 
 package import Primitives
 import Settings

@@ -1,4 +1,12 @@
-// PaceState.swift - what the tuner keeps in a `PaceRecord`.
+// PaceState.swift - what automatic throttling has learned about a provider, and its encoding.
+//
+// The tuner finds out from a provider's replies how many connections and messages the provider
+// accepts. That knowledge must survive a restart or an election, so it is stored as bytes in a
+// replicated `PaceRecord`. For example, after the reply "too many connections", the state has the
+// lowered limit, the value that was refused, and the reply itself for the operator to read.
+//
+// The state also has the progress of a warm-up. If the bytes cannot be decoded, the tuner starts
+// again as with an unknown provider.
 //
 // Format    two searches (value, borne, refused), the numbers of `numbers`, then the count of
 //           replies and of each: time, class, rule, text. From feature level 6 on, the basis and
@@ -21,7 +29,7 @@ package struct PaceState: Hashable, Sendable {
     }
 
     package internal(set) var connections = LimitSearch()
-    /// Messages per hour.
+    /// The rate is in messages per hour.
     package internal(set) var rate = LimitSearch()
     /// Messages per connection: the number that the site has named by closing one; 0: none.
     package internal(set) var messagesMax: UInt64 = 0
@@ -29,7 +37,7 @@ package struct PaceState: Hashable, Sendable {
     package internal(set) var doublings: UInt64 = 0
     /// After the pause, one message goes first.
     package internal(set) var isProbing = false
-    /// An operator should look at it.
+    /// This is true if a reply needs an operator's attention.
     package internal(set) var alerts = false
     /// Pauses since the last success.
     var strikes: UInt64 = 0
@@ -38,7 +46,7 @@ package struct PaceState: Hashable, Sendable {
     var steppedAt = QueueTime.zero
     var sentAtStep: UInt64 = 0
     package internal(set) var warmUp = WarmUp()
-    /// The newest last.
+    /// The newest reply is the last one.
     package internal(set) var replies: [Heard] = []
 
     /// Bytes that cannot be read give the state of a site that is not known yet.

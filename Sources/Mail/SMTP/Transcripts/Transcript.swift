@@ -1,5 +1,13 @@
 // Transcript.swift - what was said in one delivery attempt, or in one transaction of a client.
 //
+// A final reply alone often does not explain a failure. A transcript therefore has the lines of the
+// SMTP dialogue, each with its speaker and time. For example, it can show that a server took 30
+// seconds to answer RCPT. It also lists the addresses involved, so that the erasure of an address
+// can find and delete the transcript.
+//
+// Formatting the lines would delay the event loop that serves the connection. The loop therefore
+// creates only a `TranscriptDraft`. `finished` later formats the lines and hides the secrets.
+//
 // Format    the members in their order, for the history's files and for peers. A later version may
 //           append members. See Docs/Internals/History.md#transcripts.
 
@@ -115,7 +123,7 @@ package struct Transcript: Equatable, Sendable {
 /// A transcript whose lines are not made yet, so that no event loop does that work.
 package struct TranscriptDraft: Sendable {
     package var transcript = Transcript()
-    /// What the other side must not be seen to repeat.
+    /// These secrets are hidden even if the other side repeats them.
     package var secrets: [[UInt8]] = []
     private let parts: [Dialogue]
     private let nanoseconds: Int64
@@ -128,7 +136,7 @@ package struct TranscriptDraft: Sendable {
         self.time = time
     }
 
-    /// About the memory that the draft holds.
+    /// This is an estimate of the draft's memory.
     package var byteCount: Int {
         let addresses = self.transcript.recipients.count + self.transcript.parties.count
         return self.parts.reduce(512 + 64 * addresses) { $0 + $1.byteCount }

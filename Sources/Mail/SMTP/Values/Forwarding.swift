@@ -1,5 +1,12 @@
 // Forwarding.swift - which recipients of an incoming message get it with a return address.
 //
+// A copy that an alias forwards to another provider needs one of our return addresses to pass SPF,
+// and may need a new From field to pass DMARC. The accepting node decides that, and stores this
+// value with the message, so that any node can deliver the copies.
+//
+// For example, a message has three recipients, `start` is 1 and `rewrittenStart` is 2. Recipient 0
+// gets the original. Recipient 1 gets a return address, and recipient 2 also gets a new From field.
+//
 // Format    a number with `start` and `rewrittenStart` in 16 bits each, and then one bit. Admission
 //           sorts the recipients, so that two positions describe any number of them.
 // See       Admission's SessionForwarding, which explains the mechanism.

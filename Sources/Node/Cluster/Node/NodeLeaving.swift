@@ -1,12 +1,17 @@
 // NodeLeaving.swift - graceful shutdown: tell peers and balancers before refusing mail.
 //
-// SIGTERM   1 `leave`: /readyz fails, the node gets no new work and transfers leadership. It still
-//           accepts mail.
-//           2 `waitForBalancers`: balancers that poll /readyz see several failed checks.
-//           3 New SMTP sessions get 421, transactions end (Server), and the node session closes.
-// Drain     Ten seconds after the operator's command, new SMTP sessions get 421 and idle ones are
-//           closed. Otherwise an idle client would delay the drain for its whole idle timeout.
-//           Leased mail that still waits, as for a provider's rate, is then given back.
+// A load balancer keeps sending clients to a node until several health checks have failed. If the
+// node stopped at once, those clients would be refused. So SIGTERM starts three steps:
+// 1. `leave` makes /readyz fail and transfers the leadership. The node gets no new work, but still
+//    accepts mail.
+// 2. `waitForBalancers` waits for up to 6.5 seconds. That is enough for HAProxy's default of three
+//    failed checks, for example. The wait ends early if nobody has polled /readyz for 2.5 seconds.
+// 3. New SMTP sessions get 421, open transactions end, and the node closes its cluster session.
+//
+// A drain is similar. Ten seconds after the operator's command, new SMTP sessions get 421 and idle
+// sessions are closed. Otherwise an idle client would delay the drain for its whole idle timeout.
+// The node then returns the leases of mail that still waits, such as for a provider's rate limit.
+//
 // See       Server.stop, NodeMembers (choice of successor),
 //           Docs/Guides/HighAvailability.md#load-balancers.
 

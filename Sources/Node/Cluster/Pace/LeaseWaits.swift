@@ -1,8 +1,14 @@
-// LeaseWaits.swift - asks the holder of leases which of them wait there, and for how long.
+// LeaseWaits.swift - asks a node which of its leased deliveries are waiting, and why.
+//
+// The replicated queue knows only that a delivery is leased to a node. That node may be sending the
+// message, or may be waiting, for example for a provider's rate limit. To show the difference to an
+// operator, another node must ask the lease's holder.
+//
+// The query never fails. If the holder does not answer within a second, or runs an earlier release,
+// none of its deliveries is reported as waiting.
 //
 // Format    a request of the topic `lease-waits` is a row of delivery ids. The answer has the id,
 //           the cause as text and the wait in milliseconds for each of those that waits.
-// Never     fails: a node that is silent or has an earlier release reports no waiting leases.
 
 package import MailQueue
 package import NodeAPI

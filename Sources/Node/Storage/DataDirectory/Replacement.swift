@@ -1,9 +1,17 @@
 // Replacement.swift - replaces the contents of a data directory, all or nothing.
 //
-// Order     1 The new contents are built in `next.new`. 2 Its rename to `next.1` is the commit. 3
-//           The old files move into `next.1/replaced.N`. 4 `next.1` becomes `next.2`. 5 Its
-//           entries move up. Whoever opens the directory next finishes steps 3 to 5.
-// Why       the data directory may be a mount point, so it cannot be renamed itself.
+// A crash during a replacement must not leave a mixture of old and new files. The data directory
+// may be a mount point, so it cannot be swapped by one rename. Instead, the name of a subdirectory
+// records the progress:
+// 1. The caller builds the new contents in `next.new`.
+// 2. `next.new` is renamed to `next.1`. This rename commits the replacement.
+// 3. The old files move into `next.1/replaced.N`.
+// 4. `next.1` is renamed to `next.2`.
+// 5. The entries of `next.2`, including `replaced.N`, move up into the data directory.
+//
+// For example, a crash during step 1 leaves the old data in use. After a crash during step 3, the
+// next process that opens the directory finds `next.1`, and finishes steps 3 to 5.
+//
 // See       Docs/Internals/Formats.md; ReplacementTests.
 
 import Glibc

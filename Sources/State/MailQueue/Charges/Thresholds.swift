@@ -1,6 +1,13 @@
 // Thresholds.swift - the one table of the thresholds by which failures are charged.
 //
+// One failed attempt rarely shows what is at fault. The judge therefore collects evidence before it
+// blames, or "charges", something such as a source address or a sender's domain. A `Threshold`
+// describes one possible explanation: which failures are evidence, how many messages must fail,
+// which other mail must have succeeded, and what then happens to the affected mail. For example,
+// that mail may use another source address, or wait.
+//
 // Any release may change a threshold, except those of `Threshold.Path`, which `apply` reads.
+//
 // See       Judge.swift, which applies the rules.
 
 /// What has gone wrong in an attempt.

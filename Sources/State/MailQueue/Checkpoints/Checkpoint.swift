@@ -1,10 +1,17 @@
-// Checkpoint.swift - the state as rows and a meta blob, and back; the hash that nodes compare.
+// Checkpoint.swift - encodes the queue's metadata, and restores the queue from a checkpoint.
+//
+// The queue lives in memory. A checkpoint saves it, so that a restart need not replay the whole
+// log. The checkpoint has one row for each message and for each row of a table. One "meta blob" has
+// everything else, such as the nodes, the sessions and the counters. A restore reads the blob, then
+// the rows in any order, and finally verifies the rows' number and hash and rebuilds the lists.
+//
+// Nodes also compare hashes to detect that their states have diverged. The state's hash consists of
+// the sum of all row hashes, which does not depend on their order, and the hash of the meta blob. A
+// row is hashed only for a checkpoint or a comparison, and only if the row has changed. For
+// example, a message that arrives and leaves between two such moments is never hashed or saved.
 //
 // Format    key: 16 bytes, session and sequence big-endian; row: RowCodec; meta: see `encodeMeta`.
 //           The tables' rows are SavedRows, and their sums are a section of the meta blob.
-// Hash      the order-independent sum of all row hashes, and the hash of the meta blob. A row is
-//           hashed only for a checkpoint or comparison, and only if it changed. A message that
-//           arrives and ends in between costs nothing and never appears.
 // See       CheckpointSlices (how one is made), invariant 7; CheckpointTests.
 
 package import Primitives

@@ -1,5 +1,11 @@
 // MetaSections.swift - the optional parts of the replicated state, at the end of the meta blob.
 //
+// A checkpoint's meta blob has all state that is not stored in rows. A feature adds its state to
+// the blob as a tagged section, so the blob needs no new version for each feature. Empty sections
+// are omitted. For example, `droppedReports` appears only after a held report has been dropped.
+//
+// A reader refuses an unknown tag, because skipping the section would lose replicated state.
+//
 // Format    varint count; for each section that is not empty, ascending: u8 tag, blob.
 
 package import Primitives
@@ -79,7 +85,7 @@ extension MailQueue {
         }
     }
 
-    /// Nil if all sections are empty.
+    /// Returns nil if all sections are empty.
     func encodeSections() -> [UInt8]? {
         var (all, count) = (ByteWriter(), UInt8(0))
         for section in MetaSection.allCases {

@@ -1,6 +1,11 @@
 // RowCodec.swift - one message with its deliveries, recipients and pending reports as a row of the
 // checkpoint.
 //
+// A checkpoint rewrites only the messages that have changed, so each message has its own row. The
+// row begins with the state that changes, such as each recipient's status. It ends with the "static
+// part", which has the envelope and is copied from memory as it is. Nodes compare the hashes of
+// their rows, so the same state must always give the same bytes.
+//
 // Format    u8 version; stamp, order, flags, next report number; the number of its set of holders
 //           (the sets are in the meta blob); copies (holder, queue id); recipients (status, their
 //           delivery, verdict as a blob while pending); deliveries (state; destination, payload,

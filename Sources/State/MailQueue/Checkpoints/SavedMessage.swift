@@ -1,4 +1,12 @@
-// SavedMessage.swift - a queued message apart from its cluster: no holders, leases or sessions.
+// SavedMessage.swift - a queued message in the form in which a backup stores it.
+//
+// A backup is restored into a new cluster, where the old cluster's holders, leases and sessions
+// have no meaning. A saved message therefore omits them, and has only its unfinished recipients,
+// each with a simple state.
+//
+// For example, one recipient of a message is delivered, one is deferred and one is being sent. The
+// saved message omits the first recipient. The second is `waiting`. The third is `inFlight`, which
+// tells the restore that the next host may already have the message.
 //
 // Format    queue id, varint order, varint stamp, u8 flags, bool noticed, varint recipients, the
 //           static part, then for each recipient its destination, u8 state and any verdict.
@@ -29,9 +37,9 @@ package struct SavedMessage: Equatable, Sendable {
     }
 
     package var id: QueueID
-    /// With the unfinished recipients only, and no holders.
+    /// The message has only its unfinished recipients, and no holders.
     package var message: Enqueue
-    /// One for each recipient.
+    /// Each recipient has one state.
     package var states: [State]
     /// The index of the log entry that enqueued it.
     package var order: UInt64

@@ -1,9 +1,15 @@
 // HeldReports.swift - keeps a report that has reached neither the sender nor the postmaster.
 //
-// Rule      a report to the postmaster is the last trace of a failed message. Where other mail
-//           would fail, expire or be returned, it is held. It ends if it is delivered, dropped or
-//           discarded, or if its body is lost.
-// State     only the drops at the limit are stored. The rest follows from the rows.
+// If a bounce cannot be delivered, the postmaster gets a report. That report is the last trace of
+// the failed message, so it is held where other mail would fail, expire or be returned. For
+// example, if the postmaster's address is misspelled and gets a 550, the report stays in the queue.
+// A report ends only if it is delivered, dropped or discarded, or if its body is lost.
+//
+// Held reports must not fill the queue, so they have their own limits of 10,000 reports and 128
+// MiB. Beyond a limit, reports about strangers' mail are dropped first, and then the oldest report
+// of the largest owner. A checkpoint stores only the number of these drops and the time of the last
+// one. The rest of this state is rebuilt from the messages' rows.
+//
 // See       Docs/Guides/Listeners.md (the postmaster); HeldReportTests.
 
 package import Primitives
@@ -14,7 +20,7 @@ package struct HeldReports {
     package static let countMax = 10_000
     package static let bytesMax: UInt64 = 128 << 20
 
-    /// By message: the number of its held deliveries. Never iterated.
+    /// The dictionary has the number of held deliveries of each message. It is never iterated.
     fileprivate var deliveries: [UInt32: Int] = [:]
     /// The messages, in the order in which the limit drops them.
     fileprivate var dropOrder = WallHeap()

@@ -1,5 +1,12 @@
 // ErasureStep.swift - the content of the command `erase`, and its bytes.
 //
+// An erasure removes a person's address from the queue and the history. The address may occur in
+// any number of messages, but the work of one log entry must be bounded. An erasure is therefore
+// divided into steps of at most 64 messages. For example, 150 messages need three such steps.
+//
+// From feature level 6 on, one last step has the history's erasures for all addresses of the
+// request, so that each node needs only one pass over its history.
+//
 // Format    address, an optional `HistoryErasure`, [queue id]. From level 6 on, there follow:
 //           a byte of flags (1 for `isByReplyTo`, 2 for `isConfined`),
 //           [a `HistoryErasure` with its additions], [address].
@@ -13,7 +20,7 @@ package struct ErasureStep: Hashable, Sendable {
 
     let address: String
     private(set) var messages: [QueueID]
-    /// Below level 6, the last step for each address has it.
+    /// Below level 6, the last step for each address has the erasure for the history.
     let history: HistoryErasure?
     /// The proposer has found the address in the Reply-To of these messages.
     private(set) var isByReplyTo = false

@@ -1,8 +1,13 @@
 // AccountChanges.swift - the events of a verified or lost domain, and of a paused account.
 //
-// Why       they follow from the change of a row, so they do not depend on who has made it.
-// Format    as an event of mail that has left, without an address. The sender is `@DOMAIN`, the
-//           expiry is the end of the grace time, and the queue id only makes the event's id unique.
+// An application needs to know when its domain is verified or lost, and when its account is paused.
+// These changes have several causes, so `apply` derives the events from the rows: it notes each
+// row's state before a batch of changes, and compares the state afterwards. For example, a pause by
+// an operator and an automatic pause both produce `accountPaused` here.
+//
+// Such an event is encoded like an event of mail that has left the queue, without a recipient. For
+// a domain, the sender is `@DOMAIN`, and the expiry is the end of the grace period. The queue id
+// only makes the event's id unique.
 
 import Primitives
 import SMTP

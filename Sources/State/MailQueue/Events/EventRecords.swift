@@ -1,11 +1,17 @@
 // EventRecords.swift - the events of one log entry as bytes.
 //
-// Format    records. A message record is followed by the events of its recipients.
-//           message: u8 0, queue id, Message-ID, sender, blob (`MessageDetails`).
-//           event: u8 kind, address, blob (`EventDetails`).
-//           original: u8 254, address, empty blob. What the sender wrote for the next event's.
-//           retry: u8 255, no address, blob (varint ms). The wait of the deferrals before it.
-// Cost      runs inside `apply`, so it copies bytes from the row. Only an original allocates.
+// `apply` records an event for each recipient that is accepted, delivered, deferred and so on. This
+// happens on every node, so it must be cheap: the recorder copies bytes from the message's row, and
+// only an `original` record allocates. The message's data is written once for consecutive events.
+// For example, a delivery to three recipients gives one message record and three event records.
+//
+// The recorder writes four kinds of record:
+// 1. A message is u8 0, queue id, Message-ID, sender, blob (`MessageDetails`).
+// 2. An event is u8 kind, address, blob (`EventDetails`).
+// 3. An original is u8 254, address, empty blob. It has the address that the sender wrote for the
+//    recipient of the next event.
+// 4. A retry is u8 255, no address, blob (varint ms). It has the wait of the deferrals before it.
+//
 // See       Events.swift (when), Docs/Internals/Formats.md, "history/".
 
 package import Primitives
@@ -25,7 +31,7 @@ package struct EventDetails: Hashable, Sendable {
     package var recipient = 0
     /// Counts the recipient's events from 1; 0: unknown.
     package var sequence = 0
-    /// 0: the event is not the result of an attempt.
+    /// The number is 0 if the event is not the result of an attempt.
     package var attempt: UInt32 = 0
     package var by = ""
     package var reason = ""

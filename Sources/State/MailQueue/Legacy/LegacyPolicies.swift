@@ -1,4 +1,11 @@
 // LegacyPolicies.swift - the MTA-STS policies below `FeatureLevel.tables`.
+//
+// All nodes share the MTA-STS policies that any node has fetched. Current clusters store them in a
+// replicated table. A cluster at an earlier feature level must behave exactly like the earlier
+// release, so it uses this sorted list, which is saved in the checkpoint's metadata.
+//
+// The list holds at most 4 MiB. If it is full, unusually large policies are evicted to make room
+// for a policy of the usual size. A policy that still does not fit is refused.
 
 import Primitives
 
@@ -6,7 +13,7 @@ struct LegacyPolicies: Sendable {
     /// The size limit of all domains and policies: room for about 40,000 usual ones.
     static let bytesMax = 4 << 20
 
-    /// Sorted by domain.
+    /// The rows are sorted by domain.
     private(set) var rows: [(policy: StoredSTSPolicy, end: QueueTime)] = []
     private var bytes = 0
 

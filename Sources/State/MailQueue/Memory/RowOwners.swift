@@ -1,8 +1,16 @@
 // RowOwners.swift - who owns the rows of the tables that requests or mail can make grow.
 //
-// To add    a table: give its row type a `holder`, and list the table in `tablesWithHolders`. If a
-//           request adds its rows, list the table in `RowShares.limited` too.
-// State     `apply` reads only the holder of `BulkSenders`. Any release may correct the rest.
+// When the tables run short of room, the node refuses the new rows of the largest owner, so that
+// other customers are not affected. For that, each row names a "holder", which is usually the
+// account at the start of its key. `rowLedgers` sums the rows and their memory for each owner. For
+// example, a webhook of the account `shop` is charged to `shop`, and to its platform if it has one.
+//
+// To add a table, give its row type a `holder`, and list the table in `tablesWithHolders`. If
+// requests add its rows, list the table in `RowShares.limited` too.
+//
+// `apply` reads only the holder of `BulkSenders`. The other holders may change in any release
+// without a feature level.
+//
 // See       RowShares (the decisions); Docs/Internals/Storage.md#owners.
 
 import Primitives

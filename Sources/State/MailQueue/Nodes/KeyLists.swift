@@ -1,8 +1,11 @@
 // KeyLists.swift - which signing keys each node has.
 //
-// Why       a node must know that a key exists while its holder is down. Otherwise it would send
-//           that domain's mail unsigned.
-// Never     holds a secret, or interprets a list: `DKIM/KnownKey.swift` has the format.
+// A DKIM key may be a file on only one node. The other nodes must know that the key exists even
+// while that node is down, or they would send the domain's mail unsigned. Each node therefore
+// announces a list of its keys through the log, and a new list replaces the node's previous list.
+//
+// A list contains no secret. The queue stores its bytes without interpreting them;
+// `DKIM/KnownKey.swift` has the format.
 
 package import Primitives
 

@@ -1,10 +1,17 @@
 // PackedTallies.swift - the tallies of one section and period as bytes; their sums and limits.
 //
-// Format    for each bucket, ascending by key: blob key, blob `Tally`. A key is an `AccountID`, and
-//           then u8 1 and a name. The owner alone is the bucket for all its names that have no
-//           bucket.
-// Why       a row of a table for each bucket would cost memory on every node, and a log entry's
-//           share when it expires. Packed buckets are merged mostly by copying.
+// A bucket has the counters of one owner and name, such as an account and a sender domain. A table
+// row for each bucket would cost memory on every node, and work in a log entry when it expires. So
+// one row has many buckets, sorted by key. Two such rows are merged mostly by copying bytes.
+//
+// A row has a limited number of names, and one account must not displace the names of the others.
+// `limited` finds the largest number of names per owner with which the row fits. An owner with more
+// names has its smallest buckets merged into one unnamed bucket, which is shown as `(other)`. For
+// example, with room for 10 names, accounts with 2 and 50 domains retain 2 and 8 names. Each
+// account's sum stays exact.
+//
+// Each bucket is encoded as two blobs: its key and its `Tally`. A key is an `AccountID`, followed
+// by u8 1 and the name. The key of the unnamed bucket is the `AccountID` alone.
 
 package import Primitives
 
@@ -16,9 +23,9 @@ package struct PackedTallies: Equatable, Sendable {
         let tally: Range<Int>
     }
 
-    /// One that a reader has found.
+    /// `forEach` passes each bucket to a reader in this form.
     package struct Bucket {
-        /// Equal for equal owners and names.
+        /// Buckets with the same owner and name have the same key.
         package let key: ArraySlice<UInt8>
         fileprivate var reader: ByteReader
 
@@ -26,7 +33,7 @@ package struct PackedTallies: Equatable, Sendable {
 
         package var isIncoming: Bool { BatchKey.isIncoming(self.key) }
 
-        /// Nil: the names beyond the limit.
+        /// The name is nil for the bucket that sums the names beyond the limit.
         package var name: String? {
             let rest = self.key.dropFirst(1 + Int(self.key.first ?? 0))
             return rest.isEmpty ? nil : String(decoding: rest.dropFirst(), as: UTF8.self)
@@ -93,7 +100,7 @@ package struct PackedTallies: Equatable, Sendable {
         self.writer.blob(scratch.bytes)
     }
 
-    /// Negative if `a` comes first, 0 if they are equal.
+    /// Returns a negative number if `a` comes first, and 0 if the keys are equal.
     private static func order(_ a: ArraySlice<UInt8>, _ b: ArraySlice<UInt8>) -> Int {
         a.withUnsafeBytes { a in b.withUnsafeBytes { a.order($0) } }
     }

@@ -1,7 +1,13 @@
 // SteeringCodec.swift - a delivery's moves and limits in checkpoints and in backups.
 //
-// Format    the counted ids of the moves, then those of the limits. A checkpoint's row goes on
-//           with the count of deferred rules, and for each its id and its counted recipients.
+// An operator can move queued mail to another path, or limit its rate. A delivery's `Steering`
+// lists the ids of the rules that do so, and must survive a restart. If a rule matches a delivery
+// that is leased, the rule is deferred until the lease ends. A checkpoint stores deferred rules
+// separately. A backup has no leases, so it stores them as if they were already applied.
+//
+// The encoding has the ids of the moves, and then the ids of the limits. Each list begins with its
+// length, so a delivery that only rule 7 has moved has the varints 1, 7, 0. A checkpoint's row
+// continues with the number of deferred rules, and with each rule's id and list of recipients.
 
 import Primitives
 

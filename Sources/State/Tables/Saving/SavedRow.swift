@@ -1,9 +1,14 @@
-// SavedRow.swift - a row of a table as the checkpoint has it.
+// SavedRow.swift - the encoding of a replicated table's row in a checkpoint.
+//
+// A large table has its values on disk, and only an index in memory. A starting node must rebuild
+// that index for millions of rows. All that the index needs, such as the row's expiry, is therefore
+// stored in front of the value, and the node does not have to decode the value.
+//
+// The row's version is a hash of its table, key and content. SQLite has no checksums, so the
+// version also serves to detect a damaged row.
 //
 // Format    key: u8 255, u8 table, u8 part, the row's key. Row: u64 version; expiry and eviction
 //           order, each a varint (0: none, else 1 + ms); varint count and the summary's u64; value.
-// Why       the numbers in front let a start build a large table's index without decoding values.
-//           The version is also the row's checksum, which SQLite does not have.
 
 package import Primitives
 
@@ -16,7 +21,7 @@ package struct SavedRow: Equatable, Sendable {
     package let key: RowKey
     package private(set) var info: RowInfo
     package let evictionOrder: QueueTime?
-    /// All but the key.
+    /// These bytes have the whole row except for its key.
     let bytes: [UInt8]
     private let valueAt: Int
 

@@ -1,10 +1,16 @@
 // WebhookErrand.swift - the leader's request that another node post to a webhook, and the answer.
 //
+// The leader normally posts all webhook requests. If it cannot reach a webhook, for example because
+// a firewall blocks only the leader, it asks a peer to post the request (see WebhookDetours.swift).
+// This file encodes the target of such an errand, and its result.
+//
+// An errand never carries the webhook's URL or secret. The peer uses its own copy of both. The
+// errand has a digest of the URL, by which the peer checks that both nodes mean the same endpoint.
+//
 // Format    the request has the account (optional), the slot, the name or id, a digest of the URL,
 //           and the unsigned `WebhookRequest`. The answer is empty if the node declines. Otherwise
 //           it has the reach, the status, the failure, the start of the body and `Retry-After`.
 //           A reader ignores further bytes.
-// Never     carries a URL or a secret. The node that posts uses its own.
 // Since     `FeatureLevel.webhookDetours`.
 
 import MailQueue
@@ -14,7 +20,7 @@ import Settings
 
 /// Names a webhook of either kind.
 struct WebhookTarget: Sendable {
-    /// Nil for a `[[webhook]]` of the settings.
+    /// The account is nil for a `[[webhook]]` of the settings.
     let account: String?
     let slot: Int
     /// The name of a `[[webhook]]`, or the id of an account's webhook.

@@ -1,4 +1,9 @@
-// Sign-in, and the frame around the views. See Docs/Internals/Access.md#console.
+// The console's entry point: signs the user in, draws the menu, and shows the view for the URL.
+//
+// `enter` asks `/v1/whoami` for the caller's role, and shows the sign-in form if the node refuses.
+// The menu lists only the sections that the role may use. Whenever the URL's fragment changes,
+// `route` ends the current view and starts the next one. For example, `#/providers` loads the
+// module of that section and calls its `show`. See Docs/Internals/Access.md#console.
 
 import { ALL_ACCOUNTS, Refusal, actFor, hasOnlyInbox, isSignedInByProxy, isWholePlatform, may, request, session } from "./api.js";
 import { fill, h } from "./dom.js";

@@ -1,4 +1,9 @@
-// URLs, and the life of a view: it begins with its URL, and its requests and timers end with it.
+// Parses the console's URLs, and ties requests and timers to the view that started them.
+//
+// A late answer must not draw into a page that the user has left. Each navigation therefore creates
+// a `View`, whose requests and polls end with the next navigation. For example, `view.every(5000,
+// work)` repeats `work` with pauses of 5 seconds, except while the tab is hidden. If a poll fails,
+// the old figures stay, and a red bar shows the error and their age.
 
 import { Refusal, queryText, request } from "./api.js";
 import { h, update } from "./dom.js";

@@ -1,7 +1,10 @@
 // LookupRows.swift - the two replicated tables that hold the operators' lookup tables.
 //
-// A page is named after the digest of its bytes, and counts only while a head lists that digest. So
-// a load can store its pages in many log entries, and take effect in one.
+// A lookup table, such as a long list of aliases, can be too large for one log entry. But mail must
+// never be checked against a half-loaded table. The table is therefore divided into pages, each
+// stored under the digest of its bytes. A page is used only while the table's head row lists that
+// digest. A load first stores its pages, in any number of log entries, and then activates all of
+// them by replacing the head in one entry.
 //
 // See       Settings' LookupTable (the bytes of a page); Docs/Internals/Reception.md#lookup-tables.
 

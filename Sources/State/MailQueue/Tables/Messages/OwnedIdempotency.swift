@@ -1,7 +1,12 @@
 // OwnedIdempotency.swift - the table of accounts' idempotency keys, ordered by account.
 //
-// Key       account, then the hash of the client's key. The deletion of an account therefore finds
-//           the account's rows by a prefix.
+// An application that gets no answer repeats its request with the same idempotency key. This table
+// remembers the first request until the key expires, so that the message is queued only once.
+//
+// A row's key is the account, followed by the hash of the client's key. The deletion of an account
+// therefore finds the account's rows by a prefix. A row also records its message's stream, so that
+// the keys of test mail, for example, are accounted separately from the keys of real mail.
+//
 // See       AccountIdempotency (the lookup and the limit), RowOwners.
 
 package import Primitives

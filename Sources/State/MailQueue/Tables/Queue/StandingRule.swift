@@ -1,5 +1,12 @@
 // StandingRule.swift - the table of operators' actions that last for a time.
 //
+// An action on the queue normally affects only the mail that is already there. A standing rule
+// stores the action with its filter and a duration, so that it can apply to later mail too. For
+// example, an operator holds all mail to example.org during two hours of maintenance.
+//
+// At most 64 rules are in force, each for at most 30 days. A new rule with the same kind of action
+// and the same filter renews the existing rule.
+//
 // Format    a rule that level 3 could state: u8 verb; from, to, domain and account, each optional.
 //           Any other rule: u8 (0x80 + kind); the move's target or the rate; bool; the filter.
 //           Both forms end with reason, by, and the duration in ms.
@@ -28,7 +35,7 @@ package struct StandingRule: Hashable, Sendable {
 
     package static let verbs: [QueueAction.Verb] = [.hold, .bounce, .drop]
     package static let durations = Duration.seconds(1)...Duration.seconds(30 * 86_400)
-    /// Rules in force at one time.
+    /// At most this many rules are in force at one time.
     package static let countMax = 64
     /// The size limit of each text.
     package static let textBytesMax = MailCondition.textBytesMax

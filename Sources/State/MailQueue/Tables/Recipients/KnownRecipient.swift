@@ -1,9 +1,16 @@
 // KnownRecipient.swift - the tables of what mailbox servers have said about their recipients.
 //
-// Key       the keyed hash of the address, and a hash of the server. After a route has changed, no
-//           lookup finds its old rows, and they expire. An erasure finds rows by the first part.
-// Why       refusals have their own table, and no row is evictable. So guessed names cannot
-//           displace a known address.
+// A gateway asks the mailbox server whether a recipient exists before it accepts incoming mail.
+// These tables cache the answers for all nodes. For example, after the server has accepted
+// ann@example.com, that answer is fresh for an hour. For 30 days, it is still used if the server
+// does not answer in time. A refusal is fresh for only a minute, so a new mailbox soon gets mail.
+//
+// Refusals have their own table, and no row can be evicted. A spammer who guesses addresses
+// therefore cannot displace a known address.
+//
+// A row's key begins with a keyed hash of the address, by which an erasure finds the row. A hash of
+// the server follows. After a route has changed, lookups no longer find the old rows, which expire.
+//
 // See       RecipientProber (the mechanism), RecipientWrites (the limits).
 
 package import Primitives

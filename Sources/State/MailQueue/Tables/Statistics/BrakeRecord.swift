@@ -1,10 +1,18 @@
-// BrakeRecord.swift - the table of each account's results of the last days, and what they show.
+// BrakeRecord.swift - the table of each account's recent results, for the automatic pause.
 //
-// Rule      a report counts on the day on which its mail left. Of today, the last two days, and so
-//           on up to `daysMax`, the worst span counts that has the minimum of mail. So a long good
-//           record cannot hide a bad list, and a small sender still reaches the minimum.
-// Readers   whoever has a token can write a report. So one reader's reports count once, however
-//           many messages that reader has.
+// A record counts an account's recipients, bad mailboxes, complaints and refusals as spam for each
+// of the last seven days. A late bounce or a complaint is counted on the day on which its mail
+// left.
+//
+// An average over the week would let much good mail hide a bad list, but a single day may have too
+// little mail to judge. So the share is computed for today, for the last two days, and so on. The
+// result is the worst share among the spans that have the minimum of mail. For example, with a
+// minimum of 500, 100 bad mailboxes among today's 500 recipients give 20 %, even after a million
+// good deliveries yesterday.
+//
+// Any recipient can write reports with the tokens of the mail that it has received. The record
+// therefore remembers the last 32 reporters, and does not count their repeated reports.
+//
 // See       Statistics/Brake; Docs/Guides/Accounts.md#automatic-pause.
 
 package import Primitives
@@ -15,7 +23,7 @@ package struct BrakeShare: Equatable, Sendable {
     package var count: UInt64 = 0
     package var recipients: UInt64 = 0
     package var days = 0
-    /// False: `recipients` is below the minimum.
+    /// This is false if `recipients` is below the minimum.
     package var isEnough = false
 
     /// - Parameter millionths: 0 is never reached.
@@ -44,13 +52,13 @@ package struct BrakeRecord: Equatable, Sendable {
         let number: Int64
         var answered: UInt64 = 0
         var badMailboxes: UInt64 = 0
-        /// Those of `badMailboxes` that an outage of their site may explain.
+        /// An outage of their site may explain this many of `badMailboxes`.
         var doubtful: UInt64 = 0
         var reportable: UInt64 = 0
         var complaints: UInt64 = 0
         /// The refusals for spam that the judge has not excused.
         var spam: UInt64 = 0
-        /// Those of `spam` for which the judge has found the account at fault.
+        /// The judge has found the account at fault for this many of `spam`.
         var confirmedSpam: UInt64 = 0
     }
 
@@ -62,7 +70,8 @@ package struct BrakeRecord: Equatable, Sendable {
         let id: UInt32
         let day: Int64
 
-        /// The same for `Jo+1@` and `jo+2@`, and for all whose address is no longer known.
+        /// `Jo+1@` and `jo+2@` get the same id. All readers with an unknown address share an id
+        /// too.
         static func id(_ kind: EventKind, of address: String) -> UInt32 {
             let name = Suppression.name(address)
             let at = name.lastIndex(of: UInt8(ascii: "@")) ?? name.count
@@ -74,11 +83,11 @@ package struct BrakeRecord: Equatable, Sendable {
     }
 
     let owner: AccountID
-    /// Ascending.
+    /// The days are in ascending order.
     private(set) var days: [Day] = []
-    /// The oldest first.
+    /// The oldest reporter comes first.
     private var reporters: [Reporter] = []
-    /// Mail from before does not count.
+    /// Mail that was sent before this time is not counted.
     package private(set) var resumedAt: WallTime?
     /// The day of its last `BrakeWarning`.
     var warnedOn: Int64 = 0
@@ -121,7 +130,7 @@ package struct BrakeRecord: Equatable, Sendable {
         }
     }
 
-    /// False if this reader has counted within `daysMax`.
+    /// Returns false if this reader was already counted within `daysMax`.
     private mutating func admit(_ id: UInt32, at now: WallTime) -> Bool {
         let today = Resolution.day.period(of: now)
         self.reporters.removeAll { !(0..<Self.daysMax).contains(today - $0.day) }
@@ -141,7 +150,7 @@ package struct BrakeRecord: Equatable, Sendable {
         return self.days.count - 1
     }
 
-    /// Nil: that mail does not count any more.
+    /// Returns nil if the mail is too old, or was sent before the account was resumed.
     private func day(ofMailSent sent: WallTime?, _ now: WallTime) -> Int? {
         let oldest = Resolution.day.start(of: Resolution.day.period(of: now) - Self.daysMax + 1)
         guard let sent else {
@@ -192,7 +201,7 @@ package struct BrakeRecord: Equatable, Sendable {
             .reduce(0) { $0 + $1.confirmedSpam }
     }
 
-    /// Without a span that has the minimum, the longest one.
+    /// Returns the worst span that has the minimum of mail, or else the longest span.
     private func worst(
         minimum: UInt64, at now: WallTime, _ numbers: (Day) -> (count: UInt64, of: UInt64)
     ) -> BrakeShare {

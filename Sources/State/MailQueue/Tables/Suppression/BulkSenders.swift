@@ -1,8 +1,14 @@
 // BulkSenders.swift - the table of the accounts under which a domain has sent bulk mail.
 //
-// Why       entries belong to an account, but a reader has left a sender. If a domain's bulk mail
-//           comes from another kind of account, its sender has moved, and inherits the entries.
-// Never     joins two accounts of one kind: those are different senders.
+// Suppression entries belong to an account, but a recipient unsubscribes from a sender, whichever
+// account that sender uses. For example, shop.example sends its newsletter without an account, and
+// later gets a managed account. The earlier unsubscribes must still apply.
+//
+// This table therefore lists up to 32 accounts for each domain of an envelope sender. There are
+// three kinds: no account, an account of the settings, and a managed account. If a domain's bulk
+// mail comes from another kind of account, the sender is assumed to have moved, and inherits the
+// entries for bulk mail. Two accounts of the same kind are different senders, and share nothing.
+//
 // See       SuppressionLookup; LiftedEntry; Docs/Internals/Delivery.md#suppression.
 
 package import Primitives
@@ -14,7 +20,7 @@ package struct BulkSenders: TableRow {
         kind: .resident(bytesMax: 8 << 20), backup: .included)
     static let accountsMax = 32
 
-    /// That of the envelope's sender.
+    /// This is the domain of the envelope's sender.
     let domain: String
     var accounts: [AccountID] = []
 
