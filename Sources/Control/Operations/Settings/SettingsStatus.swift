@@ -64,7 +64,7 @@ struct SettingsStatus: Sendable {
                 "this node's files or variables win over the cluster's settings",
                 metadata: [
                     "settings": "\(Self.list(self.overrides))",
-                    "remedy": "remove them from the files; for all nodes, use posthouse config set",
+                    "remedy": "remove them here; for all nodes, use posthouse config set KEY VALUE",
                 ])
         }
         if !self.differing.isEmpty, self.differing != old.differing {
