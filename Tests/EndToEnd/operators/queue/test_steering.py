@@ -227,7 +227,7 @@ def test_moved_mail_keeps_tls(rig: SteeringRig) -> None:
     rig.check("TLS", all(secure.mail_for(to).session.is_encrypted for to in guarded[::2]))
     wait_for("the override's mail to wait for a trusted certificate", lambda: all(
         "certificate" in str(deliveries(node).get(to)) for to in guarded[1::2]))
-    rig.check("the cause in why", "certificate" in node.command("why", "hosted.test"))
+    wait_for("the cause in why", lambda: "certificate" in node.command("why", "hosted.test"))
 
 
 def test_a_login_demands_no_tls_for_moved_mail(rig: SteeringRig) -> None:
