@@ -23,6 +23,7 @@ class Endpoints:
         self.rig, self.app, self.dice = rig, app, dice
         # Only a key of this role may read and resend the account's kept content.
         self.support = Application(rig.relay, app.account, "support")
+        rig.relay.command("account", "update", app.account, "--personal-data")
         self.operations = {
             operation["operationId"]: (method.upper(), path, operation)
             for path, item in app.get("/v1/openapi.json")["paths"].items()
@@ -54,6 +55,7 @@ class Endpoints:
             "updateWebhook": lambda: {"description": self._name()},
             "replayWebhook": lambda: {"since": datetime.datetime.now(datetime.UTC).isoformat()},
             "addSuppressions": addresses, "removeSuppressions": addresses,
+            "eraseAddress": lambda: {"address": rig.recipient("gone.test")},
             "addDomain": lambda: {"domain": f"{self._name()}.test"},
             "createKey": lambda: {"name": self._name(), "role": "send"},
             "updateKey": lambda: {"networks": ["192.0.2.0/24"]},
@@ -81,7 +83,8 @@ class Endpoints:
         path = path.replace("{part}", "1")
         if "{" in path:
             path = re.sub(r"\{\w+\}", self._subject(method, path), path)
-        required = [f"{one['name']}={self.delivered}" for one in operation.get("parameters", [])
+        value = self.rig.recipient() if name == "showAddress" else self.delivered
+        required = [f"{one['name']}={value}" for one in operation.get("parameters", [])
                     if one["in"] == "query" and one.get("required")]
         if required:
             path += "?" + "&".join(required)

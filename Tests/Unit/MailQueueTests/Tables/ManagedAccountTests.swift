@@ -303,10 +303,14 @@ extension Rig {
         let made = Self.webhook(of: "shop")
         rig.apply(Command(.change(TableBatch(put: made))))
         let hook = try #require(rig.queue.tables.row(AccountWebhook.self, made.key, at: .zero))
-        #expect(rig.queue.managedAccount(named: "shop").map(hook.belongs) == true)
+        func belongs() -> Bool? {
+            guard let account = rig.queue.managedAccount(named: "shop") else { return nil }
+            return hook.belongs(to: AccountScope(.account(account.id), row: { _ in account }))
+        }
+        #expect(belongs() == true)
         rig.edit("shop") { $0.life = .deleted }
         rig.edit("shop")
-        #expect(rig.queue.managedAccount(named: "shop").map(hook.belongs) == false)
+        #expect(belongs() == false)
     }
 
     private static func key(_ id: String, of account: String) -> APIKey {
