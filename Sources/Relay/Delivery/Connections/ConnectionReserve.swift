@@ -1,7 +1,11 @@
-// ConnectionReserve.swift - keeps a loop's last connections from the owners that hold the most.
+// ConnectionReserve.swift - stops one sender from using all connections of an event loop.
 //
 // A host that stalls holds a connection for minutes, and a sender can name any number of such
-// hosts. For example, a shop writes to 2,000 domains whose hosts never answer RCPT. The shop gets
+// hosts. Connections are therefore counted by owner, which is a sender or its platform. No owner
+// is limited until only 9 % of the connections are free. From then on, each owner's limit falls
+// with the number of free connections, so the largest owners have to wait first.
+//
+// For example, a shop writes to 2,000 domains whose hosts never answer RCPT. The shop gets
 // 91 % of the connections. A bank's message then takes a connection from the remaining 9 %.
 //
 // Cost      the owners' connections are counted only while the loop is short of connections.

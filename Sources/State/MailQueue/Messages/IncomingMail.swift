@@ -1,4 +1,4 @@
-// IncomingMail.swift - recognizes incoming mail, and the client network that has sent it.
+// IncomingMail.swift - reads the mark of incoming mail, and copies the mark to reports.
 //
 // Anybody on the Internet can send mail to a relay that has domains of its own. Such mail must not
 // use up the queue, pause a provider or enter the statistics in the name of the operator's mail.

@@ -3,6 +3,8 @@
 // Why       MediaWiki writes List-Unsubscribe into every message, and Redmine writes List-Id, also
 //           into a password reset. So those fields only suggest bulk mail. Newsletters and list
 //           managers add List-Unsubscribe-Post or List-Post, which prove a mailing.
+//           `Precedence: bulk` also only suggests bulk mail.
+// Gives     that evidence, the list's id, and whether the list is a discussion list.
 // Takes     the values of those fields from `HeaderScanner`, in pieces of any size.
 // Standard  RFC 2369 §3.4 (List-Post), RFC 2919 (List-Id), RFC 8058 (List-Unsubscribe-Post).
 
