@@ -101,7 +101,7 @@ def test_why_cluster(rig: PaceRig, checks_time: bool = False) -> None:
 
     is_listed.clear()
     remedy = wait_for("the note", lambda: note(asked, "source_blocked"))["remedy"]
-    rig.equal("resumed:", asked.ask(remedy.rpartition("then ")[2])["resumed"], 1)
+    rig.equal("resumed:", asked.ask(remedy.rpartition("then run ")[2])["resumed"], 1)
     provider.wait_for(recipients + rig.send("two.test"))
     wait_for("the note to go", lambda: not note(leader, "source_blocked"))
     rig.equal("resumed again:", leader.ask("site resume two.test")["resumed"], 0)
