@@ -7,7 +7,7 @@ package import MailQueue
 import Primitives
 
 extension HistoryService {
-    /// Nil if the account or the platform may not see the event.
+    /// Returns nil if the account or the platform may not see the event.
     package func document(of event: Event, for scope: AccountScope) -> EventDocument? {
         guard var shown = event.shown(within: scope) else { return nil }
         let by = shown.details.by

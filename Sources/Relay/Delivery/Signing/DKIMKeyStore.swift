@@ -30,7 +30,7 @@ final class DKIMKeyStore: Sendable {
         var chooser = DKIMKeyChooser()
         /// This node's keys as the log should have them.
         var ownList: [UInt8] = []
-        /// Nil until the cluster keeps a domain, an account or an adoption record.
+        /// This is nil until the cluster stores a domain, an account or an adoption record.
         var stored: StoredKeys?
         var fileKeys = FileKeys()
         /// Ends when the log's newest lists are in force; nil: they are.
