@@ -168,9 +168,10 @@ let package = Package(
         // Mail: the protocols and rules of mail.
         library("Mail/SMTP", ["Primitives", "CLines", nio]),
         library("Mail/Milter", ["Primitives", "SMTP", nio]),
-        library("Mail/Pace", ["Primitives", "MailQueue", "SMTP", "Settings"]),
-        library("Mail/ReportReader", ["Primitives", "SMTP", "Pace", nio]),
-        library("Mail/MailPolicy", ["Primitives", "MailQueue", "SMTP", "Settings", "Pace", nio]),
+        library("Mail/Throttle", ["Primitives", "MailQueue", "SMTP", "Settings"]),
+        library("Mail/ReportReader", ["Primitives", "SMTP", "Throttle", nio]),
+        library(
+            "Mail/MailPolicy", ["Primitives", "MailQueue", "SMTP", "Settings", "Throttle", nio]),
         library(
             "Mail/DKIM",
             ["Primitives", "Settings", "SMTP", "OpenSSL", "Tables", "MailQueue", "CPSL"]),
@@ -185,7 +186,8 @@ let package = Package(
         library("State/Raft", ["Primitives"]),
         library("State/Tables", ["Primitives"]),
         library("State/MailQueue", ["Primitives", "SMTP", "Spool", "Tables", deque]),
-        library("State/Replication", ["Primitives", "Raft", "Spool", "MailQueue", "Pace", deque]),
+        library(
+            "State/Replication", ["Primitives", "Raft", "Spool", "MailQueue", "Throttle", deque]),
         library(
             "State/PeerProtocol", ["Primitives", "Raft", "Spool", "Replication", "NodeAPI", nio]),
 
@@ -204,7 +206,8 @@ let package = Package(
             "Node/Cluster",
             [
                 "Primitives", "Tables", "Settings", "SMTP", "Raft", "Spool", "MailQueue", "Storage",
-                "History", "Networking", "OpenSSL", "Pace", "MailPolicy", "NodeAPI", "Replication",
+                "History", "Networking", "OpenSSL", "Throttle", "MailPolicy", "NodeAPI",
+                "Replication",
                 "PeerProtocol", deque, "Feedback", nio, logging, metrics,
             ]),
 
@@ -225,7 +228,8 @@ let package = Package(
             "Relay/Delivery",
             [
                 "Primitives", "Settings", "SMTP", "MailQueue", "Networking", "OpenSSL",
-                "MailPolicy", "NodeAPI", "DKIM", "Pace", deque, "Feedback", nio, logging, metrics,
+                "MailPolicy", "NodeAPI", "DKIM", "Throttle", deque, "Feedback", nio, logging,
+                metrics,
             ]),
 
         // Control: the HTTP API and the services behind it.
@@ -271,7 +275,7 @@ let package = Package(
             "Control/Operations", optimization: .off,
             [
                 "Primitives", "Settings", "SMTP", "Spool", "Raft", "Tables", "MailQueue", "API",
-                "Pace", "MailPolicy", "Replication", "PeerProtocol", "Storage", "History",
+                "Throttle", "MailPolicy", "Replication", "PeerProtocol", "Storage", "History",
                 "OpenSSL", "Networking", "NodeAPI", "Cluster", "Directories", "HTTPServer",
                 "SettingsFiles", httpTypes, hummingbird, hummingbirdCore, nio, logging, metrics,
             ]),
@@ -292,7 +296,7 @@ let package = Package(
             ["API", "CommandIO", "MailQueue", "Primitives", "SMTP", "Settings"]),
         library(
             "Programs/PostfixImport", optimization: .off,
-            ["CommandIO", "Pace", "Primitives", "Settings"]),
+            ["CommandIO", "Throttle", "Primitives", "Settings"]),
         library(
             "Programs/CLI", optimization: .off,
             [
@@ -304,7 +308,7 @@ let package = Package(
             "Programs/NodeCommands", optimization: .off,
             [
                 "API", "CLI", "CommandIO", "DKIM", "Delivery", "MailPolicy", "MailQueue",
-                "Networking", "NodeAPI", "OpenSSL", "Operations", "Pace", "PeerProtocol",
+                "Networking", "NodeAPI", "OpenSSL", "Operations", "Throttle", "PeerProtocol",
                 "Primitives", "Raft", "ReportReader", "SMTP", "Sendmail", "Settings", "Spool",
                 "Storage", "Tenants", "DNSPlanning", "Management", "SettingsFiles", arguments, nio,
                 nioPosix,
@@ -333,7 +337,8 @@ let package = Package(
         tests("Unit/SMTPTests", ["Primitives", "SMTP", nio]),
         tests("Unit/MilterTests", ["Primitives", "SMTP", "Milter", nio]),
         tests(
-            "Unit/PaceTests", ["Primitives", "Tables", "MailQueue", "SMTP", "Settings", "Pace"],
+            "Unit/ThrottleTests",
+            ["Primitives", "Tables", "MailQueue", "SMTP", "Settings", "Throttle"],
             exclude: ["Replies"]),
         tests("Unit/ReportReaderTests", ["Primitives", "SMTP", "ReportReader", nio]),
         tests(
@@ -341,7 +346,7 @@ let package = Package(
             ["Primitives", "MailQueue", "Settings", "SMTP", "MailPolicy", nio]),
         tests(
             "Unit/ReplicationTests",
-            ["Primitives", "SMTP", "Raft", "Spool", "MailQueue", "Pace", "Replication"]),
+            ["Primitives", "SMTP", "Raft", "Spool", "MailQueue", "Throttle", "Replication"]),
         tests(
             "Unit/PeerProtocolTests",
             [
@@ -352,7 +357,8 @@ let package = Package(
             "Unit/OperationsTests",
             [
                 "Primitives", "Settings", "SMTP", "Spool", "Raft", "Tables", "MailQueue", "API",
-                "Pace", "MailPolicy", "Replication", "Storage", "Networking", "NodeAPI", "Cluster",
+                "Throttle", "MailPolicy", "Replication", "Storage", "Networking", "NodeAPI",
+                "Cluster",
                 "OpenSSL", "Operations",
             ]),
         tests("Unit/SpoolTests", ["Primitives", "Spool", "Explorer"]),
@@ -397,7 +403,8 @@ let package = Package(
             "Unit/DeliveryTests",
             [
                 "Primitives", "Settings", "SMTP", "MailQueue", "OpenSSL", "Networking",
-                "MailPolicy", "NodeAPI", "Replication", "Delivery", "Pace", "DKIM", logging, nio,
+                "MailPolicy", "NodeAPI", "Replication", "Delivery", "Throttle", "DKIM", logging,
+                nio,
                 nioPosix,
                 nioEmbedded,
             ]),
@@ -437,7 +444,8 @@ let package = Package(
             [
                 "Primitives", "Tables", "Settings", "SMTP", "MailQueue", "Storage", "OpenSSL",
                 "Networking",
-                "API", "MailPolicy", "NodeAPI", "Replication", "PeerProtocol", "Cluster", "Pace",
+                "API", "MailPolicy", "NodeAPI", "Replication", "PeerProtocol", "Cluster",
+                "Throttle",
                 "CSQLite", "CNodeSimulator", deque, heap, "Raft", "Spool", nio, logging,
             ]),
         support(

@@ -32,7 +32,7 @@ package struct Settings: Hashable, Sendable {
     /// First match wins.
     package var tags: [Tag] = []
     package var tlsOverrides: [TLSOverride] = []
-    package var sites: [Site] = []
+    package var providers: [Provider] = []
     package var pools: [Pool] = []
     /// First match wins.
     package var accounts: [Account] = []
@@ -238,13 +238,13 @@ package struct Settings: Hashable, Sendable {
         package var expire = Duration.seconds(5 * 86_400)
         /// Zero: no notice.
         package var delayNotice = Duration.seconds(4 * 3600)
-        /// Nil: "auto". A stated number also limits the built-in sites.
+        /// Nil: "auto". A stated number also limits the built-in providers.
         package var statedConnections: Int?
         package var connectionsPerDestination: Int {
             get { self.statedConnections ?? 20 }
             set { self.statedConnections = newValue }
         }
-        /// Clusters that send from the same addresses, and so share each site's limits.
+        /// Clusters that send from the same addresses, and so share each provider's limits.
         package var cells = 1
         /// This cluster's part of `connectionsPerDestination`.
         package var ownConnectionsPerDestination: Int {

@@ -22,10 +22,10 @@ extension RouteList<Services> {
         routes.include(.webhooks) { $0.webhooks }
         routes.include(.queue) { $0.queue }
         routes.include(.transcribe) { $0.queue }
-        routes.include(.siteList) { $0.sites }
-        routes.include(.sitePauses) { $0.sites }
-        routes.include(.sources) { $0.sites }
-        routes.include(.routeCheck) { $0.sites }
+        routes.include(.providerList) { $0.providers }
+        routes.include(.providerPauses) { $0.providers }
+        routes.include(.sources) { $0.providers }
+        routes.include(.routeCheck) { $0.providers }
         routes.include(.accounts) { $0.accounts }
         routes.include(.platforms) { $0.accounts }
         routes.include(.suppressions) { $0.suppression }

@@ -40,7 +40,7 @@ package final class Services: Sendable {
     package let enrollment: EnrollmentService
     package let users: UserService
     package let lookups: LookupService
-    package let sites: SiteService
+    package let providers: ProviderService
     package let status: StatusService
     package let membership: MembershipService
     package let config: ConfigService
@@ -91,8 +91,9 @@ package final class Services: Sendable {
         }
         self.lookups = LookupService(node, settings)
         self.users = UserService(node, settings, users: self.userDirectory)
-        self.sites = SiteService(node, settings, accounts: accounts, statistics: statistics)
-        self.status = StatusService(node, settings, sites: self.sites, statistics: statistics)
+        self.providers = ProviderService(node, settings, accounts: accounts, statistics: statistics)
+        self.status = StatusService(
+            node, settings, providers: self.providers, statistics: statistics)
         self.membership = MembershipService(node)
         self.config = ConfigService(node)
         self.recovery = RecoveryService(
@@ -131,7 +132,7 @@ package final class Services: Sendable {
         self.history.use(settings)
         self.users.use(settings)
         self.lookups.use(settings)
-        self.sites.use(settings)
+        self.providers.use(settings)
         self.status.use(settings)
         self.tokens.use(settings)
     }

@@ -19,7 +19,9 @@ struct ProviderMarks: Sendable {
         self.named = Set(settings.routes.flatMap(\.selection.providers))
         var hash = StableHash()
         for name in self.named.sorted() {
-            let patterns = settings.sites.filter { $0.name == name }.flatMap { $0.mx + $0.domains }
+            let patterns = settings.providers.filter { $0.name == name }.flatMap {
+                $0.mx + $0.domains
+            }
             hash.add(([name] + patterns).joined(separator: " ") + "\n")
         }
         self.other = Self.otherPrefix + String(UInt32(truncatingIfNeeded: hash.value), radix: 36)

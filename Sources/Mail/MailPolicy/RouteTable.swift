@@ -5,10 +5,10 @@
 // See       Docs/Internals/Delivery.md#routes.
 
 import MailQueue
-package import Pace
 import Primitives
 package import SMTP
 package import Settings
+package import Throttle
 
 /// The configured routes. A reload builds a new table.
 package struct RouteTable: Sendable {
@@ -73,8 +73,8 @@ package struct RouteTable: Sendable {
     package let selects: Bool
     package let selectsBySize: Bool
     private var hopsByName: [String: Hop] = [:]
-    /// Nil if no site can apply to a route.
-    private let sites: SiteDirectory?
+    /// Nil if no provider can apply to a route.
+    private let providers: ProviderDirectory?
     package let tlsOverrides: TLSOverrides
     /// Rewriting of this host's local addresses.
     package let local: LocalAddresses
@@ -98,8 +98,11 @@ package struct RouteTable: Sendable {
     package let refuses: Bool
 
     package init(_ settings: Settings) {
-        let isBuiltIn = settings.nextHosts.contains { Provider.isSubmissionHost($1.via.host) }
-        self.sites = settings.sites.isEmpty && !isBuiltIn ? nil : SiteDirectory(settings)
+        let isBuiltIn = settings.nextHosts.contains {
+            BuiltInProvider.isSubmissionHost($1.via.host)
+        }
+        self.providers =
+            settings.providers.isEmpty && !isBuiltIn ? nil : ProviderDirectory(settings)
         self.tlsOverrides = TLSOverrides(settings.tlsOverrides)
         self.local = LocalAddresses(
             hostname: settings.node.hostname, domain: settings.relay.defaultDomain,
@@ -415,8 +418,8 @@ package struct RouteTable: Sendable {
         if self.tlsOverrides.hasDemands, hop.followsTLSOverrides {
             name += self.tlsOverrides.suffix(for: domain)
         }
-        guard let site = self.site(of: domain, hop.settings) else { return name }
-        return "\(name);site=\(site.name)"
+        guard let provider = self.provider(of: domain, hop.settings) else { return name }
+        return "\(name);site=\(provider.name)"
     }
 
     /// For each next host, the key of mail whose domain no `[[provider]]` names.
@@ -429,16 +432,16 @@ package struct RouteTable: Sendable {
     }
 
     /// The `[[provider]]` of routed mail for `domain`, which is in lower case.
-    package func site(of domain: String, _ route: Settings.Route) -> Site? {
-        guard let sites, route.namesHost, route.scheme != .lmtp else { return nil }
-        return sites.site(ofRouteHost: route.via.host.lowercased(), domain: domain)
+    package func provider(of domain: String, _ route: Settings.Route) -> Provider? {
+        guard let providers, route.namesHost, route.scheme != .lmtp else { return nil }
+        return providers.provider(ofRouteHost: route.via.host.lowercased(), domain: domain)
     }
 
     /// The current destination of the mail in `group` as far as routes by domain decide it. Nil if
     /// the name is a next hop, since that group may hold mail for several domains.
     package func destination(ofGroup group: String) -> String? {
         guard !self.hasWeights else { return nil }
-        if self.all == 0, self.sites == nil, !self.hops[0].settings.isDirect,
+        if self.all == 0, self.providers == nil, !self.hops[0].settings.isDirect,
             !self.tlsOverrides.hasDemands || !self.hops[0].followsTLSOverrides
         {
             return self.hops[0].name

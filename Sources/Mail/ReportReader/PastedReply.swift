@@ -1,7 +1,7 @@
 // PastedReply.swift - a reply as people copy it: from a session, a log or a delivery report.
 
-package import Pace
 package import SMTP
+package import Throttle
 
 import struct NIOCore.ByteBuffer
 

@@ -4,8 +4,8 @@
 //           is unclear spares the address.
 // See       Docs/Internals/History.md#the-reader.
 
-import Pace
 package import SMTP
+import Throttle
 
 package struct ReportedRecipient: Equatable, Sendable {
     /// As the sender wrote it, if the report tells. It has no control characters, but need not be

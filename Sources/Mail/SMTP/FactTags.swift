@@ -152,7 +152,8 @@ package enum VerdictFact: UInt8, Sendable {
     case discarded = 11
     /// Empty: `AttemptFact.atMX`, for a deferral whose words an account would not see without it.
     case byMX = 20
-    /// Text: the site and the source of the pace record that the mail waits for, on two lines.
+    /// Text: the provider and the source of the throttle record that the mail waits for, on two
+    /// lines.
     case waitsFor = 160
     /// Number: the queue time at which the mail is due again. The deferral costs no attempt.
     case waitsUntil = 161
@@ -184,7 +185,7 @@ package enum VerdictFact: UInt8, Sendable {
 
 package enum AttemptFact: UInt8, Sendable {
     /// Text.
-    case site = 1
+    case provider = 1
     /// Text: the pool address that the connection came from.
     case source = 2
     /// Text: the next host's IP address.

@@ -32,14 +32,14 @@ package enum ReplyClass: UInt8, Sendable, CaseIterable {
 
 package enum ReplyScope: UInt8, Sendable, CaseIterable {
     case recipient = 0
-    /// The recipient's organisation: one customer of a site.
+    /// The recipient's organisation: one customer of a provider.
     case organisation
     case message
     case senderDomain
-    /// This source address at this site.
+    /// This source address at this provider.
     case source
-    /// All source addresses at this site.
-    case site
+    /// All source addresses at this provider.
+    case provider
 
     package var label: String {
         switch self {
@@ -48,7 +48,7 @@ package enum ReplyScope: UInt8, Sendable, CaseIterable {
         case .message: "message"
         case .senderDomain: "sender_domain"
         case .source: "source"
-        case .site: "site"
+        case .provider: "site"
         }
     }
 }

@@ -37,7 +37,7 @@ extension Event {
         if self.kind == .possibleDuplicate { shown.details.reason = "" }
         // The account has been told the words of a refusal.
         if var verdict = self.details.verdict, self.kind != .refused {
-            // A deferral without an attempt repeats what a site has said to somebody else.
+            // A deferral without an attempt repeats what a provider has said to somebody else.
             let isUnsent = self.details.facts.isEmpty || self.details.facts.has(.unopened)
             let isShared = self.kind == .deferred && isUnsent
             let isRemote = verdict.remoteHost != nil || self.kind == .bounced

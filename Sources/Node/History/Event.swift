@@ -132,7 +132,7 @@ extension EventDocument {
     private mutating func describeAttempt(of event: Event) {
         let (facts, verdict) = (event.details.facts, event.details.verdict)
         self.attempt = Self.known(event.details.attempt)
-        self.site = facts[text: .site]
+        self.provider = facts[text: .provider]
         self.source.pool = facts[text: .pool] ?? Self.known(event.message.pool)
         self.source.ip = facts[text: .source]
         self.source.localIP = facts[text: .localAddress]

@@ -188,8 +188,8 @@ package struct EventFilter: Hashable, Sendable {
         mail.tags = event.message.tags.text
         mail.isIncoming = event.message.isIncoming
         mail.source = attempt[text: .source] ?? attempt[text: .localAddress]
-        mail.provider = attempt[text: .site]
-        // The site of an attempt at a smart host is not the recipient's provider.
+        mail.provider = attempt[text: .provider]
+        // An attempt at a smart host names that host, and not the recipient's provider.
         if let provider, event.details.verdict?.facts[text: .provider] == provider {
             mail.provider = provider
         }

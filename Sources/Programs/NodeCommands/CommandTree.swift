@@ -35,7 +35,8 @@ package enum CommandTree {
             CommandGroup(
                 name: "Delivery",
                 subcommands: [
-                    EventsCommand.self, StatsCommand.self, SiteCommand.self, FormerSiteCommand.self,
+                    EventsCommand.self, StatsCommand.self, ProviderCommand.self,
+                    FormerProviderCommand.self,
                     SourceCommand.self, SuppressCommand.self, BounceCommand.self,
                     WebhookCommand.self,
                 ]),

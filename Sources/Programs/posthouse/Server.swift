@@ -174,7 +174,7 @@ final class Server: Sendable {
         _ services: Services, _ delivery: DeliveryService, _ settings: Settings
     ) async {
         services.monitor()
-        services.sites.attach(routes: delivery)
+        services.providers.attach(routes: delivery)
         delivery.onRecovery { groups in Task { await services.queue.retry(groups, by: "recovery") }
         }
         await services.status.review(LoadedCertificates(atStart: settings))
@@ -182,7 +182,7 @@ final class Server: Sendable {
 
     private static func attachChecks(to services: Services, resolver: Networking.Resolver) {
         services.doctor.attach(
-            Checkup(sites: services.sites, domains: services.domains, resolver: resolver))
+            Checkup(providers: services.providers, domains: services.domains, resolver: resolver))
     }
 
     private static func openNode(
@@ -270,7 +270,7 @@ final class Server: Sendable {
                 resolver: resolver, cluster: node.policies, trust: trust, port: Int(port ?? 443),
                 loop: loops.next(), log: logger)
             return DeliveryService(
-                leaseSource: node.deliveryLeases, pace: node.pace,
+                leaseSource: node.deliveryLeases, throttle: node.throttle,
                 routing: Routing(settings, relayIdentity: Self.relayIdentity(settings, bound: [])),
                 names: NameService(resolver), trust: trust, signer: signer, policies: policies,
                 tokens: tokens, loops: Array(loops.makeIterator()), seed: Secrets.randomWord(),

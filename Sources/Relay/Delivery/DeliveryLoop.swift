@@ -12,16 +12,16 @@ import Metrics
 import NIOCore
 import NodeAPI
 import OpenSSL
-import Pace
 import Primitives
 import SMTP
 import Settings
+import Throttle
 
 /// `@unchecked Sendable`: every function is called on `loop`.
 final class DeliveryLoop: @unchecked Sendable {
     let loop: any EventLoop  // existential: any group's loop; no call per message goes through it
     let leaseSource: any LeaseSource  // existential: tests have their own
-    let pace: (any PaceSource)?  // existential: as above
+    let throttle: (any ThrottleSource)?  // existential: as above
     /// Nil while the process is exiting.
     weak var service: DeliveryService?
     let names: NameService
@@ -37,16 +37,16 @@ final class DeliveryLoop: @unchecked Sendable {
     let meters: DeliveryMeters
     let proxies: ProxyWatch
     /// The service replaces this judge with the one that all its loops share.
-    var judge = SharedJudge(pace: nil)
+    var judge = SharedJudge(throttle: nil)
     private(set) var routing: Routing
     private(set) var isStopping = false
     private var destinations: [Destination.Key: Destination] = [:]
     /// The values of `destinations`, in a deterministic order.
     private var list: [Destination] = []
     /// By name. They are independent of each other, so their order does not matter.
-    var sites: [String: SiteQueue] = [:]
+    var providers: [String: ProviderQueue] = [:]
     var heloNames: [IPAddress: HeloName] = [:]
-    /// Until when each is tried last. A destination would forget that during its site's pause.
+    /// Until when each is tried last. A destination would forget that during its provider's pause.
     var refusingHosts: [IPAddress: NIODeadline] = [:]
     var pauses = PauseEvidence()
     /// Domains that seem to have no host.
@@ -81,7 +81,7 @@ final class DeliveryLoop: @unchecked Sendable {
 
     init(
         on loop: any EventLoop, of loops: Int, leaseSource: any LeaseSource,
-        pace: (any PaceSource)?, routing: Routing,
+        throttle: (any ThrottleSource)?, routing: Routing,
         names: NameService, trust: ClientTrust, signer: Signer?, policies: TLSPolicies?,
         seed: UInt64, log: Logger, meters: DeliveryMeters, proxies: ProxyWatch
     ) {
@@ -89,7 +89,7 @@ final class DeliveryLoop: @unchecked Sendable {
         self.loops = loops
         self.leaseSource = leaseSource
         self.transcripts = leaseSource.transcripts
-        self.pace = pace
+        self.throttle = throttle
         self.routing = routing
         self.names = names
         self.trust = trust
@@ -122,12 +122,14 @@ final class DeliveryLoop: @unchecked Sendable {
         self.forgetFailingHosts()
         self.endPostOutages(retries: true)
         for address in self.heloNames.keys { self.heloNames[address]?.nextLookup = .now() }
-        for site in self.sites.values { site.site = routing.sites.site(named: site.name) }
+        for provider in self.providers.values {
+            provider.provider = routing.providers.provider(named: provider.name)
+        }
         self.forEachDestination { destination in
             destination.reload()
             self.forgetIfUnused(destination)
         }
-        for site in Array(self.sites.values) { site.refresh(.now()) }
+        for provider in Array(self.providers.values) { provider.refresh(.now()) }
     }
 
     /// The machine has gained or lost addresses.
@@ -167,7 +169,7 @@ final class DeliveryLoop: @unchecked Sendable {
             self.giveBack(Piece(.mail(lease), positions))
             return
         }
-        if !leasePart.delivery.pacing.readsGroupMarks,
+        if !leasePart.delivery.throttling.readsGroupMarks,
             leasePart.awaitsProvider || host.hop?.settings.pool != nil
         {
             return self.loop.execute { self.end(leasePart, Self.routeAwaitsLevel) }
@@ -187,15 +189,15 @@ final class DeliveryLoop: @unchecked Sendable {
         var key = Destination.Key(name: host.name)
         key.waivesTLSPolicy =
             leasePart.delivery.waivesTLSPolicy && host.hop?.settings.isDirect != false
-        let source = leasePart.delivery.pacing.earlier[text: .source]
+        let source = leasePart.delivery.throttling.earlier[text: .source]
         key.family = source.flatMap(AddressFamily.init(rawValue:))
-        if let pool = self.routing.pools[leasePart.delivery.pacing.pool] {
+        if let pool = self.routing.pools[leasePart.delivery.throttling.pool] {
             key.pool = pool.name
             key.source = source.flatMap { IPAddress($0) }
         }
-        if !lease.delivery.pacing.ruledProviders.isEmpty,
+        if !lease.delivery.throttling.ruledProviders.isEmpty,
             self.returnsForRule(
-                leasePart, providers, at: self.destinations[key]?.site.name ?? host.site)
+                leasePart, providers, at: self.destinations[key]?.provider.name ?? host.provider)
         {
             return
         }
@@ -260,9 +262,9 @@ final class DeliveryLoop: @unchecked Sendable {
 
     private func destination(_ key: Destination.Key, _ host: NextHost) -> Destination {
         if let known = self.destinations[key] { return known }
-        let site = self.siteQueue(self.routing.sites.site(named: host.site))
-        let destination = Destination(key, host: host, site: site, owner: self)
-        site.destinations.append(destination)
+        let provider = self.providerQueue(self.routing.providers.provider(named: host.provider))
+        let destination = Destination(key, host: host, provider: provider, owner: self)
+        provider.destinations.append(destination)
         destination.place = self.list.count
         self.list.append(destination)
         self.destinations[key] = destination
@@ -274,7 +276,7 @@ final class DeliveryLoop: @unchecked Sendable {
             return
         }
         self.destinations[destination.key] = nil
-        self.leaveSite(destination)
+        self.leaveProvider(destination)
         // Move the last destination into the gap.
         let last = self.list.removeLast()
         guard last !== destination else { return }
@@ -341,7 +343,8 @@ final class DeliveryLoop: @unchecked Sendable {
         self.offerSlot()
     }
 
-    /// A starved site's slot is reserved, or the site that has freed it would take it again.
+    /// A starved provider's slot is reserved, or the provider that has freed it would take it
+    /// again.
     private func offerSlot() {
         if !self.hasFreeSlot {
             guard let first = self.slots.firstStarved(), self.smallParty(at: first) != nil
@@ -359,13 +362,13 @@ final class DeliveryLoop: @unchecked Sendable {
         }
     }
 
-    /// Whether a connection without a transaction must close for a site that has none: if it has
-    /// no more work, or is one of several at a slow site.
+    /// Whether a connection without a transaction must close for a provider that has none: if it
+    /// has no more work, or is one of several at a slow provider.
     func needsSlot(of connection: ClientConnection, _ now: NIODeadline) -> Bool {
         guard !self.hasFreeSlot, self.slots.hasStarved() else { return false }
-        let site = connection.destination.site
+        let provider = connection.destination.provider
         let isSlow = connection.transactions > 0 && now - connection.takenAt >= .seconds(1)
-        return site.waiting == 0 || isSlow && site.connectionCount > 1
+        return provider.waiting == 0 || isSlow && provider.connectionCount > 1
     }
 
     func noteIdle(_ connection: ClientConnection) { self.slots.noteIdle(connection) }
@@ -393,9 +396,9 @@ final class DeliveryLoop: @unchecked Sendable {
     /// Shares have changed: see `LeaseConsumer`.
     func sharesChanged() {
         guard !self.isStopping else { return }
-        for site in Array(self.sites.values) {
-            site.refresh(.now())
-            if site.waiting > 0 { site.pump() }
+        for provider in Array(self.providers.values) {
+            provider.refresh(.now())
+            if provider.waiting > 0 { provider.pump() }
         }
     }
 
@@ -425,7 +428,7 @@ final class DeliveryLoop: @unchecked Sendable {
             self.backoffs = self.backoffs.filter { $0.value.until > now }
         }
         self.tlsSessions.expire(now)
-        self.tickSites(now)
+        self.tickProviders(now)
         if !self.failingHosts.isEmpty { self.tickSmartHosts(now) }
         self.forEachDestination { $0.tick(now) }
         self.pumpMaildirs()
@@ -476,8 +479,8 @@ final class DeliveryLoop: @unchecked Sendable {
         self.ticker = nil
         self.destinations = [:]
         self.list = []
-        for site in self.sites.values { site.destinations = [] }
-        self.sites = [:]
+        for provider in self.providers.values { provider.destinations = [] }
+        self.providers = [:]
         stopped.succeed()
     }
 }

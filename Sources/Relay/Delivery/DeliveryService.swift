@@ -2,7 +2,7 @@
 //
 // Takes     leased work from the node, on its loop; settings, when they change.
 // Gives     work to the loops, grouped by next host under the current routes. A hash of the
-//           site's name selects the loop.
+//           provider's name selects the loop.
 // Threads   any; each DeliveryLoop is confined to its own.
 
 package import Logging
@@ -11,11 +11,11 @@ package import MailQueue
 package import NIOCore
 import Networking
 package import NodeAPI
-import Pace
 import Primitives
 import SMTP
 import Settings
 import Synchronization
+import Throttle
 
 /// One per node; attach it to the node as its `LeaseConsumer`.
 package final class DeliveryService: LeaseConsumer {
@@ -23,7 +23,7 @@ package final class DeliveryService: LeaseConsumer {
     let providers = ProviderCache()
     let callouts: Callouts
     private let leaseSource: any LeaseSource  // existential: see DeliveryLoop
-    private let pace: (any PaceSource)?  // existential: see DeliveryLoop
+    private let throttle: (any ThrottleSource)?  // existential: see DeliveryLoop
     private let names: NameService
     private let log: Logger
     private let nextHosts: Mutex<NextHosts>
@@ -40,7 +40,7 @@ package final class DeliveryService: LeaseConsumer {
     ///   - seed: for shuffling hosts of equal preference.
     ///   - tick: how often deadlines are checked.
     package init(
-        leaseSource: any LeaseSource, pace: (any PaceSource)? = nil, routing: Routing,
+        leaseSource: any LeaseSource, throttle: (any ThrottleSource)? = nil, routing: Routing,
         names: NameService, trust: ClientTrust,
         signer: Signer? = nil, policies: TLSPolicies? = nil, tokens: (any OAuthTokenSource)? = nil,
         loops: [any EventLoop], seed: UInt64, log: Logger, tick: Duration = .seconds(1)
@@ -51,17 +51,18 @@ package final class DeliveryService: LeaseConsumer {
         let proxies = ProxyWatch(leaseSource: leaseSource, on: loops[0], log: log)
         self.proxies = proxies
         self.callouts = Callouts(on: loops[0])
-        self.judge = SharedJudge(pace: pace)
+        self.judge = SharedJudge(throttle: throttle)
         self.judge.refresh()
         self.leaseSource = leaseSource
-        self.pace = pace
+        self.throttle = throttle
         self.pools = Mutex(routing.pools)
         self.names = names
         self.log = log
         self.nextHosts = Mutex(NextHosts(routing))
         self.loops = loops.map { loop in
             DeliveryLoop(
-                on: loop, of: loops.count, leaseSource: leaseSource, pace: pace, routing: routing,
+                on: loop, of: loops.count, leaseSource: leaseSource, throttle: throttle,
+                routing: routing,
                 names: names,
                 trust: trust, signer: signer, policies: policies, seed: generator.next(), log: log,
                 meters: meters, proxies: proxies)
@@ -73,7 +74,7 @@ package final class DeliveryService: LeaseConsumer {
             loop.loop.execute { loop.start(tick: tick) }
         }
         leaseSource.reroute(by: routing.table)
-        pace?.announce(routing.pools.list)
+        throttle?.announce(routing.pools.list)
         leaseSource.report(.sendsFrom(routing.statedSources))
         proxies.onChange.withLock { $0 = { [weak self] in _ = self?.checkAddresses() } }
         proxies.use(routing.pools.allProxies)
@@ -270,7 +271,7 @@ package final class DeliveryService: LeaseConsumer {
 
     /// Call under the lock of `pools`, so that the newest list is the last one announced.
     private func announce(_ pools: Pools) {
-        self.loops[0].loop.execute { self.pace?.announce(pools.list) }
+        self.loops[0].loop.execute { self.throttle?.announce(pools.list) }
         for pool in pools.all where pool.own.isEmpty && !pool.isProxied {
             self.log.warning(
                 "this machine has no address of a pool: only other nodes can send its mail",
@@ -288,8 +289,8 @@ package final class DeliveryService: LeaseConsumer {
 
     func retry(_ groups: [String]) { self.retryGroups.withLock { $0 }?(groups) }
 
-    func learn(site: String, of host: NextHost) {
-        self.nextHosts.withLock { $0.learn(site: site, of: host) }
+    func learn(provider: String, of host: NextHost) {
+        self.nextHosts.withLock { $0.learn(provider: provider, of: host) }
     }
 
     func openCircuit(for host: String) {
@@ -344,14 +345,14 @@ package final class DeliveryService: LeaseConsumer {
             tokens: owner.tokens, loop: owner.loop)
     }
 
-    func loop(of site: String) -> DeliveryLoop { self.loops[self.place(of: site)] }
+    func loop(of provider: String) -> DeliveryLoop { self.loops[self.place(of: provider)] }
 
-    private func place(of host: NextHost) -> Int { self.place(of: host.site) }
+    private func place(of host: NextHost) -> Int { self.place(of: host.provider) }
 
-    private func place(of site: String) -> Int {
+    private func place(of provider: String) -> Int {
         guard self.loops.count > 1 else { return 0 }
         var hash = StableHash()
-        hash.add(site)
+        hash.add(provider)
         return Int(hash.value % UInt64(self.loops.count))
     }
 }

@@ -44,7 +44,7 @@ final class Lease {
     var isProbe = false
     var hasReportedRefusal = false
     /// The key of the charge that this lease probes.
-    var probedCharge: PaceKey?
+    var probedCharge: ThrottleKey?
     /// The mail may not use all addresses of its pool.
     var isConfined = false
     /// The failures to open a connection of which it has a transcript.
@@ -165,7 +165,7 @@ struct Piece {
     var restarts = 0
     /// How often the message was sent to a host as a whole.
     var bodiesSent = 0
-    /// Its place among the site's waiting mail; see SiteTurns.
+    /// Its place among the provider's waiting mail; see ProviderTurns.
     var turn: UInt64 = 0
     /// How many pieces were put right before it, although its turn had come.
     var passes: UInt8 = 0
@@ -285,7 +285,7 @@ struct Piece {
             recipients.reserveCapacity(self.positions.count)
             for i in 0..<self.positions.count {
                 recipients.append(self.recipient(i, of: lease, routing))
-                guard delivery.pacing.sender == Sender.incomingNumber else { continue }
+                guard delivery.throttling.sender == Sender.incomingNumber else { continue }
                 recipients[i].notify = Backscatter.notify(passingOn: recipients[i].notify)
             }
             var mail = ClientMail(

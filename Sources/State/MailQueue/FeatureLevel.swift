@@ -134,8 +134,8 @@ package enum FeatureLevel {
     package static let facts: UInt8 = 3
     /// Recipients count their events; the state has the webhooks' positions; nodes fetch events.
     package static let history: UInt8 = 3
-    /// Sites, their pace, source addresses, and turns between senders.
-    package static let pacing: UInt8 = 3
+    /// Providers, their throttle, source addresses, and turns between senders.
+    package static let throttling: UInt8 = 3
     /// The cluster keeps its authority, its members' keys and join tokens; a Hello may have a pass.
     package static let sharedAuthority: UInt8 = 4
     /// The command `erase`; suppression lists and the audit log have hashes of addresses.
@@ -162,7 +162,7 @@ package enum FeatureLevel {
     /// Accounts have suppression lists, messages name a list, and the event `suppressed` exists.
     package static let accountSuppression: UInt8 = 4
     /// Suppression knows streams, aliases, Unicode forms, expiry and senders that have moved, and
-    /// tells an outage by a site's deliveries.
+    /// tells an outage by a provider's deliveries.
     package static let wishes: UInt8 = 5
     /// A complaint stops only mailings, its From address or its discussion list. Suppressed mail
     /// that is only guessed to be bulk is bounced.

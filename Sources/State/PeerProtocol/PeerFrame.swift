@@ -36,7 +36,7 @@ package enum PeerFrameKind: UInt8, Hashable, Sendable, CaseIterable {
     case referral = 26
     case digests = 27
     case serviceFaults = 28
-    case siteUse = 29
+    case providerUse = 29
     case inventory = 30
     case signIn = 31
     case bodyOpen = 32
@@ -75,7 +75,7 @@ package enum PeerFrameKind: UInt8, Hashable, Sendable, CaseIterable {
         case .hello: PeerFrame.greetingBytesMax
         case .goodbye, .referral, .digests: 2048
         case .serviceFaults: 8192
-        case .siteUse: 32 << 10
+        case .providerUse: 32 << 10
         case .exchange: PeerExchange.bytesMax + 128
         case .inventory: 132 << 10
         case .alive: 0

@@ -40,7 +40,7 @@ package enum PeerMessage: Equatable, Sendable {
     case signIn(SignInNote)
     /// From `FeatureLevel.inventories`: when a control link opens, and after a change.
     case inventory(NodeInventory)
-    case siteUse(SiteUse)
+    case providerUse(ProviderUse)
     /// To peers of `FeatureLevel.peerRequests`.
     case exchange(PeerExchange)
 

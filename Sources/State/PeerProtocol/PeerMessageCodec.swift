@@ -33,7 +33,7 @@ extension PeerMessage {
         case .serviceFaults: .serviceFaults
         case .signIn: .signIn
         case .inventory: .inventory
-        case .siteUse: .siteUse
+        case .providerUse: .providerUse
         case .exchange: .exchange
         case .bodyOpen: .bodyOpen
         case .bodyChunk: .bodyChunk
@@ -71,7 +71,7 @@ extension PeerMessage {
             .fetchedEvents(_, let blocks):
             blocks
         case .raft, .forward, .forwardRefused, .renew, .renewed, .bootstrap, .status, .sign,
-            .signed, .referral, .digests, .serviceFaults, .signIn, .inventory, .siteUse,
+            .signed, .referral, .digests, .serviceFaults, .signIn, .inventory, .providerUse,
             .bodyOpen, .bodyEnd, .bodyStored, .bodyRefused, .bodyAbandoned, .fetchBody,
             .fetchedHead, .fetchFailed, .fetchMore, .fetchEnded, .snapshotOffer, .snapshotDone,
             .snapshotAnswer, .fetchEvents, .exchange:
@@ -125,7 +125,7 @@ extension PeerMessage {
         case .serviceFaults(let faults): ServiceFault.put(faults, &out)
         case .signIn(let note): note.put(&out)
         case .inventory(let inventory): inventory.put(&out)
-        case .siteUse(let message): message.put(&out)
+        case .providerUse(let message): message.put(&out)
         case .exchange(let exchange): exchange.put(&out)
         case .digests(let digests):
             out.putU64(digests.routes)
@@ -190,7 +190,7 @@ extension PeerMessage {
             out.writeInteger(verdict.rawValue)
             out.putU64(taken)
         case .raft, .forward, .forwardRefused, .renew, .renewed, .bootstrap, .status, .sign,
-            .signed, .referral, .digests, .serviceFaults, .signIn, .inventory, .siteUse,
+            .signed, .referral, .digests, .serviceFaults, .signIn, .inventory, .providerUse,
             .exchange:
             unreachable("a message of the control connection")
         }
@@ -241,7 +241,7 @@ extension PeerMessage {
         case .serviceFaults: return .serviceFaults(try ServiceFault.list(&fields))
         case .signIn: return .signIn(try SignInNote(&fields))
         case .inventory: return .inventory(try NodeInventory(&fields))
-        case .siteUse: return .siteUse(try SiteUse(&fields))
+        case .providerUse: return .providerUse(try ProviderUse(&fields))
         case .exchange: return .exchange(try PeerExchange(&fields))
         case .digests:
             return .digests(SettingsDigests(routes: try fields.u64(), users: try fields.u64()))
@@ -314,7 +314,7 @@ extension PeerMessage {
             return .snapshotAnswer(id: id, verdict, takenBytes: try fields.u64())
         case .hello, .goodbye, .alive, .raft, .forward, .forwardRefused, .renew, .renewed,
             .bootstrap, .status, .sign, .signed, .referral, .digests, .serviceFaults, .signIn,
-            .inventory, .siteUse, .exchange:
+            .inventory, .providerUse, .exchange:
             unreachable("a kind of the bulk connection")
         }
     }

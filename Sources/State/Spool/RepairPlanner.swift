@@ -48,7 +48,7 @@ package struct RepairPlanner: Hashable, Sendable {
     package static let copiesInFlightMax = 16
     /// Maximum failed or copyless messages tracked at once. Others are handled later.
     package static let waitingMax = 1024
-    /// The pace of copies that only add a zone. They use at most half of `copiesInFlightMax`.
+    /// The rate of copies that only add a zone. They use at most half of `copiesInFlightMax`.
     package static let spreadPerSecondMax = 250
     package static let spreadBytesPerSecondMax: UInt64 = 8 << 20
 

@@ -138,7 +138,7 @@ final class Mail {
         var outcome = Outcome(
             delivery: delivery, attempt: attempt,
             lines: [Outcome.Line(recipient: 0, verdict: verdict)], endsLease: true)
-        outcome.facts[text: .site] = "provider\(domain).example"
+        outcome.facts[text: .provider] = "provider\(domain).example"
         outcome.facts[text: .source] = "198.51.100.\(self.dice.below(2))"
         outcome.facts[text: .address] = "203.0.\(domain / 250).\(domain % 250)"
         outcome.facts[text: .tls] = "TLSv1.3"

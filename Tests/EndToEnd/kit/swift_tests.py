@@ -21,7 +21,7 @@ from kit.system import ROOT
 # A start of the program costs half a second of CPU. The suites of these targets wait for nothing,
 # so each target shares one process, unless -k may select among its suites.
 COMPUTING_TARGETS = {
-    "DKIMTests", "FeedbackTests", "MailPolicyTests", "MailQueueTests", "MilterTests", "PaceTests",
+    "DKIMTests", "FeedbackTests", "MailPolicyTests", "MailQueueTests", "MilterTests", "ThrottleTests",
     "PeerProtocolTests", "PrimitivesTests", "RaftSimulatorTests", "RaftTests", "ReplicationTests",
     "ReportReaderTests", "SESTests", "SMTPTests", "SettingsTests", "SpoolTests", "TablesTests",
     "TidyTests",

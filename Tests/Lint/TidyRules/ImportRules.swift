@@ -5,7 +5,8 @@
 package enum ImportRules {
     /// Pure: no clock, dice, log, task, file, socket or promise.
     static let pureTargets: Set<String> = [
-        "API", "MailPolicy", "MailQueue", "Milter", "Pace", "PeerProtocol", "Primitives", "Raft",
+        "API", "MailPolicy", "MailQueue", "Milter", "Throttle", "PeerProtocol", "Primitives",
+        "Raft",
         "Replication", "ReportReader", "SMTP", "Spool", "Tables", "WebConsole",
     ]
 

@@ -34,7 +34,7 @@ import Testing
         "#index", "./Guides/Sign.md#keys", "Guides/Sign.md#keys-1", "../Deploy/setup",
         "Guides/Sign.md#siteon-a-domains-rule", "https://example.org/Nowhere.md#x",
     ])
-    func `a link to a page, a section, a file or another site passes`(target: String) {
+    func `a link to a page, a section, a file or another provider passes`(target: String) {
         #expect(self.link(target) == [])
     }
 

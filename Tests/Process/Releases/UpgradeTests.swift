@@ -127,7 +127,7 @@ extension ProcessTests {
             try self.judge(upgrade)
         }
 
-        /// An earlier program reads at which site today's program has made its attempts.
+        /// An earlier program reads at which provider today's program has made its attempts.
         private func keepsFacts(_ upgrade: Upgrade) throws {
             var own: [[String: Any]] = []
             let isThere = try eventually(within: 20) {

@@ -51,7 +51,7 @@ package struct SimulationRun {
         let servers = MailServers(world, count: scenario.destinations)
         let nodes = (0..<scenario.nodes).map { self.node($0, truth, servers) }
         let clients = (0..<scenario.clients).map { _ in
-            SimulatedClient(truth, nodes, servers, pace: scenario.pace)
+            SimulatedClient(truth, nodes, servers, interval: scenario.messageInterval)
         }
         truth.begin(nodes)
         let losses = Losses(truth)

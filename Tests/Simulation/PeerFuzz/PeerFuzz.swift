@@ -242,11 +242,11 @@ package struct PeerFuzz {
                 NodeInventory(
                     hasAuthority: true, delivers: false, helo: "a.example", sources: ["::1"],
                     webhooks: ["one", "two"]))
-        case .siteUse where self.dice.chance(permille: 500):
-            return .siteUse(.question(request: self.number(), site: "google"))
-        case .siteUse:
+        case .providerUse where self.dice.chance(permille: 500):
+            return .providerUse(.question(request: self.number(), provider: "google"))
+        case .providerUse:
             let use = SourceUse(source: "::1", connections: 1, share: 2, hourly: 3)
-            return .siteUse(.answer(request: self.number(), [use, use]))
+            return .providerUse(.answer(request: self.number(), [use, use]))
         case .exchange: return .exchange(self.exchange())
         case .referral: return .referral(leader: "d", host: "::1", port: 7650)
         case .status:

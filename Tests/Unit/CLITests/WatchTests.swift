@@ -43,19 +43,21 @@ struct WatchTests {
         #expect(lines.last?.hasSuffix("more lines") == true)
     }
 
-    @Test func `a site that takes nothing comes before one that is slow`() {
-        let sites = ["fast", "slow", "blocked", "idle"].map { name in
-            var site = SitesDocument.Site()
-            (site.site, site.title) = (name, name)
-            if name == "blocked" { (site.state, site.queue.due) = (name, 1) }
-            return site
+    @Test func `a provider that takes nothing comes before one that is slow`() {
+        let providers = ["fast", "slow", "blocked", "idle"].map { name in
+            var provider = SitesDocument.Site()
+            (provider.provider, provider.title) = (name, name)
+            if name == "blocked" { (provider.state, provider.queue.due) = (name, 1) }
+            return provider
         }
         let stats = [("fast", 20), ("slow", 9000 as UInt64)].map { name, mean in
             var row = StatsRow()
             (row.name, row.deliveryMean) = (name, mean)
             return row
         }
-        let names = SlowSites(sites, stats).lines.dropFirst().map { $0.prefix { $0 != " " } }
+        let names = SlowProviders(providers, stats).lines.dropFirst().map {
+            $0.prefix { $0 != " " }
+        }
         #expect(names == ["blocked", "slow", "fast"])
     }
 }

@@ -15,7 +15,7 @@ import Synchronization
 @testable import Tenants
 
 /// A node of one test: answers from constants, notes what it was asked.
-final class FakeNode: AdminNode, StatusServing, MessageServing, QueueServing, SiteServing,
+final class FakeNode: AdminNode, StatusServing, MessageServing, QueueServing, ProviderServing,
     MembershipServing
 {
     struct State {
@@ -142,7 +142,7 @@ final class FakeNode: AdminNode, StatusServing, MessageServing, QueueServing, Si
     func summary() async throws -> SummaryDocument {
         try self.note("summary")
         var summary = SummaryDocument()
-        (summary.ages, summary.sites) = (["<5m"], [SummaryDocument.Site()])
+        (summary.ages, summary.providers) = (["<5m"], [SummaryDocument.Site()])
         return summary
     }
 
@@ -231,7 +231,7 @@ extension RouteList<FakeNode> {
         routes.include(.health) { $0 }
         routes.include(.messages) { $0 }
         routes.include(.queue) { $0 }
-        routes.include(.sitePauses) { $0 }
+        routes.include(.providerPauses) { $0 }
         routes.include(.clusterStatus) { $0 }
         routes.include(.membership) { $0 }
         routes.include(.openAPI)

@@ -15,7 +15,7 @@ struct AddressFamilyTests {
 
     /// One host with both families. It answers each message with the reply given for the family.
     private struct Rig {
-        let pace = NotingPace()
+        let throttle = NotingThrottle()
         let v4: ScriptedServer
         let v6: ScriptedServer
         let bench: DeliveryBench
@@ -37,7 +37,7 @@ struct AddressFamilyTests {
                     change(&settings)
                     routing.relayIdentity.local = [IPAddress("::1")!]
                     routing = Routing(settings, relayIdentity: routing.relayIdentity)
-                }, pace: self.pace)
+                }, throttle: self.throttle)
         }
 
         private static func servers(
@@ -63,7 +63,7 @@ struct AddressFamilyTests {
         func take(_ number: UInt64, after earlier: Verdict? = nil) {
             var delivery = DeliveryBench.delivery(
                 number, to: ["r\(number)@d.example"], from: "s\(number)@a.example")
-            if let earlier { delivery.pacing.earlier = earlier.facts }
+            if let earlier { delivery.throttling.earlier = earlier.facts }
             self.bench.take(delivery)
         }
 
@@ -80,7 +80,7 @@ struct AddressFamilyTests {
 
         var messages: [Int] { [self.v4, self.v6].map(\.seen.messages.count) }
         var paused: [String] {
-            self.pace.records.filter { $0.stop(at: self.pace.now) != nil }.map(\.key.source)
+            self.throttle.records.filter { $0.stop(at: self.throttle.now) != nil }.map(\.key.source)
         }
 
         func stop() async throws {
@@ -121,7 +121,7 @@ struct AddressFamilyTests {
         #expect(again.kind == .deferred && again.facts[text: .source] == "IPv4")
         #expect(again.reply.summary.contains("from IPv4 to d.example is paused"))
         #expect(rig.messages == [2, 1])
-        rig.pace.skip(.seconds(3601))
+        rig.throttle.skip(.seconds(3601))
         #expect(try await rig.send(1, after: again).replyClass == .reputationBlock)
         #expect(rig.messages == [3, 1], "the probe takes the family that was refused")
         try await rig.stop()

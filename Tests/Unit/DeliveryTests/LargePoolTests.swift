@@ -28,7 +28,8 @@ struct LargePoolTests {
 
     @Test func `a message sets up few of the addresses`() async throws {
         let server = try await ScriptedServer.start()
-        let bench = try DeliveryBench(port: server.port, change: Self.addPool, pace: NotingPace())
+        let bench = try DeliveryBench(
+            port: server.port, change: Self.addPool, throttle: NotingThrottle())
         bench.take(DeliveryBench.delivery(1))
         #expect(try await bench.outcome().verdicts[0].verdict.kind == .delivered)
         let uses = await withCheckedContinuation { continuation in
@@ -40,16 +41,16 @@ struct LargePoolTests {
     }
 
     @Test func `the only address that is not paused is found`() async throws {
-        let (server, pace) = (try await ScriptedServer.start(), NotingPace())
+        let (server, throttle) = (try await ScriptedServer.start(), NotingThrottle())
         let open = Self.addresses[700]
-        let end = pace.now + .seconds(3600)
+        let end = throttle.now + .seconds(3600)
         let records = Self.addresses.filter { $0 != open }.sorted().map { address in
-            var record = PaceRecord(PaceKey(site: "d.example", source: address))
+            var record = ThrottleRecord(ThrottleKey(provider: "d.example", source: address))
             (record.pausedUntil, record.forgetAt) = (end, end)
             return record
         }
-        pace.state.withLock { $0.records = records }
-        let bench = try DeliveryBench(port: server.port, change: Self.addPool, pace: pace)
+        throttle.state.withLock { $0.records = records }
+        let bench = try DeliveryBench(port: server.port, change: Self.addPool, throttle: throttle)
         bench.take(DeliveryBench.delivery(1))
         #expect(try await bench.outcome().facts[text: .source] == open)
         try await bench.stop()

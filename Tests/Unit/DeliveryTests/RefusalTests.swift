@@ -12,16 +12,18 @@ import Testing
 @Suite("What one message's refusal does to other mail", .timeLimit(.minutes(1)))
 struct RefusalTests {
     private static let blocked = "550 5.7.1 Your IP is blacklisted"
-    private let pace = NotingPace()
+    private let throttle = NotingThrottle()
 
-    private var isPaused: Bool { self.pace.records.contains { $0.stop(at: self.pace.now) != nil } }
+    private var isPaused: Bool {
+        self.throttle.records.contains { $0.stop(at: self.throttle.now) != nil }
+    }
 
     private static func mail(
         _ number: UInt64, to locals: String..., client: UInt32 = 0, after earlier: Verdict? = nil
     ) -> LeasedDelivery {
         var delivery = DeliveryBench.delivery(number, to: locals.map { "\($0)@d.example" })
-        (delivery.pacing.sender, delivery.pacing.window) = (client, 160)
-        if let earlier { delivery.pacing.earlier = earlier.facts }
+        (delivery.throttling.sender, delivery.throttling.window) = (client, 160)
+        if let earlier { delivery.throttling.earlier = earlier.facts }
         return delivery
     }
 
@@ -42,7 +44,7 @@ struct RefusalTests {
                 settings.delivery.postmaster = "pm@d.example"
                 settings.routes =
                     route.map { [DeliveryBench.route($0, "127.0.0.1", server.port)] } ?? []
-            }, pace: self.pace)
+            }, throttle: self.throttle)
         bench.leaseSource.rules.withLock { $0.share = 1 }
         try await body(bench, server)
         try await bench.stop()
@@ -72,7 +74,7 @@ struct RefusalTests {
                 let verdict = try await Self.verdict(bench, mail)
                 #expect(verdict.kind == .failed && verdict.replyClass == .badMailbox)
             }
-            #expect(self.pace.records.isEmpty)
+            #expect(self.throttle.records.isEmpty)
             #expect(bench.leaseSource.rules.withLock { $0.faults.isEmpty })
         }
     }
@@ -88,11 +90,12 @@ struct RefusalTests {
                 let verdict = try await Self.verdict(bench, mail)
                 #expect(verdict.scope == .message)
             }
-            #expect(self.pace.records.isEmpty)
+            #expect(self.throttle.records.isEmpty)
         }
     }
 
-    @Test func `one sender cannot pause a site that takes another's waiting mail`() async throws {
+    @Test func `one sender cannot pause a provider that takes another's waiting mail`() async throws
+    {
         try await self.run(Self.blockBad) { bench, _ in
             var other = Self.mail(9, to: "good")
             other.sender = "other@a.example"
@@ -113,7 +116,7 @@ struct RefusalTests {
             guard case .released = try await bench.leaseSource.next() else {
                 throw DeliveryBench.Unexpected()
             }
-            self.pace.skip(.seconds(3600))
+            self.throttle.skip(.seconds(3600))
             let mail =
                 (1...2).map { Self.mail($0, to: "bad\($0)", after: refusal) }
                 + [Self.mail(3, to: "good")]
@@ -143,7 +146,7 @@ struct RefusalTests {
             bench.service.deliver(mail.map { .delivery($0) })
             var kinds: [Verdict.Kind] = []
             for _ in mail { kinds.append(try await bench.outcome().verdicts[0].verdict.kind) }
-            #expect(kinds.last == .delivered && self.pace.records.isEmpty)
+            #expect(kinds.last == .delivered && self.throttle.records.isEmpty)
         }
     }
 

@@ -47,10 +47,10 @@ import Testing
         self.log.level = level
         let ids = ["a@x.example", "b@y.example", "c@z.example"].map { self.log.accept($0) }
         self.log.send(.suspend(destination: "x.example", reply: Reply(451, nil, "refused")))
-        var pause = PaceRecord(PaceKey(site: "y.example", source: ""))
+        var pause = ThrottleRecord(ThrottleKey(provider: "y.example", source: ""))
         pause.pausedUntil = QueueTime(milliseconds: 5000)
         pause.reason = Reply(421, nil, "too much mail for other@y.example")
-        self.log.send(.setPace(pause))
+        self.log.send(.setThrottle(pause))
         self.log.send(
             .giveBack(deliveries: ids.map { DeliveryID(message: $0, index: 0) }, reports: []))
         let events = try self.log.events().filter { $0.kind == .deferred }

@@ -53,7 +53,7 @@ import Testing
         try self.mail.restart()
         #expect(self.rig.queue.envelope(of: bounce)?.isIncoming == true)
         #expect(self.rig.queue.view(bounce)?.receivedFrom == "[192.0.2.7]")
-        #expect(self.rig.queue.work(id(bounce))?.pacing.sender == Sender.incomingNumber)
+        #expect(self.rig.queue.work(id(bounce))?.throttling.sender == Sender.incomingNumber)
         #expect(self.report(about: bounce) == nil)
         #expect(!self.rig.contains(bounce))
         #expect(try self.mail.sums(.returned, .total, .day) == ["(incoming)/*": 2])
@@ -112,9 +112,9 @@ import Testing
         #expect(reports.map(self.rig.contains) == [true, false, true, true, true])
     }
 
-    @Test func `one account cannot fill the table of bounce paces`() {
+    @Test func `one account cannot fill the table of bounce throttles`() {
         let account = self.mail.account("noisy").id
-        let rows = Set((0..<5000).map { BouncePace.number(of: "s\($0)@here.example", account) })
-        #expect(rows.count <= BouncePace.rowsPerAccount)
+        let rows = Set((0..<5000).map { BounceThrottle.number(of: "s\($0)@here.example", account) })
+        #expect(rows.count <= BounceThrottle.rowsPerAccount)
     }
 }

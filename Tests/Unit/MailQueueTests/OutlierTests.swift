@@ -28,7 +28,7 @@ import Testing
     }
 
     private func opinion(_ message: QueueID) -> SecondOpinion? {
-        self.rig.scheduler.work(id(message), in: self.rig.queue)?.pacing.opinion
+        self.rig.scheduler.work(id(message), in: self.rig.queue)?.throttling.opinion
     }
 
     private var setAside: [String] {

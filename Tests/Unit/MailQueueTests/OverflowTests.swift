@@ -23,11 +23,11 @@ import Testing
     }
 
     private func spend(_ address: String, by session: SessionID, isPaused: Bool = false) {
-        var record = PaceRecord(PaceKey(site: "there.example", source: address))
+        var record = ThrottleRecord(ThrottleKey(provider: "there.example", source: address))
         record.allowanceUntil = self.rig.time + .seconds(60)
         record.forgetAt = self.rig.time + .seconds(600)
         if isPaused { record.pausedUntil = record.allowanceUntil }
-        #expect(self.rig.send(session, .setPace(record)) == .done)
+        #expect(self.rig.send(session, .setThrottle(record)) == .done)
     }
 
     /// Sends one more message, and gives the pools of the session's leases.
@@ -40,7 +40,7 @@ import Testing
         }
         self.rig.dispatch()
         let leases = self.rig.queue.leases(of: session)
-        let pools = leases.map { self.rig.queue.work($0)?.pacing.pool }
+        let pools = leases.map { self.rig.queue.work($0)?.throttling.pool }
         for id in self.rig.leases(session) { self.rig.settle(session, id, .delivered) }
         return pools
     }

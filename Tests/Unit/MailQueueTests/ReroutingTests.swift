@@ -55,10 +55,10 @@ import Testing
             let recipients = names[start...].prefix(100).map { "a@\($0)" }
             _ = self.rig.enqueue(self.session, to: recipients)
         }
-        let first = self.rig.queue.groupSites(from: 0)
+        let first = self.rig.queue.groupProviders(from: 0)
         var found = first.found.map { $0.name }
         if let next = first.next {
-            found += self.rig.queue.groupSites(from: next).found.map { $0.name }
+            found += self.rig.queue.groupProviders(from: next).found.map { $0.name }
         }
         #expect(first.found.count == MailQueue.sliceGroups && found.sorted() == names.sorted())
     }

@@ -40,7 +40,7 @@ import Testing
             mail.rig.wait(.seconds(86_400))
         }
         #expect(try mail.rig.saved(AccountFirstBounce.self).isEmpty)
-        #expect(try mail.rig.saved(SiteRefusals.self).isEmpty)
+        #expect(try mail.rig.saved(ProviderRefusals.self).isEmpty)
         #expect(mail.rig.queue.totals.failed == totals.failed)
         #expect(mail.rig.queue.totals.delivered == totals.delivered)
     }

@@ -1,4 +1,4 @@
-// StopTests.swift - mail of a paused site or a pool without a node: its counts and its expiry.
+// StopTests.swift - mail of a paused provider or a pool without a node: its counts and its expiry.
 
 import Primitives
 import SMTP
@@ -24,7 +24,7 @@ import Testing
         let counts = self.rig.queue.counts(at: self.rig.time)
         let loads = self.rig.queue.groupLoads(at: self.rig.time)
         var cursor = QueueCursor()
-        let sites = self.rig.queue.backlogs(at: self.rig.time, cursor: &cursor, steps: 1000)
+        let providers = self.rig.queue.backlogs(at: self.rig.time, cursor: &cursor, steps: 1000)
         let listed = [DeliveryState.queued, .deferred].map { state in
             var filter = QueueFilter()
             filter.state = state
@@ -34,8 +34,8 @@ import Testing
             [counts.due, counts.deferred],
             [loads.reduce(0) { $0 + $1.due }, loads.reduce(0) { $0 + $1.deferred }],
             [
-                sites.reduce(0) { $0 + $1.backlog.due },
-                sites.reduce(0) { $0 + $1.backlog.deferred },
+                providers.reduce(0) { $0 + $1.backlog.due },
+                providers.reduce(0) { $0 + $1.backlog.deferred },
             ],
             listed,
         ]
@@ -52,10 +52,11 @@ import Testing
         #expect(Set(self.counts()) == [[5, 0]])
         self.rig.pause(b, "there.example", from: "192.0.2.2", for: .seconds(60))
         #expect(Set(self.counts()) == [[2, 3]])
-        #expect(self.rig.queue.waitingAtStoppedSites(at: self.rig.time) == ["there.example": 5])
-        let key = PaceKey(site: "there.example", source: "192.0.2.2")
-        #expect(self.rig.queue.view(bulk[0])?.deliveries[0].stop == .pace(key))
-        #expect(self.rig.queue.view(main[0])?.deliveries[0].stop == .unsure(site: "there.example"))
+        #expect(self.rig.queue.waitingAtStoppedProviders(at: self.rig.time) == ["there.example": 5])
+        let key = ThrottleKey(provider: "there.example", source: "192.0.2.2")
+        #expect(self.rig.queue.view(bulk[0])?.deliveries[0].stop == .throttle(key))
+        #expect(
+            self.rig.queue.view(main[0])?.deliveries[0].stop == .unsure(provider: "there.example"))
         self.rig.wait(.seconds(60))
         self.rig.apply(Command(.tick))
         #expect(Set(self.counts()) == [[5, 0]])

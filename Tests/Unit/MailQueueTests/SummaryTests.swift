@@ -4,7 +4,7 @@ import Testing
 
 @testable import MailQueue
 
-@Suite("The queue by site and age") struct SummaryTests {
+@Suite("The queue by provider and age") struct SummaryTests {
     @Test(arguments: [1, 100])
     func `recipients are counted once by age and once by state`(steps: Int) {
         let rig = Rig()
@@ -15,19 +15,21 @@ import Testing
         let hold = StandingRule(.hold, QueueFilter(to: "h@one.example"), for: .seconds(9))
         rig.send(session, rig.queue.action(setting: hold))
         _ = rig.enqueue(session, to: ["h@one.example", "d@one.example"])
-        var sites: [String: SiteBacklog] = [:]
+        var providers: [String: ProviderBacklog] = [:]
         var cursor = QueueCursor()
         while !cursor.isDone {
-            for (site, backlog) in rig.queue.backlogs(at: rig.time, cursor: &cursor, steps: steps) {
-                sites[site, default: SiteBacklog()].add(backlog)
+            for (provider, backlog) in rig.queue.backlogs(
+                at: rig.time, cursor: &cursor, steps: steps)
+            {
+                providers[provider, default: ProviderBacklog()].add(backlog)
             }
         }
         #expect(
-            sites.mapValues {
+            providers.mapValues {
                 Array($0.byAge.prefix(2)) + [$0.due, $0.leased, $0.deferred, $0.held]
             }
                 == ["one.example": [2, 2, 1, 0, 2, 1], "two.example": [0, 1, 0, 1, 0, 0]])
-        #expect(sites["one.example"]?.lastReply == Rig.busy)
-        #expect(sites["two.example"]?.lastReply == nil)
+        #expect(providers["one.example"]?.lastReply == Rig.busy)
+        #expect(providers["two.example"]?.lastReply == nil)
     }
 }

@@ -20,16 +20,18 @@ extension Rig {
         return QueueID(session: session, sequence: origin.sequence)
     }
 
-    func assign(_ session: SessionID, _ domain: String, to site: String, window: UInt32 = 0) {
-        let assignment = SiteAssignment(destination: domain, site: site, window: window)
-        #expect(self.send(session, .assignSite(assignment)) == .done)
+    func assign(_ session: SessionID, _ domain: String, to provider: String, window: UInt32 = 0) {
+        let assignment = ProviderAssignment(destination: domain, provider: provider, window: window)
+        #expect(self.send(session, .assignProvider(assignment)) == .done)
     }
 
-    func pause(_ session: SessionID, _ site: String, from source: String = "", for time: Duration) {
-        var record = PaceRecord(PaceKey(site: site, source: source))
+    func pause(
+        _ session: SessionID, _ provider: String, from source: String = "", for time: Duration
+    ) {
+        var record = ThrottleRecord(ThrottleKey(provider: provider, source: source))
         (record.pausedUntil, record.stoppedSince) = (self.time + time, self.time)
         (record.forgetAt, record.reason) = (self.time + time * 2, Self.busy)
-        #expect(self.send(session, .setPace(record)) == .done)
+        #expect(self.send(session, .setThrottle(record)) == .done)
     }
 
     func leases(_ session: SessionID) -> [QueueID] { self.queue.leases(of: session).map(\.message) }
@@ -42,9 +44,9 @@ extension Rig {
     }
 }
 
-@Suite("Turns between senders, sites and their pace")
+@Suite("Turns between senders, providers and their throttles")
 struct TurnTests {
-    /// A site has 8 leases.
+    /// A provider has 8 leases.
     private let rig = Rig { $0.connectionsPerDestination = 1 }
 
     @Test func `another sender's message does not wait behind a backlog`() throws {
@@ -83,7 +85,7 @@ struct TurnTests {
         try self.rig.expectSound()
     }
 
-    @Test func `the domains of a site share its window, which a node may widen`() throws {
+    @Test func `the domains of a provider share its window, which a node may widen`() throws {
         let intake = self.rig.open("a", delivers: false)
         for number in 0..<60 {
             self.rig.enqueue(intake, account: "x", to: "d\(number % 3).example")
@@ -102,7 +104,7 @@ struct TurnTests {
         try self.rig.expectSound()
     }
 
-    @Test func `a site is forgotten with its last mail, also if two name each other`() throws {
+    @Test func `a provider is forgotten with its last mail, also if two name each other`() throws {
         let a = self.rig.open("a")
         let ids = ["x.example", "y.example"].map { self.rig.enqueue(a, account: "x", to: $0) }
         self.rig.assign(a, "x.example", to: "y.example")
@@ -113,7 +115,7 @@ struct TurnTests {
         try self.rig.expectSound()
     }
 
-    @Test func `a paused site gets no leases until its pause ends`() throws {
+    @Test func `a paused provider gets no leases until its pause ends`() throws {
         let intake = self.rig.open("a", delivers: false)
         let id = self.rig.enqueue(intake, account: "x")
         self.rig.assign(intake, "there.example", to: "big")
@@ -129,7 +131,7 @@ struct TurnTests {
         #expect(self.rig.state(id) == .leased)
     }
 
-    @Test func `mail expires at a site that never ends its block`() {
+    @Test func `mail expires at a provider that never ends its block`() {
         let intake = self.rig.open("a", delivers: false)
         let id = self.rig.enqueue(intake, account: "x")
         self.rig.pause(intake, "there.example", for: .seconds(6 * 86_400))
@@ -153,7 +155,8 @@ struct TurnTests {
         #expect(ids.map { self.rig.state($0) } == [.queued, nil, nil])
     }
 
-    @Test func `a sender gets its first lease when late assignments have overfilled the site`() {
+    @Test func `a sender gets its first lease when late assignments have overfilled the provider`()
+    {
         let a = self.rig.open("a")
         for number in 0..<30 { self.rig.enqueue(a, account: "news", to: "d\(number).example") }
         for number in 0..<30 { self.rig.assign(a, "d\(number).example", to: "big") }
@@ -163,22 +166,22 @@ struct TurnTests {
     @Test func `a record replaces only the version that it was made from`() throws {
         let a = self.rig.open("a")
         self.rig.pause(a, "big", for: .seconds(60))
-        let key = PaceKey(site: "big", source: "")
-        #expect(self.rig.send(a, .setPace(PaceRecord(key))) == .refused(.unknown))
-        let current = try #require(self.rig.queue.pace[key])
-        #expect(self.rig.send(a, .setPace(current)) == .done)
-        #expect(self.rig.send(a, .setPace(current)) == .refused(.unknown))
+        let key = ThrottleKey(provider: "big", source: "")
+        #expect(self.rig.send(a, .setThrottle(ThrottleRecord(key))) == .refused(.unknown))
+        let current = try #require(self.rig.queue.throttle[key])
+        #expect(self.rig.send(a, .setThrottle(current)) == .done)
+        #expect(self.rig.send(a, .setThrottle(current)) == .refused(.unknown))
     }
 
     @Test func `a full table gives up the record that it would have forgotten first`() {
-        var table = PaceTable()
-        for number in 0...PaceTable.recordsMax {
-            var record = PaceRecord(PaceKey(site: "s\(number)", source: ""))
+        var table = ThrottleTable()
+        for number in 0...ThrottleTable.recordsMax {
+            var record = ThrottleRecord(ThrottleKey(provider: "s\(number)", source: ""))
             record.forgetAt = QueueTime(milliseconds: number == 7 ? 10 : 20)
             #expect(table.set(record, index: UInt64(number + 1), now: .zero) == .done)
         }
-        #expect(table.records.count == PaceTable.recordsMax)
-        #expect(table[site: "s7"].isEmpty)
+        #expect(table.records.count == ThrottleTable.recordsMax)
+        #expect(table[provider: "s7"].isEmpty)
     }
 
     @Test func `a pool's mail goes to a node with one of its addresses that is not paused`() throws
@@ -235,7 +238,7 @@ struct TurnTests {
         #expect(self.rig.dispatch().isEmpty)
         self.rig.wait(.seconds(31))
         self.rig.dispatch()
-        #expect(self.rig.queue.work(id(queueID))?.pacing.earlier[text: .source] == "192.0.2.1")
+        #expect(self.rig.queue.work(id(queueID))?.throttling.earlier[text: .source] == "192.0.2.1")
     }
 
     @Test func `a probe of a smart host keeps its short wait`() {
@@ -265,11 +268,12 @@ struct TurnTests {
     }
 
     @Test(arguments: 1...12)
-    func `replicas stay equal while senders, sites and pauses come and go`(seed: UInt64) throws {
+    func `replicas stay equal while senders, providers and pauses come and go`(seed: UInt64) throws
+    {
         let life = try Life(seed: seed)
         for _ in 0..<400 {
             try life.step()
-            let (domain, site) = (
+            let (domain, provider) = (
                 "d\(life.dice.below(4)).example", "d\(life.dice.below(5)).example"
             )
             switch life.dice.below(6) {
@@ -280,16 +284,17 @@ struct TurnTests {
                 try life.send(.enqueue(message))
             case 2:
                 let window = UInt32(life.dice.below(12))
-                try life.send(.assignSite(.init(destination: domain, site: site, window: window)))
+                try life.send(
+                    .assignProvider(.init(destination: domain, provider: provider, window: window)))
             case 3:
-                let key = PaceKey(site: site, source: "")
-                var record = life.rig.queue.pace[key] ?? PaceRecord(key)
+                let key = ThrottleKey(provider: provider, source: "")
+                var record = life.rig.queue.throttle[key] ?? ThrottleRecord(key)
                 record.pausedUntil = life.rig.time + .seconds(life.dice.below(30))
-                try life.send(.setPace(record))
+                try life.send(.setThrottle(record))
             case 4:
                 var review = RouteReview()
                 let moves = life.rig.queue.review(&review) { recipient, _ in
-                    recipient.address.utf8.reduce(0, ^) % 2 == 0 ? domain : site
+                    recipient.address.utf8.reduce(0, ^) % 2 == 0 ? domain : provider
                 }
                 try life.send(.reroute(moves))
             case _: break

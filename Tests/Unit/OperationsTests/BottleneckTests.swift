@@ -19,7 +19,9 @@ struct BottleneckTests {
     private func verdict(_ nodes: [Bottleneck.Node], _ reason: Bottleneck.Backlog.Reason? = nil)
         -> String
     {
-        let backlog = reason.map { Bottleneck.Backlog(site: "big", deliveries: 900, reason: $0) }
+        let backlog = reason.map {
+            Bottleneck.Backlog(provider: "big", deliveries: 900, reason: $0)
+        }
         let found = Bottleneck(nodes, of: 3, backlog: backlog)
         return "\(found.cause.rawValue) \(found.nodesWanted)"
     }
@@ -27,7 +29,7 @@ struct BottleneckTests {
     @Test func `nodes are added only when all are busy`() {
         #expect(self.verdict(self.nodes(74, 75, 75)) == "nothing 3")
         #expect(self.verdict(self.nodes(75, 75, 75)) == "cpu 4")
-        #expect(self.verdict(self.nodes(100, 100, 100), .site) == "cpu 5")
+        #expect(self.verdict(self.nodes(100, 100, 100), .provider) == "cpu 5")
         #expect(self.verdict(self.nodes(20, 85, 20)) == "cpu 3")
         #expect(self.verdict(self.nodes(100, 70, 70)) == "leader 3")
     }
@@ -41,21 +43,21 @@ struct BottleneckTests {
     @Test func `more nodes have more connections, but sync no faster`() {
         var nodes = self.nodes(10, 10, 10)
         for index in nodes.indices { nodes[index].connections = 100 }
-        #expect(self.verdict(nodes, .site) == "connections 5")
+        #expect(self.verdict(nodes, .provider) == "connections 5")
         nodes[1].load.disk = 85
-        #expect(self.verdict(nodes, .site) == "disk 3")
+        #expect(self.verdict(nodes, .provider) == "disk 3")
     }
 
     @Test func `one busy thread is the limit, and not the provider`() {
         var nodes = self.nodes(10, 10, 10)
         nodes[1].load.thread = ThreadLoad(.connections, percent: 84)
-        #expect(self.verdict(nodes, .site) == "providers 3")
+        #expect(self.verdict(nodes, .provider) == "providers 3")
         nodes[1].load.thread.percent = 85
-        #expect(self.verdict(nodes, .site) == "thread 3")
+        #expect(self.verdict(nodes, .provider) == "thread 3")
         for index in nodes.indices { nodes[index].load.thread = ThreadLoad(.bodies, percent: 95) }
-        #expect(self.verdict(nodes, .site) == "thread 5")
+        #expect(self.verdict(nodes, .provider) == "thread 5")
         for index in nodes.indices { nodes[index].load.thread.job = .history }
-        #expect(self.verdict(nodes, .site) == "thread 3")
+        #expect(self.verdict(nodes, .provider) == "thread 3")
     }
 
     @Test func `the busiest thread may be a reader that waits for the disk`() {
@@ -75,7 +77,7 @@ struct BottleneckTests {
 
     @Test func `a backlog adds no node, and keeps those whose addresses it needs`() {
         let idle = self.nodes(5, 5, 5)
-        #expect(self.verdict(idle, .site) == "providers 1")
+        #expect(self.verdict(idle, .provider) == "providers 1")
         #expect(self.verdict(idle, .accountRates) == "accounts 1")
         #expect(self.verdict(idle, .limits(addresses: 3)) == "addresses 3")
     }

@@ -235,7 +235,7 @@ struct FlowScene {
         func blocked(by providers: String...) -> Scene {
             var scene = Scene(mail)
             let blocks = providers.map {
-                StatusReason(.sourceBlocked, "\($0) blocks our address").about(.site, $0)
+                StatusReason(.sourceBlocked, "\($0) blocks our address").about(.provider, $0)
             }
             scene.inputs.takeCauses(from: blocks.map(\.unconfirmed))
             return scene
@@ -474,7 +474,7 @@ struct FlowScene {
         #expect(isPrompt)
     }
 
-    @Test func `probes are paced, and a failure needs a second one`() {
+    @Test func `probes are throttled, and a failure needs a second one`() {
         func time(_ seconds: Int) -> Instant { Instant.zero + .seconds(seconds) }
         var probes = FlowProbes()
         func run(_ name: String, at seconds: Int, _ symptom: Symptom?) -> Bool {

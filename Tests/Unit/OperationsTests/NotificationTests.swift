@@ -144,7 +144,8 @@ struct NotificationTests {
     }
 
     @Test func `a block that a sender can cause explains only mail with the same reply`() {
-        let block = StatusReason(.sourceBlocked, "x blocks us: 550 listed").about(.site, "x.test")
+        let block = StatusReason(.sourceBlocked, "x blocks us: 550 listed").about(
+            .provider, "x.test")
         func cause(of reply: String) -> StatusReason.Identity? {
             StatusReason(.mailStuck, "mail is stuck; most often: \(reply)")
                 .tracingStuckMail(to: [block.unconfirmed], isTotal: true).cause

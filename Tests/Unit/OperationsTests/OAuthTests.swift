@@ -4,10 +4,10 @@ import MailPolicy
 import MailQueue
 import Networking
 import NodeAPI
-import Pace
 import Primitives
 import Settings
 import Testing
+import Throttle
 
 @testable import Operations
 
@@ -53,9 +53,10 @@ import Testing
     @Test func `a route to Microsoft verifies the host and keeps its limits`() throws {
         let settings = try self.settings()
         #expect(settings.routes[0].tls == .verify)
-        let site = try #require(RouteTable(settings).site(of: "x.example", settings.routes[0]))
-        #expect(site.connections == Site.Limit(start: 3, most: 3))
-        #expect(site.rate == .init(start: .init(count: 30, per: .seconds(60)), isCeiling: true))
+        let provider = try #require(
+            RouteTable(settings).provider(of: "x.example", settings.routes[0]))
+        #expect(provider.connections == Provider.Limit(start: 3, most: 3))
+        #expect(provider.rate == .init(start: .init(count: 30, per: .seconds(60)), isCeiling: true))
     }
 
     @Test(arguments: [

@@ -23,7 +23,8 @@ import Testing
     @Test func `a cause is as grave as its effects, and counts those beyond the limit`() {
         let wrong = StatusReason(.sourceRefused, "wrong name").about(.source, "192.0.2.1")
         let blocks = (0...StatusReason.effectsMax).map { number -> StatusReason in
-            var block = StatusReason(.sourceBlocked, "\(number) blocks").about(.site, "\(number)")
+            var block = StatusReason(.sourceBlocked, "\(number) blocks").about(
+                .provider, "\(number)")
             block.cause = wrong.identity
             return block
         }
@@ -54,7 +55,7 @@ import Testing
 
     @Test(arguments: ProblemKind.all.filter { $0.severity == .critical })
     func `minor problems push no critical problem out of a list`(kind: ProblemKind) throws {
-        let minor: ProblemKind = kind.weight == .reason ? .voterUnreachable : .sitePaused
+        let minor: ProblemKind = kind.weight == .reason ? .voterUnreachable : .providerPaused
         let text = String(repeating: "x", count: 400)
         var vitals = NodeVitals()
         vitals.symptoms = (0..<99).map { StatusReason(minor, on: "n\($0)", text) }
@@ -84,7 +85,7 @@ import Testing
 
     @Test func `doctor does not open with good news during an outage`() {
         var cluster = ClusterDocument()
-        cluster.notes = [ReasonDocument(StatusReason(.sitePaused, "paused"))]
+        cluster.notes = [ReasonDocument(StatusReason(.providerPaused, "paused"))]
         #expect(DoctorService.health(cluster).map(\.text) == ["all nodes are healthy", "paused"])
         cluster.notes = [ReasonDocument(StatusReason(.mailStuck, "stuck"))]
         #expect(DoctorService.health(cluster).map(\.text) == ["stuck"])

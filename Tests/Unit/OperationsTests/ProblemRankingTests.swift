@@ -26,48 +26,52 @@ import Testing
             now: Self.now)
     }
 
-    private func site(_ name: String, _ state: String, deferred: Int) -> SitesDocument.Site {
-        var site = SitesDocument.Site()
-        (site.site, site.title, site.state, site.queue.deferred) = (name, name, state, deferred)
-        return site
+    private func provider(_ name: String, _ state: String, deferred: Int) -> SitesDocument.Site {
+        var provider = SitesDocument.Site()
+        (provider.provider, provider.title, provider.state, provider.queue.deferred) = (
+            name, name, state, deferred
+        )
+        return provider
     }
 
-    private func warning(_ label: ProblemKind, site: String) -> StatusReason {
-        StatusReason(label, site, remedy: "").about(.site, site)
+    private func warning(_ label: ProblemKind, provider: String) -> StatusReason {
+        StatusReason(label, provider, remedy: "").about(.provider, provider)
     }
 
     @Test func `a block comes before pauses, and the largest pause first`() {
         var ranking = self.ranking([
-            self.warning(.sitePaused, site: "small"), self.warning(.sitePaused, site: "large"),
-            self.warning(.sourceBlocked, site: "strict"),
+            self.warning(.providerPaused, provider: "small"),
+            self.warning(.providerPaused, provider: "large"),
+            self.warning(.sourceBlocked, provider: "strict"),
         ])
-        ranking.sites.document.sites = [
-            self.site("small", "paused", deferred: 1), self.site("large", "paused", deferred: 9),
+        ranking.providers.document.providers = [
+            self.provider("small", "paused", deferred: 1),
+            self.provider("large", "paused", deferred: 9),
         ]
         #expect(ranking.document.problems.map(\.sentence) == ["strict", "large", "small"])
     }
 
-    @Test func `an unreachable site is a problem if it is known, or has a backlog`() {
+    @Test func `an unreachable provider is a problem if it is known, or has a backlog`() {
         let least = ProblemRanking.backlogMin
         var ranking = self.ranking()
-        ranking.sites.known = ["google"]
-        ranking.sites.document.sites = [
-            self.site("google", "suspended", deferred: 1),
-            self.site("gmial.example", "suspended", deferred: least - 1),
-            self.site("corp.example", "suspended", deferred: least),
+        ranking.providers.known = ["google"]
+        ranking.providers.document.providers = [
+            self.provider("google", "suspended", deferred: 1),
+            self.provider("gmial.example", "suspended", deferred: least - 1),
+            self.provider("corp.example", "suspended", deferred: least),
         ]
         #expect(ranking.document.problems.map(\.subject?.name) == ["corp.example", "google"])
     }
 
-    @Test func `a site is no longer a problem once no mail is deferred`() {
+    @Test func `a provider is no longer a problem once no mail is deferred`() {
         var ranking = self.ranking()
-        ranking.sites.known = ["google"]
-        ranking.sites.document.sites = [self.site("google", "suspended", deferred: 1)]
+        ranking.providers.known = ["google"]
+        ranking.providers.document.providers = [self.provider("google", "suspended", deferred: 1)]
         ranking.status.report.queue?.deferred = 0
         #expect(ranking.document.problems.isEmpty)
     }
 
-    @Test func `a site at which most mail fails is a problem, though nothing waits`() {
+    @Test func `a provider at which most mail fails is a problem, though nothing waits`() {
         let least = ProblemRanking.failuresMin
         let cases: [(UInt64, UInt64, [String])] = [
             (least, least - 1, ["site_failing"]), (least - 1, 0, []), (least, least, []),
@@ -75,8 +79,8 @@ import Testing
         for (failed, delivered, labels) in cases {
             var (ranking, hour) = (self.ranking(), SitesDocument.Results())
             (hour.failed, hour.delivered) = (failed, delivered)
-            ranking.sites.document.sites = [self.site("x", "open", deferred: 0)]
-            ranking.sites.document.sites[0].lastHour = hour
+            ranking.providers.document.providers = [self.provider("x", "open", deferred: 0)]
+            ranking.providers.document.providers[0].lastHour = hour
             #expect(ranking.document.problems.map(\.label) == labels)
         }
     }
@@ -101,20 +105,20 @@ import Testing
 
     @Test func `the list is limited`() {
         let most = ProblemsDocument.problemsMax
-        let warnings = (0...most).map { self.warning(.siteAlert, site: "\($0)") }
+        let warnings = (0...most).map { self.warning(.providerAlert, provider: "\($0)") }
         #expect(self.ranking(warnings).document.problems.count == most)
     }
 
-    @Test func `mistyped domains do not push a provider down the list of sites`() {
+    @Test func `mistyped domains do not push a provider down the list of providers`() {
         let down = QueueTime.zero + .seconds(60)
         let loads = [
             GroupLoad(
-                name: "typo.example", site: "typo.example", deferred: 3, suspendedUntil: down),
-            GroupLoad(name: "gmail.com", site: "gmail.com", due: 50),
-            GroupLoad(name: "yahoo.com", site: "yahoo.com", deferred: 1, suspendedUntil: down),
+                name: "typo.example", provider: "typo.example", deferred: 3, suspendedUntil: down),
+            GroupLoad(name: "gmail.com", provider: "gmail.com", due: 50),
+            GroupLoad(name: "yahoo.com", provider: "yahoo.com", deferred: 1, suspendedUntil: down),
         ]
-        let ranked = SiteState.ranked(
-            PaceSnapshot(settings: PaceSettings(Settings())), loads, hour: [])
+        let ranked = ProviderState.ranked(
+            ThrottleSnapshot(settings: ThrottleSettings(Settings())), loads, hour: [])
         #expect(ranked.map(\.name) == ["yahoo", "google", "typo.example"])
     }
 

@@ -1,20 +1,20 @@
 import API
 import NodeAPI
-import Pace
 import Primitives
 import SMTP
 import Settings
 import Testing
+import Throttle
 
 @testable import MailQueue
 @testable import Operations
 
 @Suite("What operators see of source addresses")
 struct SourceStatesTests {
-    private var pace = PaceSnapshot(settings: PaceSettings(Settings()))
+    private var throttle = ThrottleSnapshot(settings: ThrottleSettings(Settings()))
 
     init() {
-        self.pace.sourceMap.members = [("a", "192.0.2.9"), ("b", "192.0.2.10")].map {
+        self.throttle.sourceMap.members = [("a", "192.0.2.9"), ("b", "192.0.2.10")].map {
             SourceMap.Member(
                 name: $0.0, list: SourceList(pools: [.init(name: "main", addresses: [$0.1])]),
                 stated: [])
@@ -22,7 +22,8 @@ struct SourceStatesTests {
     }
 
     private mutating func store(_ charge: Charge) {
-        _ = self.pace.table.set(charge.record, index: self.pace.table.revision + 1, now: .zero)
+        _ = self.throttle.table.set(
+            charge.record, index: self.throttle.table.revision + 1, now: .zero)
     }
 
     @Test mutating func `many charges on one address give one warning with its node`() {
@@ -31,41 +32,42 @@ struct SourceStatesTests {
         self.store(Charge(general, reason: nil, at: .zero))
         attributes[.provider] = "x.example"
         self.store(Charge(Finding(.spfAtProvider, attributes), reason: nil, at: .zero))
-        let notes = self.pace.notes(waiting: [:])
+        let notes = self.throttle.notes(waiting: [:])
         #expect(notes.map(\.label) == [.sourceRefused] && notes.first?.node == "b")
         #expect(notes.first?.sentence.contains("192.0.2.10") == true)
         #expect(notes.first?.remedy.contains("SPF record of shop.example") == true)
-        let sources = SourceStates(self.pace).document.sources
+        let sources = SourceStates(self.throttle).document.sources
         #expect(sources.map(\.state) == ["refused", "open"])
         #expect(sources.first?.restrictions.map(\.cause) == ["spf"])
-        self.pace.sourceMap.members.removeLast()
-        #expect(self.pace.notes(waiting: [:]).isEmpty)
+        self.throttle.sourceMap.members.removeLast()
+        #expect(self.throttle.notes(waiting: [:]).isEmpty)
     }
 
     @Test(arguments: [ChargeRule.blockedForClient, .limitedForClient])
     mutating func `a charge that stops one client gives a warning`(rule: ChargeRule) {
         let attributes: Attributes = [.provider: "x.example", .source: "192.0.2.9", .client: "7"]
         self.store(Charge(Finding(rule, attributes), reason: nil, at: .zero))
-        let notes = SourceStates(self.pace).notes(at: "x.example")
+        let notes = SourceStates(self.throttle).notes(at: "x.example")
         let words = rule == .blockedForClient ? "one client is blocked" : "one client is limited"
         #expect(notes.map(\.label) == [.sourceRefused])
         #expect(notes.first?.sentence.contains(words) == true)
     }
 
     @Test mutating func `a wrong host name and the block that it causes are one warning`() throws {
-        self.pace.now = QueueTime(milliseconds: 10_000)
+        self.throttle.now = QueueTime(milliseconds: 10_000)
         for (source, kind) in [("192.0.2.9", ReplyClass.policyAuth), ("192.0.2.10", .rateLimited)] {
             self.store(Charge(Finding(.nameByLookup, [.source: source]), reason: nil, at: .zero))
             let judgement = Judgement(
                 replyClass: kind, scope: .source, rule: "test", action: .pause(.seconds(60)),
                 alerts: true)
             let refusal = ThrottleTuner.Refusal(
-                Reply(550, nil, "no"), judgement, begunAt: self.pace.now)
-            let tuner = self.pace.tuner(PaceKey(site: "x.example", source: source))
+                Reply(550, nil, "no"), judgement, begunAt: self.throttle.now)
+            let tuner = self.throttle.tuner(ThrottleKey(provider: "x.example", source: source))
             let record = try #require(tuner.reacting(to: refusal))
-            _ = self.pace.table.set(record, index: self.pace.table.revision + 1, now: self.pace.now)
+            _ = self.throttle.table.set(
+                record, index: self.throttle.table.revision + 1, now: self.throttle.now)
         }
-        let notes = StatusReason.linkingCauses(self.pace.notes(waiting: [:]))
+        let notes = StatusReason.linkingCauses(self.throttle.notes(waiting: [:]))
         let shown = notes.filter { $0.cause == nil }
         #expect(notes.count == 4)
         // The second address is blocked for its rate, which its name does not explain.
@@ -77,18 +79,19 @@ struct SourceStatesTests {
 
     @Test(arguments: [("x.example", false), ("google", true), ("smtp:[10.0.0.1]:25", true)])
     mutating func `only the block of a named provider or of a route is grave`(
-        site: String, isGrave: Bool
+        provider: String, isGrave: Bool
     ) throws {
-        self.pace.now = QueueTime(milliseconds: 10_000)
+        self.throttle.now = QueueTime(milliseconds: 10_000)
         let judgement = Judgement(
             replyClass: .policyAuth, scope: .source, rule: "test", action: .pause(.seconds(60)),
             alerts: true)
         let refusal = ThrottleTuner.Refusal(
-            Reply(550, nil, "no"), judgement, begunAt: self.pace.now)
-        let tuner = self.pace.tuner(PaceKey(site: site, source: "192.0.2.9"))
+            Reply(550, nil, "no"), judgement, begunAt: self.throttle.now)
+        let tuner = self.throttle.tuner(ThrottleKey(provider: provider, source: "192.0.2.9"))
         let record = try #require(tuner.reacting(to: refusal))
-        _ = self.pace.table.set(record, index: self.pace.table.revision + 1, now: self.pace.now)
-        let blocks = self.pace.notes(waiting: [:]).filter { $0.label == .sourceBlocked }
+        _ = self.throttle.table.set(
+            record, index: self.throttle.table.revision + 1, now: self.throttle.now)
+        let blocks = self.throttle.notes(waiting: [:]).filter { $0.label == .sourceBlocked }
         #expect(blocks.map(\.isGrave) == [isGrave])
     }
 
@@ -97,15 +100,15 @@ struct SourceStatesTests {
         let address: Attributes = [.source: "192.0.2.10"]
         self.store(Charge(Finding(.blockedForClient, client), reason: nil, at: .zero))
         self.store(Charge(Finding(.addressListed, address), reason: nil, at: .zero))
-        let listed = SourceStates(self.pace).listedSources
+        let listed = SourceStates(self.throttle).listedSources
         #expect(listed == ["192.0.2.10"])
     }
 
     @Test mutating func `a pause is a warning only if it leaves a pool no address`() {
         self.store(Charge(pausing: "192.0.2.9", provider: nil, at: .zero))
-        #expect(self.pace.notes(waiting: [:]).map(\.isWarning) == [false])
+        #expect(self.throttle.notes(waiting: [:]).map(\.isWarning) == [false])
         self.store(Charge(pausing: "192.0.2.10", provider: "x.example", at: .zero))
-        let states = SourceStates(self.pace)
+        let states = SourceStates(self.throttle)
         #expect(states.notes().filter(\.isWarning).map(\.label) == [.poolPaused])
         #expect(states.notes(at: "x.example").contains { $0.label == .poolPaused })
         #expect(states.notes(at: "y.example").map(\.label) == [.sourcePaused])

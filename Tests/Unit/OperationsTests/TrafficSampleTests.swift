@@ -25,13 +25,15 @@ import Testing
         #expect(delivered[[StatsRow.otherNames, "delivered"]] == Double(above))
     }
 
-    @Test(arguments: [0, 1]) func `unnamed sites and those above the limit share one`(above: Int) {
+    @Test(arguments: [0, 1]) func `unnamed providers and those above the limit share one`(
+        above: Int
+    ) {
         var sample = TrafficSample()
-        let stats = self.stats(names: 1 + TrafficSample.sitesMax + above)
-        sample.add(sites: stats, seconds: 60) { $0 != "n0" }
-        #expect(sample.siteRates[["n0", "delivered"]] == nil)
-        #expect(sample.siteRates[["n1", "delivered"]] == 1)
-        #expect(sample.siteRates[[SiteSample.other, "delivered"]] == Double(1 + above))
+        let stats = self.stats(names: 1 + TrafficSample.providersMax + above)
+        sample.add(providers: stats, seconds: 60) { $0 != "n0" }
+        #expect(sample.providerRates[["n0", "delivered"]] == nil)
+        #expect(sample.providerRates[["n1", "delivered"]] == 1)
+        #expect(sample.providerRates[[ProviderSample.other, "delivered"]] == Double(1 + above))
     }
 
     @Test func `a share of too little mail has no series`() {

@@ -59,7 +59,7 @@ struct PeerCodecTests {
             ServiceFault(.dovecot, reason: ""),
             ServiceFault(.proxy(name: "10.0.9.1:1080"), reason: "down"),
         ]),
-        .siteUse(
+        .providerUse(
             .answer(request: 1, [SourceUse(source: "::1", connections: 2, share: 3, hourly: 4)])),
         .inventory(
             {

@@ -47,7 +47,7 @@ struct BundleTests {
         let kept = try layered("", over: bundle).settings
         let own = try layered(Self.everyKind, Self.hookFile, over: nil).settings
         #expect(kept.relay == own.relay && kept.delivery == own.delivery)
-        #expect(kept.sites == own.sites && kept.pools == own.pools)
+        #expect(kept.providers == own.providers && kept.pools == own.pools)
         #expect(kept.tlsOverrides == own.tlsOverrides && kept.accounts == own.accounts)
         #expect(kept.routes.map(\.password) == ["first-\\\"pw", "0123456789abcdef"])
         #expect(kept.webhooks[0].name == own.webhooks[0].name)

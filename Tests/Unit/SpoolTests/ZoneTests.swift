@@ -141,7 +141,7 @@ struct ZoneRepairTests {
     }
 
     @Test(arguments: [(UInt64(100), 250), (1 << 20, 8)])
-    func `spreading keeps its pace, and leaves room for repairs`(bytes: UInt64, perSecond: Int) {
+    func `spreading keeps its rate, and leaves room for repairs`(bytes: UInt64, perSecond: Int) {
         var planner = self.planner(b1)
         let narrow = (1...20).map { self.short($0, [a1, a2], bytes: bytes) }
         func copied(at now: Instant) -> Int {

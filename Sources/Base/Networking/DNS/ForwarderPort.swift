@@ -1,7 +1,7 @@
 // ForwarderPort.swift - the UDP port on loopback at which libunbound's queries arrive.
 //
 // Why       libunbound does not repeat a query, so one that the kernel drops ends in a time-out.
-//           Each answer leads to a query for keys, which we cannot pace. On a busy machine,
+//           Each answer leads to a query for keys, which we cannot throttle. On a busy machine,
 //           libunbound may send them all before our thread reads one. The usual `net.core.rmem_max`
 //           lets a socket hold 512, so several may have to share the port.
 // Standard  socket(7): SO_REUSEPORT spreads datagrams by their source port.

@@ -51,7 +51,7 @@ package struct MailTraits: Hashable, Sendable {
 
     private static let keyOpening = " (key "
     /// A `[[provider]]` divides the mail of one next host into groups.
-    private static let siteMark = ";site="
+    private static let providerMark = ";site="
 
     /// Returns whether one of the mail's keys passes the test. The keys are all values by which the
     /// condition selects this mail. For example, those of a sender are `jo@a.test` and `@a.test`.
@@ -135,7 +135,7 @@ package struct MailTraits: Hashable, Sendable {
             for end in hostEnd..<name.count where name[end] == semicolon {
                 let isName =
                     end == hostEnd && dialect.ignoresHopOptions
-                    || name[end...].starts(with: Self.siteMark.utf8)
+                    || name[end...].starts(with: Self.providerMark.utf8)
                 if isName, test(name.part(0..<end)) { return true }
             }
             return test(name)

@@ -106,7 +106,8 @@ extension Catalogue {
                 "The text of the rejection, which follows 550 5.7.1 unless it begins with its "
                     + "own codes. With \"hold\", the queue shows this text as the reason."),
             Key(
-                "list", .optional(.paceName()), \.namedList, of: initial, example: "\"senders\"",
+                "list", .optional(.throttleName()), \.namedList, of: initial,
+                example: "\"senders\"",
                 effect: .reload,
                 "Rules with the same list name are evaluated as a separate list. Mail must pass "
                     + "every list."),

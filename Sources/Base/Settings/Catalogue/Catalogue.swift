@@ -28,7 +28,7 @@ package enum Catalogue {
             SectionText(Self.alias), SectionText(Self.copy), SectionText(Self.tag),
             SectionText(Self.watchedTable),
             SectionText(Self.filter), SectionText(Self.delivery), SectionText(Self.tlsOverride),
-            SectionText(Self.site), SectionText(Self.siteRule), SectionText(Self.pool),
+            SectionText(Self.provider), SectionText(Self.providerRule), SectionText(Self.pool),
             SectionText(Self.account),
             SectionText(Self.access),
             SectionText(Self.dns), SectionText(Self.dkim), SectionText(Self.history),

@@ -9,7 +9,7 @@ extension Settings {
         package var pauseComplaints: Int?
         package var minRecipients = 500
         package var minReportable = 1000
-        package var reportingSites: [String] = []
+        package var reportingProviders: [String] = []
         package var reportSpamRefusals: Int? = 50_000
         package var pauseSpamRefusals: Int?
         /// These two are multiples of a key's busiest earlier day.
@@ -57,8 +57,10 @@ extension Catalogue {
                 "The minimum number of deliveries to `reporting_providers` before the thresholds "
                     + "for complaints apply."),
             Key(
-                "reporting_providers", .list(of: .siteName, limit: 100, name: "list of providers"),
-                \.reportingSites, of: initial, example: "[\"yahoo\", \"outlook\"]", effect: .reload,
+                "reporting_providers",
+                .list(of: .providerName, limit: 100, name: "list of providers"),
+                \.reportingProviders, of: initial, example: "[\"yahoo\", \"outlook\"]",
+                effect: .reload,
                 "The providers that send you complaints. Complaint rates include only mail to "
                     + "these providers."),
         ]
@@ -130,7 +132,7 @@ extension Kind where Value == Int {
 
 extension Kind where Value == String {
     /// As events and `posthouse stats --by provider` show it.
-    fileprivate static var siteName: Kind {
+    fileprivate static var providerName: Kind {
         .text(
             "provider", like: "\"yahoo\"", rule: "the name of a provider",
             { text in
@@ -143,16 +145,16 @@ extension Kind where Value == String {
 extension Check {
     /// A name that no mail has would leave the complaint rate unknown, unnoticed.
     mutating func brake(_ settings: inout Settings) {
-        let known = Settings.Site.builtInNames + settings.sites.map(\.name)
-        for (index, given) in settings.brake.reportingSites.enumerated()
+        let known = Settings.Provider.builtInNames + settings.providers.map(\.name)
+        for (index, given) in settings.brake.reportingProviders.enumerated()
         where !known.contains(given) {
-            if let name = Settings.Site.aliases[given] {
-                settings.brake.reportingSites[index] = name
+            if let name = Settings.Provider.aliases[given] {
+                settings.brake.reportingProviders[index] = name
                 continue
             }
-            // Other sites are named after their mail hosts.
+            // Other providers are named after their mail hosts.
             let first = String(given.prefix { $0 != "." })
-            let meant = Settings.Site.aliases[first] ?? (known.contains(first) ? first : nil)
+            let meant = Settings.Provider.aliases[first] ?? (known.contains(first) ? first : nil)
             guard meant != nil || !given.contains(where: { ".:".contains($0) }) else { continue }
             let guess = (meant ?? nearest(given, among: known)).map { "did you mean \"\($0)\"? " }
             self.fault(

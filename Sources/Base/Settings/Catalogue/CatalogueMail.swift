@@ -204,7 +204,8 @@ extension Catalogue {
                     + "empty, the node's own public addresses are used."
             ).ofMachine,
             Key(
-                "source_pool", .optional(.paceName()), \.sourcePool, of: initial, effect: .reload,
+                "source_pool", .optional(.throttleName()), \.sourcePool, of: initial,
+                effect: .reload,
                 "The [[pool]] to which this node adds the addresses in `source`. Other nodes do "
                     + "not need to list these addresses."
             ).ofMachine,

@@ -55,7 +55,7 @@ extension Settings {
         let routes = self.routes.map { ($0.domains, $0.summary) }
         let overrides = self.tlsOverrides.map { ($0.domains, "\($0.tls.rawValue) \($0.until)") }
         return (routes + overrides).map { $0.sorted().joined(separator: ",") + " \($1)\n" }.joined()
-            + self.paceLines(withCredentials: false).map { $0 + "\n" }.joined()
+            + self.throttleLines(withCredentials: false).map { $0 + "\n" }.joined()
             + (self.delivery.cells > 1 ? "cells = \(self.delivery.cells)\n" : "")
     }
 
@@ -101,19 +101,19 @@ extension Settings {
                 Self.line("tls", rule.tls.rawValue), Self.line("until", rule.until),
             ]
         }
-        return (lines + self.paceLines(withCredentials: true)).map { $0 + "\n" }.joined()
+        return (lines + self.throttleLines(withCredentials: true)).map { $0 + "\n" }.joined()
     }
 
-    /// Sites, pools and accounts as TOML.
-    private func paceLines(withCredentials: Bool) -> [String] {
+    /// Providers, pools and accounts as TOML.
+    private func throttleLines(withCredentials: Bool) -> [String] {
         var pools = self.pools
         for index in pools.indices {
             pools[index].proxyPasswordFile = ""
             if !withCredentials { (pools[index].proxyUser, pools[index].proxyPassword) = ("", "") }
         }
-        return self.sites.flatMap {
-            Catalogue.site.lines($0)
-                + $0.rules.flatMap { Catalogue.siteRule.lines($0) }
+        return self.providers.flatMap {
+            Catalogue.provider.lines($0)
+                + $0.rules.flatMap { Catalogue.providerRule.lines($0) }
         } + pools.flatMap { Catalogue.pool.lines($0) }
             + self.accounts.flatMap { Catalogue.account.lines($0) }
     }

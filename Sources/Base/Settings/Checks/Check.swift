@@ -37,7 +37,7 @@ struct Check {
         self.lookupTables(settings)
         self.tlsOverrides(settings.tlsOverrides)
         self.noteOptionalTLS(&settings)
-        self.sites(&settings.sites)
+        self.providers(&settings.providers)
         self.routeSelections(settings)
         self.brake(&settings)
         self.pools(&settings.pools)

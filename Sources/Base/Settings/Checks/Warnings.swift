@@ -39,7 +39,7 @@ struct Warnings {
         warnings.postmaster()
         warnings.idleness()
         warnings.tlsOverrides()
-        warnings.sites()
+        warnings.providers()
         warnings.pools()
         warnings.accounts()
         warnings.feedback()

@@ -79,7 +79,7 @@ extension Catalogue {
             + "load does not need this entry.",
         keys: [
             Key(
-                "name", Kind<String>.paceName(), \Settings.WatchedTable.name,
+                "name", Kind<String>.throttleName(), \Settings.WatchedTable.name,
                 of: Settings.WatchedTable(), required: true, example: "\"lists\"",
                 effect: .reload, "The name by which other settings refer to the table."
             ).ofMachine,
@@ -104,7 +104,7 @@ extension Kind where Value == String {
 
 extension Kind where Value == [String] {
     static var tableNames: Kind {
-        .oneOrList(of: Kind<String>.paceName(), limit: 100, name: "list of names")
+        .oneOrList(of: Kind<String>.throttleName(), limit: 100, name: "list of names")
     }
 }
 
@@ -115,7 +115,7 @@ extension Key {
         _ text: String
     ) -> Key {
         Key(
-            name, Kind<String?>.optional(Kind<String>.paceName()), path, of: table,
+            name, Kind<String?>.optional(Kind<String>.throttleName()), path, of: table,
             example: "\"people\"", effect: .reload, text)
     }
 }

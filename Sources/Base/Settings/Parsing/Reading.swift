@@ -109,12 +109,13 @@ package struct Reading {
         self.settings.accounts = self.array(Catalogue.account, .init(), from: mainLast)
         self.settings.access = self.array(Catalogue.access, .init(), from: mainLast)
         self.settings.pools = self.array(Catalogue.pool, .init(), from: documents)
-        for (index, table) in self.tables(Catalogue.site.name, from: documents).enumerated() {
-            var site = self.merge([table], Catalogue.site, as: "provider[\(index)]", .init())
-            site.rules = self.nested(
-                Catalogue.siteRule, .init(), in: table, as: "provider[\(index)]",
-                limit: (Settings.Site.rulesMax, "rules"))
-            self.settings.sites.append(site)
+        for (index, table) in self.tables(Catalogue.provider.name, from: documents).enumerated() {
+            var provider = self.merge(
+                [table], Catalogue.provider, as: "provider[\(index)]", .init())
+            provider.rules = self.nested(
+                Catalogue.providerRule, .init(), in: table, as: "provider[\(index)]",
+                limit: (Settings.Provider.rulesMax, "rules"))
+            self.settings.providers.append(provider)
         }
     }
 

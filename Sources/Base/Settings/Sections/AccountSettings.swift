@@ -61,7 +61,7 @@ extension Catalogue {
     private static func accountKeys(_ initial: Settings.Account) -> [Key<Settings.Account>] {
         [
             Key(
-                "name", .paceName(), \.name, of: initial, required: true, example: "\"shop-a\"",
+                "name", .throttleName(), \.name, of: initial, required: true, example: "\"shop-a\"",
                 effect: .reload, "The account's name in commands and logs."),
             Key(
                 "users",
@@ -96,7 +96,7 @@ extension Catalogue {
                 "The account's rate limit across all nodes, such as \"50000/h\". The units are "
                     + "s, m, h and d. If empty, there is no limit."),
             Key(
-                "pool", .optional(.paceName()), \.namedPool, of: initial, effect: .reload,
+                "pool", .optional(.throttleName()), \.namedPool, of: initial, effect: .reload,
                 "The [[pool]] from which the account's mail is sent. If empty, the default pool "
                     + "is used."),
             Key(

@@ -120,7 +120,7 @@ extension Catalogue {
             { IPAddress($0).flatMap { $0.isUnspecified ? nil : $0.description } }, print: { $0 })
         return [
             Key(
-                "name", .paceName(), \.name, of: initial, required: true, example: "\"main\"",
+                "name", .throttleName(), \.name, of: initial, required: true, example: "\"main\"",
                 effect: .reload, "The name by which accounts and routes refer to the pool."),
             Key(
                 "addresses",
@@ -150,7 +150,7 @@ extension Catalogue {
                     + "warm-up, such as [50, 100, 500]. If empty, the limit starts at 100 and "
                     + "doubles 13 times."),
             Key(
-                "overflow", .optional(.paceName()), \.overflow, of: initial, effect: .reload,
+                "overflow", .optional(.throttleName()), \.overflow, of: initial, effect: .reload,
                 "The [[pool]] for mail that exceeds the warm-up limit, and for transactional "
                     + "mail while a provider pauses the new addresses. If empty, such mail "
                     + "waits."),

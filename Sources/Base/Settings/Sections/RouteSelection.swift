@@ -115,9 +115,9 @@ extension Kind where Value == [String] {
 }
 
 extension Check {
-    /// Call after `sites`, which gives the sites their final names.
+    /// Call after `providers`, which gives the providers their final names.
     mutating func routeSelections(_ settings: Settings) {
-        let known = Settings.Site.builtInNames + settings.sites.map(\.name)
+        let known = Settings.Provider.builtInNames + settings.providers.map(\.name)
         for (index, route) in settings.routes.enumerated() where route.selection.isStated {
             let path = "route[\(index)]"
             // A name with a dot may be that of a provider that is named after its MX host.

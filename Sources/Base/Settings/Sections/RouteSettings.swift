@@ -287,7 +287,7 @@ extension Catalogue {
             "Matches the envelope sender after rewriting, but only for clients that may relay.")
         + [
             Key(
-                "accounts", .list(of: .paceName(), limit: listLimit, name: "list of names"),
+                "accounts", .list(of: .throttleName(), limit: listLimit, name: "list of names"),
                 \.accounts, of: Settings.Route(), example: "[\"shop\"]", effect: .reload,
                 "Matches only mail from these accounts."),
             routeTableKey,
@@ -358,7 +358,7 @@ extension Catalogue {
 
     private static let routeOnlyKeys: [Key<Settings.Route>] = [
         Key(
-            "pool", .optional(.paceName()), \.pool, of: Settings.Route(), example: "\"news\"",
+            "pool", .optional(.throttleName()), \.pool, of: Settings.Route(), example: "\"news\"",
             effect: .reload,
             "The [[pool]] from which mail is sent to the next hop and its fallbacks. If empty, "
                 + "the account's pool is used."),

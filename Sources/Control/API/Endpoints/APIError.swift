@@ -72,7 +72,7 @@ package struct ErrorCode: Equatable, Sendable {
     package static let noSuchMessage = Self(
         "no_such_message", 404, "The message is not in the queue.")
     package static let noSuchNode = Self("no_such_node", 404, "No node has this name.")
-    package static let noSuchSite = Self(
+    package static let noSuchProvider = Self(
         "no_such_site", 404, "No provider or domain has this name.")
     package static let noSuchSource = Self(
         "no_such_source", 404, "No node sends from this address.")

@@ -45,7 +45,7 @@ package struct EventDocument: Document {
     package var stream: String?
     package var isTest = false
     package var attempt: Int?
-    package var site: String?
+    package var provider: String?
     package var source = Source()
     package var nextHost = NextHost()
     package var tls: TLS?
@@ -106,7 +106,7 @@ package struct EventDocument: Document {
         visitor.visit("stream", &self.stream, "`transactional`, `bulk`, or `test` with a test key.")
         visitor.visit("test", &self.isTest, "The recipient is [simulated](../Guides/TestMail.md).")
         visitor.visit("attempt", &self.attempt, "The attempt's number.")
-        visitor.visit("site", &self.site, "The provider.")
+        visitor.visit("site", &self.provider, "The provider.")
         visitor.visit("source", &self.source, "Our end of the connection.")
         visitor.visit("mx", &self.nextHost)
         visitor.visit("tls", &self.tls)

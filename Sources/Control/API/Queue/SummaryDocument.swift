@@ -1,4 +1,4 @@
-// SummaryDocument.swift - `GET /v1/queue/summary`: the queue by site and age.
+// SummaryDocument.swift - `GET /v1/queue/summary`: the queue by provider and age.
 //
 // Units     all numbers count pending recipients.
 
@@ -6,22 +6,24 @@
 package struct SummaryDocument: Document {
     /// The labels of `Site.byAge`, youngest first.
     package var ages: [String] = []
-    /// Largest first. Sites beyond `sitesMax` are summed up in a last row, named `otherSites`.
-    package var sites: [Site] = []
+    /// Largest first. Providers beyond `providersMax` are summed up in a last row, named
+    /// `otherProviders`.
+    package var providers: [Site] = []
 
-    package static let sitesMax = 100
-    package static let otherSites = "(other)"
+    package static let providersMax = 100
+    package static let otherProviders = "(other)"
 
     package init() {}
 
     package mutating func visitMembers(_ visitor: inout MemberVisitor) {
         visitor.visitSchema("posthouse.summary/1")
         visitor.visit("ages", &self.ages, "The labels of the age groups, youngest first.")
-        visitor.visit("sites", &self.sites, "Largest first. All their numbers count recipients.")
+        visitor.visit(
+            "sites", &self.providers, "Largest first. All their numbers count recipients.")
     }
 
     package struct Site: Document {
-        package var site = "-"
+        package var provider = "-"
         package var recipients = 0
         package var byAge: [Int] = []
         package var due = 0
@@ -33,7 +35,7 @@ package struct SummaryDocument: Document {
         package init() {}
 
         package mutating func visitMembers(_ visitor: inout MemberVisitor) {
-            visitor.visit("site", &self.site)
+            visitor.visit("site", &self.provider)
             visitor.visit("recipients", &self.recipients)
             visitor.visit("by_age", &self.byAge)
             visitor.visit("due", &self.due)

@@ -102,7 +102,7 @@ package struct StatsDocument: Document {
 }
 
 package struct StatsRow: Document {
-    /// The name for events that have no account, domain, site, source address or list.
+    /// The name for events that have no account, domain, provider, source address or list.
     package static let noName = "(none)"
     package static let otherNames = "(other)"
 

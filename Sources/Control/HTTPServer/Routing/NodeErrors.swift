@@ -40,7 +40,8 @@ extension NodeError: APIErrorConvertible {
         case .bodyUnavailable: APIError(.bodyUnavailable, "the body cannot be read now")
         case .noSuchNode(let name):
             APIError(.noSuchNode, "no node of the cluster is called \(name)")
-        case .noSuchSite(let name): APIError(.noSuchSite, "no provider or domain is named \(name)")
+        case .noSuchProvider(let name):
+            APIError(.noSuchProvider, "no provider or domain is named \(name)")
         case .noSuchAccount(let name): APIError(.noSuchAccount, "no account is named \(name)")
         case .keyRevoked: APIError(.unauthorized, "the key is revoked")
         case .conflict(let reason): APIError(.conflict, reason)

@@ -1,7 +1,7 @@
 // Bottleneck.swift - what limits the cluster's rate, and whether another node would help.
 //
-// Takes     the load of each node; the site for which most mail waits.
-// Order     our own limits come first, since mail then waits for every site.
+// Takes     the load of each node; the provider for which most mail waits.
+// Order     our own limits come first, since mail then waits for every provider.
 // See       BottleneckMonitor; Docs/Reference/Status.md, "What limits the rate".
 
 import Cluster
@@ -38,13 +38,13 @@ struct Bottleneck: Equatable {
     /// Mail that could go now, but for a limit.
     struct Backlog {
         enum Reason: Equatable {
-            /// The site has refused mail, or is a route's next host.
-            case site
+            /// The provider has refused mail, or is a route's next host.
+            case provider
             case accountRates
             /// The limits for each source address; 0 without a pool.
             case limits(addresses: Int)
         }
-        var site: String
+        var provider: String
         var deliveries: Int
         var reason: Reason
     }
@@ -148,10 +148,10 @@ struct Bottleneck: Equatable {
     private mutating func judge(_ backlog: Backlog, size: Int) {
         let count =
             backlog.deliveries == 1 ? "1 delivery waits" : "\(backlog.deliveries) deliveries wait"
-        let waits = "\(count) for \(siteTitle(backlog.site))"
-        let why = "another node would not help; posthouse why \(shellWord(backlog.site))"
+        let waits = "\(count) for \(providerTitle(backlog.provider))"
+        let why = "another node would not help; posthouse why \(shellWord(backlog.provider))"
         switch backlog.reason {
-        case .site: self.blame(.providers, "providers: \(waits)", remedy: why)
+        case .provider: self.blame(.providers, "providers: \(waits)", remedy: why)
         case .accountRates: self.blame(.accounts, "accounts' rates: \(waits)", remedy: why)
         case .limits(addresses: 0):
             let who = size == 1 ? "" : ", and without a pool all \(size) nodes count as one"

@@ -17,7 +17,7 @@ struct NotificationSender: Sendable {
     private static let timeout = Duration.seconds(15)
 
     let settings: Settings.Notify
-    let sites: SiteService
+    let providers: ProviderService
     let resolver: Resolver
     let loop: any EventLoop  // existential: any group's loop, once per request
 
@@ -36,7 +36,7 @@ struct NotificationSender: Sendable {
         if channel == Self.urlChannel, let url = self.settings.target {
             return await self.post(text, to: url)
         }
-        guard let delivery = self.sites.routeTrier.withLock({ $0 }) else {
+        guard let delivery = self.providers.routeTrier.withLock({ $0 }) else {
             return "this node does not deliver mail"
         }
         return await delivery.sendWithoutQueue(

@@ -86,7 +86,7 @@ package actor NotifyService {
     private func sender(_ settings: Settings) -> NotificationSender? {
         self.network.map {
             NotificationSender(
-                settings: settings.notify, sites: self.status.sites, resolver: $0.resolver,
+                settings: settings.notify, providers: self.status.providers, resolver: $0.resolver,
                 loop: $0.loop)
         }
     }

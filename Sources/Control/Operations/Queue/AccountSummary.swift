@@ -1,6 +1,6 @@
 // AccountSummary.swift - one account's queued mail by domain and age, as its own key sees it.
 //
-// Why       sites and next hosts are the operator's, so the rows are the recipients' domains.
+// Why       providers and next hosts are the operator's, so the rows are the recipients' domains.
 
 package import API
 package import Cluster
@@ -13,7 +13,7 @@ extension QueueService {
     package func summary(ofAccount name: String) async throws(NodeError) -> SummaryDocument {
         var (filter, cursor) = (QueueFilter(), QueueCursor())
         filter.confine(to: name)
-        var domains: [String: SiteBacklog] = [:]
+        var domains: [String: ProviderBacklog] = [:]
         while !cursor.isDone {
             let slice = try await self.list(filter, limit: .max, from: cursor)
             let now = SystemClock.wallTime()
@@ -23,7 +23,7 @@ extension QueueService {
                 for delivery in message.deliveries where delivery.state != .scheduled {
                     for address in delivery.recipients {
                         let domain = String(Recipient(address: address).domain)
-                        domains[domain, default: SiteBacklog()].count(delivery, age: age)
+                        domains[domain, default: ProviderBacklog()].count(delivery, age: age)
                     }
                 }
             }
@@ -32,7 +32,7 @@ extension QueueService {
     }
 }
 
-extension SiteBacklog {
+extension ProviderBacklog {
     /// One recipient of the delivery.
     fileprivate mutating func count(_ delivery: DeliveryView, age: Duration) {
         self.byAge[Self.ages.firstIndex { age < $0.below } ?? Self.ages.count] += 1

@@ -9,11 +9,11 @@ package import API
 import Cluster
 package import MailQueue
 import Networking
-import Pace
 import Primitives
+import Throttle
 
 extension QueueService {
-    private var lookup: ProviderLookup { ProviderLookup(node: self.node, pace: self.pace) }
+    private var lookup: ProviderLookup { ProviderLookup(node: self.node, throttle: self.throttle) }
 
     /// Returns the filter with its `providerGroups`.
     package func resolve(_ filter: QueueFilter) async throws -> QueueFilter {
@@ -27,11 +27,11 @@ extension QueueService {
     }
 
     private func requireProvider(named provider: String) throws(APIError) {
-        let directory = self.pace.directory
-        guard !directory.site(named: provider).isNamed else { return }
-        if let site = directory.site(ofDomain: provider) {
+        let directory = self.throttle.directory
+        guard !directory.provider(named: provider).isNamed else { return }
+        if let owner = directory.provider(ofDomain: provider) {
             throw APIError.invalid(
-                "\(provider) is a domain of the provider \(site.name); "
+                "\(provider) is a domain of the provider \(owner.name); "
                     + "select that provider, or select by domain")
         }
         guard provider.contains(".") || provider.contains(":") else {
@@ -74,23 +74,23 @@ struct ProviderLookup: Sendable {
     static let briefTimeMax = Duration.seconds(1)
 
     let node: NodeAccess
-    let pace: PaceSettings
+    let throttle: ThrottleSettings
 
     /// Returns the provider's queued groups and its domains.
     func groups(of provider: String, within time: Duration) async
         -> (groups: Set<String>, unresolved: Int)
     {
-        let settings = self.pace
+        let settings = self.throttle
         var groups = Set(settings.directory.domains(of: provider))
         var unknown: [String] = []
         var hops: [String] = []
-        for (name, site) in await self.groupSites() {
+        for (name, assigned) in await self.groupProviders() {
             let marks = QueueGroup(name)
-            if site == nil, marks.namedProvider == nil, !marks.host.contains(":"),
-                settings.directory.site(ofDomain: marks.host) == nil
+            if assigned == nil, marks.namedProvider == nil, !marks.host.contains(":"),
+                settings.directory.provider(ofDomain: marks.host) == nil
             {
                 unknown.append(name)
-            } else if case let known = site ?? settings.site(ofQueued: name),
+            } else if case let known = assigned ?? settings.provider(ofQueued: name),
                 known == provider || marks.namedProvider == provider
                     || QueueFilter.names(known, provider)
             {
@@ -101,22 +101,22 @@ struct ProviderLookup: Sendable {
         }
         let routed = await self.domains(in: QueueFilter.isHop(provider) ? [] : hops, within: time)
         for domain in routed.found.subtracting(unknown).sorted() {
-            guard let site = settings.directory.site(ofDomain: domain) else {
+            guard let owner = settings.directory.provider(ofDomain: domain) else {
                 unknown.append(domain)
                 continue
             }
-            if site.name == provider { groups.insert(domain) }
+            if owner.name == provider { groups.insert(domain) }
         }
         let found = await self.lookUp(unknown, provider, until: SystemClock.bootTime() + time)
         let unread = routed.isComplete ? 0 : hops.count
         return (groups.union(found.groups), found.unresolved + unread)
     }
 
-    private func groupSites() async -> [(name: String, site: String?)] {
-        var groups: [(name: String, site: String?)] = []
+    private func groupProviders() async -> [(name: String, provider: String?)] {
+        var groups: [(name: String, provider: String?)] = []
         var next: Int? = 0
         while let start = next {
-            let slice = await self.node.peek { queue, _ in queue.groupSites(from: start) }
+            let slice = await self.node.peek { queue, _ in queue.groupProviders(from: start) }
             groups += slice.found
             next = slice.next
         }
@@ -142,7 +142,7 @@ struct ProviderLookup: Sendable {
     private func lookUp(_ names: [String], _ provider: String, until deadline: Instant) async
         -> (groups: [String], unresolved: Int)
     {
-        let directory = self.pace.directory
+        let directory = self.throttle.directory
         typealias Answer = (group: String, provider: String?)
         let answers = await withTaskGroup(of: Answer.self) { tasks -> [Answer] in
             var answers: [Answer] = []
@@ -161,15 +161,15 @@ struct ProviderLookup: Sendable {
         return (groups, names.count - resolved.count)
     }
 
-    private func provider(of group: String, _ directory: SiteDirectory) async -> String? {
+    private func provider(of group: String, _ directory: ProviderDirectory) async -> String? {
         let domain = String(group.prefix { $0 != ";" })
         guard !domain.hasPrefix("[") else { return domain }
         switch await self.node.exchangers(of: domain) {
         case .records(let records, _):
             let hosts = records.map { (preference: $0.preference, host: $0.host) }
-            return directory.site(domain: domain, exchangers: hosts).name
+            return directory.provider(domain: domain, exchangers: hosts).name
         case .noDomain, .noRecords, .null:
-            return directory.site(domain: domain, exchangers: []).name
+            return directory.provider(domain: domain, exchangers: []).name
         case .failed, nil: return nil
         }
     }

@@ -173,10 +173,12 @@ extension QueueService {
 
     private func notes(on stops: [DeliveryStop: Int]) async -> [StatusReason] {
         guard !stops.isEmpty else { return [] }
-        let settings = self.pace
-        let pace = await self.node.peek { queue, now in PaceSnapshot(settings, queue, at: now) }
+        let settings = self.throttle
+        let throttle = await self.node.peek { queue, now in
+            ThrottleSnapshot(settings, queue, at: now)
+        }
         return stops.compactMap { stop, count in
-            pace.note(on: stop, deliveries: count).map { (note: $0, count: count) }
+            throttle.note(on: stop, deliveries: count).map { (note: $0, count: count) }
         }
         .sorted { ($1.count, $0.note.sentence) < ($0.count, $1.note.sentence) }
         .prefix(Self.stopsMax).map(\.note)

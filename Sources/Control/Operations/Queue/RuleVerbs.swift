@@ -56,9 +56,11 @@ extension QueueService {
         // A new rate also changes the mail that already carries the rule's id.
         if changesRate { result.changed = max(result.changed, result.matched - result.inFlight) }
         if case .pool(let name) = rule.order {
-            let settings = self.pace
-            let pace = await self.node.peek { queue, now in PaceSnapshot(settings, queue, at: now) }
-            if pace.lacks(pool: name) { result.notes.append(pace.note(onPool: name)) }
+            let settings = self.throttle
+            let throttle = await self.node.peek { queue, now in
+                ThrottleSnapshot(settings, queue, at: now)
+            }
+            if throttle.lacks(pool: name) { result.notes.append(throttle.note(onPool: name)) }
         }
         return (result, shown)
     }

@@ -8,16 +8,16 @@
 import Cluster
 import MailQueue
 import NodeAPI
-import Pace
 import Primitives
 import Settings
+import Throttle
 
 struct WaitForecast {
     /// The nodes are asked for the speed of at most this many providers that have no rate.
     private static let surveysMax = 8
 
     let node: NodeAccess
-    let settings: PaceSettings
+    let settings: ThrottleSettings
 
     func complete(_ messages: [MessageView]) async -> [MessageView] {
         var completed = await self.complete(messages.flatMap(\.deliveries))[...]
@@ -34,33 +34,33 @@ struct WaitForecast {
         let due = views.filter { [.accountRate, .limited, .throttled, .turn].contains($0.cause) }
             .map(\.id)
         guard !leased.isEmpty || !due.isEmpty else { return views }
-        let (holders, places, pace) = await self.node.peek { [settings] queue, now in
+        let (holders, places, throttle) = await self.node.peek { [settings] queue, now in
             let names = Dictionary(
                 uniqueKeysWithValues: queue.sessionViews.map { ($0.id, $0.node) })
             let holders = Dictionary(grouping: leased) {
                 queue.holder(of: $0).flatMap { names[$0] }
             }
             let places = queue.waitPlaces(of: due, at: now)
-            return (holders, places, PaceSnapshot(settings, queue, at: now))
+            return (holders, places, ThrottleSnapshot(settings, queue, at: now))
         }
         let waits = await self.waits(on: holders)
         let throttled = views.filter { $0.cause == .throttled }.compactMap { places[$0.id] }
-        let speeds = await self.speeds(for: throttled, pace)
+        let speeds = await self.speeds(for: throttled, throttle)
         return views.map { view in
             var view = view
             if let wait = waits[view.id] {
                 view.cause = wait.cause
-                view.nextAttempt = pace.now + wait.time
+                view.nextAttempt = throttle.now + wait.time
             } else if let place = places[view.id] {
                 var seconds = 0.0
                 if view.cause == .throttled, let speed = speeds[Line(place)], speed > 0 {
-                    seconds = Double(place.aheadAtSite) / speed
+                    seconds = Double(place.aheadAtProvider) / speed
                 }
                 if let rate = place.accountRate ?? self.settings.accountRates[place.account] {
                     let interval = rate.per.inSeconds / Double(rate.count)
                     seconds = max(seconds, Double(place.aheadInAccount + 1) * interval)
                 }
-                view.nextAttempt = max(pace.now + Duration.seconds(seconds), place.limitedUntil)
+                view.nextAttempt = max(throttle.now + Duration.seconds(seconds), place.limitedUntil)
             }
             return view
         }
@@ -81,27 +81,31 @@ struct WaitForecast {
 
     /// The mail that shares the limits of some addresses at one provider.
     private struct Line: Hashable {
-        let site: String
+        let provider: String
         let sources: [String]
 
         init(_ place: WaitPlace) {
-            self.site = place.site
+            self.provider = place.provider
             self.sources = place.sources
         }
     }
 
     /// Returns the messages per second: the allowed rate, or else the speed that the nodes reach.
-    private func speeds(for places: [WaitPlace], _ pace: PaceSnapshot) async -> [Line: Double] {
+    private func speeds(for places: [WaitPlace], _ throttle: ThrottleSnapshot) async -> [Line:
+        Double]
+    {
         var speeds: [Line: Double] = [:]
-        var surveys: [Line: Task<SiteSurvey, Never>] = [:]
+        var surveys: [Line: Task<ProviderSurvey, Never>] = [:]
         for line in places.map(Line.init) where speeds[line] == nil {
-            let site = self.settings.site(ofQueued: line.site)
-            let open = line.sources.map { pace.tuner(PaceKey(site: site, source: $0)) }
-                .filter { $0.stop == nil }
+            let provider = self.settings.provider(ofQueued: line.provider)
+            let open = line.sources.map {
+                throttle.tuner(ThrottleKey(provider: provider, source: $0))
+            }
+            .filter { $0.stop == nil }
             let rates = open.compactMap { $0.rate?.perSecond }
             speeds[line] = rates.reduce(0, +)
             guard rates.count < open.count, surveys.count < Self.surveysMax else { continue }
-            surveys[line] = Task { [node] in await node.survey(site) }
+            surveys[line] = Task { [node] in await node.survey(provider) }
         }
         for (line, survey) in surveys {
             let uses = await survey.value.uses.filter { line.sources.contains($0.use.source) }

@@ -17,9 +17,9 @@
 import Cluster
 import MailQueue
 import NodeAPI
-import Pace
 import Primitives
 import SMTP
+import Throttle
 
 enum Annotator {
     /// A pause that returns within this time continues the one before.
@@ -70,22 +70,23 @@ enum Annotator {
     }
 
     /// Returns one annotation for each provider that pauses or blocks a source address.
-    static func pauses(_ pace: PaceSnapshot) -> [Annotation] {
-        var sites: Set<String> = []
-        return pace.table.records.filter {
-            $0.pausedUntil != .zero && $0.pausedUntil + Self.pauseEcho > pace.now
-                && $0.key.senderDomain == nil && sites.insert($0.key.site).inserted
+    static func pauses(_ throttle: ThrottleSnapshot) -> [Annotation] {
+        var providers: Set<String> = []
+        return throttle.table.records.filter {
+            $0.pausedUntil != .zero && $0.pausedUntil + Self.pauseEcho > throttle.now
+                && $0.key.senderDomain == nil && providers.insert($0.key.provider).inserted
         }.map { record in
             let key = record.key
-            let verb = pace.tuner(key).isBlocked ? "blocks" : "pauses"
+            let verb = throttle.tuner(key).isBlocked ? "blocks" : "pauses"
             let said = record.reason.map {
                 ": " + $0.summary.prefix(StatusReason.errorCharactersMax)
             }
-            // A site that nobody has probed for a while keeps the start of its first pause.
-            let age = pace.now - record.stoppedSince
+            // A provider that nobody has probed for a while keeps the start of its first pause.
+            let age = throttle.now - record.stoppedSince
             return Annotation(
-                .pause, key.site, "\(siteTitle(key.site)) \(verb) \(key.sourceText)\(said ?? "")",
-                at: age < Self.pauseGap ? pace.wall + (.zero - age) : pace.wall)
+                .pause, key.provider,
+                "\(providerTitle(key.provider)) \(verb) \(key.sourceText)\(said ?? "")",
+                at: age < Self.pauseGap ? throttle.wall + (.zero - age) : throttle.wall)
         }
     }
 }

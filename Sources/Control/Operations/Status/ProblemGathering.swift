@@ -1,6 +1,6 @@
 // ProblemGathering.swift - gathers the problems of the whole cluster, on any node.
 //
-// Takes     this node's status; the list of sites; from each peer, what only that peer can see.
+// Takes     this node's status; the list of providers; from each peer, what only that peer can see.
 // Format    a peer answers with a `ProblemsDocument` as JSON.
 // See       ProblemRanking; Docs/Reference/Status.md.
 
@@ -19,13 +19,13 @@ extension StatusService {
 
     package func problems() async -> ProblemsDocument {
         async let peers = self.recentPeerProblems.value { (await self.peerProblems(), .zero) }
-        var sites = SiteOverview()
+        var providers = ProviderOverview()
         // A node that has not caught up still has a status, which says so.
-        if case .success(let found) = await self.sites.siteOverview() { sites = found }
+        if case .success(let found) = await self.providers.providerOverview() { providers = found }
         let versions = await self.node.peek { queue, _ in queue.settingsVersions }
         let (status, now) = (await self.status(), await self.node.state().now)
         return ProblemRanking(
-            status: status, ofPeers: await peers, sites: sites, versions: versions,
+            status: status, ofPeers: await peers, providers: providers, versions: versions,
             now: await self.node.wallTime(of: now)
         ).document
     }

@@ -12,18 +12,18 @@ import Primitives
 struct ProblemRanking {
     typealias Problem = ProblemsDocument.Problem
 
-    /// From this many deliveries on, a site that takes no mail is a problem even if it is no
+    /// From this many deliveries on, a provider that takes no mail is a problem even if it is no
     /// provider. A provider that only defers needs as many.
     static let backlogMin = 100
     /// Recipients in an hour.
     static let failuresMin: UInt64 = 100
-    private static let sitesMax = 5
+    private static let providersMax = 5
     /// A change of settings is a suspect for this long.
     private static let suspectTime = Duration.seconds(86_400)
 
     var status: ClusterStatus
     var ofPeers: [Problem] = []
-    var sites = SiteOverview()
+    var providers = ProviderOverview()
     /// The oldest first.
     var versions: [SettingsVersion] = []
     var now: WallTime
@@ -32,8 +32,8 @@ struct ProblemRanking {
         let notes = self.status.warnings + self.status.notes.filter { !$0.isWarning }
         let own = (self.status.reasons + notes).map { Problem($0) }
         var all = self.groupingZones(Self.merged(own + self.ofPeers))
-        all += self.siteProblems(besides: all)
-        all += self.failingSites
+        all += self.providerProblems(besides: all)
+        all += self.failingProviders
         for index in all.indices { self.complete(&all[index]) }
         // The sort is stable, and the status has its reasons in the order of their weight.
         all.sort { Self.rank($0) < Self.rank($1) }
@@ -96,54 +96,59 @@ struct ProblemRanking {
         return problems.filter { !isLoss($0, of: covered) } + zones
     }
 
-    /// Sites that take no mail although they have not paused us, such as when port 25 is closed.
-    private func siteProblems(besides known: [Problem]) -> [Problem] {
-        // The list of sites can be a few seconds older than the status.
+    /// Providers that take no mail although they have not paused us, such as when port 25 is
+    /// closed.
+    private func providerProblems(besides known: [Problem]) -> [Problem] {
+        // The list of providers can be a few seconds older than the status.
         guard self.status.report.queue?.deferred != 0 else { return [] }
         let hosts = known.compactMap(\.subject).filter { $0.kind == "host" }.map(\.name)
-        return self.sites.document.sites.compactMap { site -> Problem? in
-            let isSuspended = site.state == "suspended"
-            let matters = self.sites.known.contains(site.site)
-            guard isSuspended || site.state == "deferring",
-                site.queue.deferred >= Self.backlogMin || (isSuspended && matters),
-                !hosts.contains(where: { Self.site(site, has: $0) })
+        return self.providers.document.providers.compactMap { provider -> Problem? in
+            let isSuspended = provider.state == "suspended"
+            let matters = self.providers.known.contains(provider.provider)
+            guard isSuspended || provider.state == "deferring",
+                provider.queue.deferred >= Self.backlogMin || (isSuspended && matters),
+                !hosts.contains(where: { Self.provider(provider, has: $0) })
             else { return nil }
-            let said = site.lastReply?.reply.prefix(StatusReason.errorCharactersMax) ?? ""
+            let said = provider.lastReply?.reply.prefix(StatusReason.errorCharactersMax) ?? ""
             let sentence =
                 isSuspended
-                ? "no host of \(site.title) can be used: \(said)"
-                : "\(site.title) has deferred more mail than it accepted in the last hour"
-            var reason = StatusReason(isSuspended ? .siteSuspended : .siteDeferring, sentence)
+                ? "no host of \(provider.title) can be used: \(said)"
+                : "\(provider.title) has deferred more mail than it accepted in the last hour"
+            var reason = StatusReason(
+                isSuspended ? .providerSuspended : .providerDeferring, sentence)
             if isSuspended, said.hasPrefix("451 4.4.3") {
                 reason.remedy = "check the DNS servers in dns.servers or /etc/resolv.conf"
-            } else if isSuspended, QueueFilter.isHop(site.site) {
+            } else if isSuspended, QueueFilter.isHop(provider.provider) {
                 reason.remedy = ProblemKind.hostUnusable.remedy(on: nil)
             }
-            return Problem(reason.about(.site, site.site))
-        }.prefix(Self.sitesMax).map(\.self)
+            return Problem(reason.about(.provider, provider.provider))
+        }.prefix(Self.providersMax).map(\.self)
     }
 
     /// Mail that fails leaves the queue, so no backlog shows it.
-    private var failingSites: [Problem] {
-        self.sites.document.sites.compactMap { site -> Problem? in
-            guard let hour = site.lastHour, hour.failed >= Self.failuresMin,
+    private var failingProviders: [Problem] {
+        self.providers.document.providers.compactMap { provider -> Problem? in
+            guard let hour = provider.lastHour, hour.failed >= Self.failuresMin,
                 hour.failed > hour.delivered
             else { return nil }
             let all = hour.failed + hour.delivered
             let sentence =
-                "\(hour.failed) of \(all) recipients at \(site.title) have failed in the last hour"
-            return Problem(StatusReason(.siteFailing, sentence).about(.site, site.site))
-        }.prefix(Self.sitesMax).map(\.self)
+                "\(hour.failed) of \(all) recipients at \(provider.title) "
+                + "have failed in the last hour"
+            return Problem(
+                StatusReason(.providerFailing, sentence).about(.provider, provider.provider))
+        }.prefix(Self.providersMax).map(\.self)
     }
 
-    private static func site(_ site: SitesDocument.Site, has host: String) -> Bool {
-        site.title == host || site.title.hasPrefix(host + ":") || site.site == host
+    private static func provider(_ provider: SitesDocument.Site, has host: String) -> Bool {
+        provider.title == host || provider.title.hasPrefix(host + ":") || provider.provider == host
     }
 
     private func complete(_ problem: inout Problem) {
         if let subject = problem.subject, subject.kind == "site" || subject.kind == "host" {
-            let own = self.sites.document.sites.filter {
-                subject.kind == "site" ? $0.site == subject.name : Self.site($0, has: subject.name)
+            let own = self.providers.document.providers.filter {
+                subject.kind == "site"
+                    ? $0.provider == subject.name : Self.provider($0, has: subject.name)
             }
             if let first = own.first {
                 problem.waiting = own.reduce(0) { $0 + $1.queue.due + $1.queue.deferred }
@@ -160,13 +165,13 @@ struct ProblemRanking {
     private func suspect(of problem: Problem) -> SettingsVersion? {
         let isRoute = problem.subject.map { $0.kind == "site" && QueueFilter.isHop($0.name) }
         let tables =
-            isRoute == true && problem.kind == .siteSuspended
+            isRoute == true && problem.kind == .providerSuspended
             ? ["route"] : problem.kind?.settingsTables ?? []
         guard !tables.isEmpty else { return nil }
         let recent = zip(self.versions, self.versions.dropFirst()).suffix(10).reversed()
             .filter { self.now - $1.time < Self.suspectTime }
         if let subject = problem.subject, subject.kind != "node" {
-            let name = siteTitle(subject.name)
+            let name = providerTitle(subject.name)
             let host = name.lastIndex(of: ":").map { String(name[..<$0]) } ?? name
             // A host that is no longer named was the fault of a version that has been corrected.
             if subject.kind == "host" || isRoute == true,

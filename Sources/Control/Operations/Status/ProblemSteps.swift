@@ -48,11 +48,11 @@ extension ProblemsDocument.Step {
         let name = subject.name
         let word = (name.hasPrefix("-") ? "-- " : "") + shellWord(name)
         switch ProblemKind.Subject(rawValue: subject.kind) {
-        case .site, .host:
+        case .provider, .host:
             guard !name.contains("/") else { return [] }
             let why = Self("See why mail waits", "why \(word)")
-            guard step == .resumeSite else { return [why] }
-            let resume = Self("Resume \(siteTitle(name))", "provider resume \(word)")
+            guard step == .resumeProvider else { return [why] }
+            let resume = Self("Resume \(providerTitle(name))", "provider resume \(word)")
             return [why, resume.posting("/v1/sites/resume", ["site": .text(name)])]
         case .source:
             return [

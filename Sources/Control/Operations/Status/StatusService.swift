@@ -15,17 +15,17 @@ import Synchronization
 package final class StatusService: StatusServing {
     /// What the service needs of the settings. A reload replaces it.
     private struct Configuration {
-        let pace: PaceSettings
+        let throttle: ThrottleSettings
         let queueLimit: AccountLoad
 
         init(_ settings: Settings) {
-            self.pace = PaceSettings(settings)
+            self.throttle = ThrottleSettings(settings)
             self.queueLimit = settings.queueLimit
         }
     }
 
     let node: NodeAccess
-    let sites: SiteService
+    let providers: ProviderService
     let bottleneck = BottleneckMonitor()
     let statistics: StatisticsSource
     let recentPeerProblems = CachedAnswer<[ProblemsDocument.Problem]>()
@@ -36,11 +36,11 @@ package final class StatusService: StatusServing {
     private let configuration: Mutex<Configuration>
 
     package init(
-        _ node: NodeAccess, _ settings: Settings, sites: SiteService,
+        _ node: NodeAccess, _ settings: Settings, providers: ProviderService,
         statistics: @escaping StatisticsSource
     ) {
         self.node = node
-        self.sites = sites
+        self.providers = providers
         self.statistics = statistics
         self.configuration = Mutex(Configuration(settings))
         self.serveProblems()
@@ -57,51 +57,51 @@ package final class StatusService: StatusServing {
 
     package var knownProviders: KnownProviders { self.prober.providers }
 
-    var pace: PaceSettings { self.configuration.withLock { $0.pace } }
+    var throttle: ThrottleSettings { self.configuration.withLock { $0.throttle } }
     var queueLimit: AccountLoad { self.configuration.withLock { $0.queueLimit } }
 
     /// See `NodeAccess.readiness`.
     package var readiness: Readiness { self.node.readiness }
 
     package func status() async -> ClusterStatus {
-        let (settings, keys) = (self.pace, self.keyNotes.withLock { $0 })
+        let (settings, keys) = (self.throttle, self.keyNotes.withLock { $0 })
         var status = await self.node.report { report, inputs, queue, now in
             ClusterStatus(
-                report, inputs, PaceSnapshot(settings, queue, at: now), queue, keys: keys,
+                report, inputs, ThrottleSnapshot(settings, queue, at: now), queue, keys: keys,
                 prober: self.prober)
         }
         status.bottleneck = self.bottleneck.document
         return status
     }
 
-    /// Keeps the gauges of health and sites, and logs changes of health. Call once, before the node
-    /// starts.
+    /// Keeps the gauges of health and providers, and logs changes of health. Call once, before the
+    /// node starts.
     ///
     /// - Parameter whileLeading: is called every few seconds on the leader.
     package func monitor(whileLeading: @escaping @Sendable () -> Void) {
-        let (health, sites) = (HealthMonitor(self.node.logger), SiteMetrics())
+        let (health, providers) = (HealthMonitor(self.node.logger), ProviderMetrics())
         let annotations = AnnotationWriter(self.node)
         let (zones, traffic) = (ZoneMetrics(), TrafficMetrics())
         self.node.logBrakeWarnings()
         self.node.watchReports { report, inputs, queue, now in
-            let pace = PaceSnapshot(self.pace, queue, at: now)
+            let throttle = ThrottleSnapshot(self.throttle, queue, at: now)
             let status = ClusterStatus(
-                report, inputs, pace, queue, keys: self.keyNotes.withLock { $0 },
+                report, inputs, throttle, queue, keys: self.keyNotes.withLock { $0 },
                 prober: self.prober)
-            self.prober.run(for: status.flow, by: self.sites.routeTrier.withLock { $0 })
+            self.prober.run(for: status.flow, by: self.providers.routeTrier.withLock { $0 })
             self.node.tellPeers(findings: status.findings)
             health.record(status)
             health.record(queue.heldReports)
             if !inputs.isAlone { health.logChanges(in: status.reasons) }
             health.logChanges(in: status.flow)
             let loads = queue.groupLoads(at: now)
-            sites.record(pace, loads)
-            self.bottleneck.look(report, pace, loads, queue)
+            providers.record(throttle, loads)
+            self.bottleneck.look(report, throttle, loads, queue)
             zones.record(status)
             if queue.level >= FeatureLevel.statistics { traffic.sampleIfDue(self) }
             guard report.leader == report.node else { return }
             whileLeading()
-            annotations.look(report, pace, queue)
+            annotations.look(report, throttle, queue)
         }
     }
 }

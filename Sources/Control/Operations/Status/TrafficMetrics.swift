@@ -18,10 +18,10 @@ import Logging
 import MailQueue
 import Metrics
 import Networking
-import Pace
 import Primitives
 import Synchronization
 import Tables
+import Throttle
 
 final class TrafficMetrics: Sendable {
     /// A sample is taken at one of this many reports of the node.
@@ -30,8 +30,9 @@ final class TrafficMetrics: Sendable {
     private struct State {
         var reports = 0
         var isSampling = false
-        var siteRates = GaugeFamily(label: "posthouse_site_recipient_rate", by: "site", "result")
-        var siteDelays = GaugeFamily(label: "posthouse_site_delivery_seconds", by: "site")
+        var providerRates = GaugeFamily(
+            label: "posthouse_site_recipient_rate", by: "site", "result")
+        var providerDelays = GaugeFamily(label: "posthouse_site_delivery_seconds", by: "site")
         var accountRates = GaugeFamily(
             label: "posthouse_account_recipient_rate", by: "account", "result")
         var accounts = GaugeFamily(label: "posthouse_accounts", by: "state")
@@ -70,8 +71,8 @@ final class TrafficMetrics: Sendable {
 
     private func record(_ sample: TrafficSample) {
         self.state.withLock { state in
-            state.siteRates.record(sample.siteRates)
-            state.siteDelays.record(sample.siteDelays)
+            state.providerRates.record(sample.providerRates)
+            state.providerDelays.record(sample.providerDelays)
             state.accountRates.record(sample.accountRates)
             state.accounts.record(sample.accounts)
             state.queued.record(sample.queued)
@@ -86,7 +87,7 @@ final class TrafficMetrics: Sendable {
 
 extension StatusService {
     fileprivate func trafficSample() async throws -> TrafficSample {
-        let (wall, settings) = (SystemClock.wallTime(), self.pace)
+        let (wall, settings) = (SystemClock.wallTime(), self.throttle)
         let (managed, loads, reported) = try await self.node.read { queue, now in
             (
                 queue.tables.rows(ManagedAccount.self, at: now), queue.accountsWithMail,
@@ -104,8 +105,10 @@ extension StatusService {
         let seconds = Double(wall.milliseconds - start.milliseconds) / 1000
         var query = StatsQuery()
         (query.since, query.by, query.limit) = (start.rfc3339, "site", StatsQuery.pageRows)
-        let sites = try await self.statistics(query)
-        sample.add(sites: sites, seconds: seconds) { settings.directory.site(named: $0).isNamed }
+        let providers = try await self.statistics(query)
+        sample.add(providers: providers, seconds: seconds) {
+            settings.directory.provider(named: $0).isNamed
+        }
         (query.by, query.limit) = ("account", TrafficSample.accountsMax)
         sample.add(accounts: try await self.statistics(query), seconds: seconds)
         return sample

@@ -1,6 +1,7 @@
-// TrafficSample.swift - the gauges of sites and accounts that come from statistics and tables.
+// TrafficSample.swift - the gauges of providers and accounts that come from statistics and tables.
 //
-// Limits    `sitesMax` sites and `accountsMax` accounts in each gauge, however many there are.
+// Limits    `providersMax` providers and `accountsMax` accounts in each gauge, however many there
+//           are.
 // See       TrafficMetrics; Docs/Internals/History.md#statistics.
 
 import API
@@ -11,13 +12,13 @@ import Primitives
 struct TrafficSample {
     typealias Series = [[String]: Double]
 
-    static let sitesMax = 50
+    static let providersMax = 50
     static let accountsMax = 10
     /// Below this share of its quota, an account has no series for it.
     static let quotaRatioMin = 0.1
 
-    var siteRates: Series = [:]
-    var siteDelays: Series = [:]
+    var providerRates: Series = [:]
+    var providerDelays: Series = [:]
     var accountRates: Series = [:]
     var accounts: Series = [:]
     var queued: Series = [:]
@@ -26,13 +27,13 @@ struct TrafficSample {
     var complaints: Series = [:]
     var braked: Series = [:]
 
-    /// - Parameter stats: by site, the busiest first.
-    mutating func add(sites stats: StatsDocument, seconds: Double, isNamed: (String) -> Bool) {
-        let rows = stats.rows.filter { $0.name.map(isNamed) == true }.prefix(Self.sitesMax)
-        self.siteRates = Self.rates(rows, of: stats.total, rest: SiteSample.other, seconds)
+    /// - Parameter stats: by provider, the busiest first.
+    mutating func add(providers stats: StatsDocument, seconds: Double, isNamed: (String) -> Bool) {
+        let rows = stats.rows.filter { $0.name.map(isNamed) == true }.prefix(Self.providersMax)
+        self.providerRates = Self.rates(rows, of: stats.total, rest: ProviderSample.other, seconds)
             .filter { $0.key[1] != "accepted" }
         for row in rows {
-            self.siteDelays[[row.name ?? ""]] = row.deliveryMean.map { Double($0) / 1000 }
+            self.providerDelays[[row.name ?? ""]] = row.deliveryMean.map { Double($0) / 1000 }
         }
     }
 

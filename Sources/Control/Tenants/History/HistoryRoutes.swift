@@ -137,7 +137,7 @@ extension HistoryService {
     }
 
     /// What the queue knows of the recipients that have not ended. Mail that is not attempted, as
-    /// for a paused site, has no events to tell it.
+    /// for a paused provider, has no events to tell it.
     func waiting(_ call: Call, _ events: [EventDocument]) async -> [TraceDocument.Waiting] {
         let open = Set(events.compactMap(\.to)).subtracting(
             events.filter(\.isFinal).compactMap(\.to))

@@ -53,7 +53,7 @@ struct StatsScope: Sendable {
         case nil: self.isAllMail ? .total : .account
         case .account: .account
         case .domain: .accountAndDomain
-        case .site: self.isAllMail ? .site : .accountAndSite
+        case .provider: self.isAllMail ? .provider : .accountAndProvider
         case .source: .source
         case .stream: .accountAndStream
         case .list: .accountAndList
@@ -82,11 +82,12 @@ struct StatsScope: Sendable {
         }
         if name.isEmpty { return StatsRow.noName }
         // Other names may be those of the operator's hosts, or of an alias's target.
-        let isHidden = self.isConfined && by == .site && !Self.providers.contains(name)
+        let isHidden = self.isConfined && by == .provider && !Self.providers.contains(name)
         return isHidden ? StatsRow.otherNames : name
     }
 
-    private static let providers = Set(Settings.Site.builtInNames.filter { !$0.hasSuffix("-smtp") })
+    private static let providers = Set(
+        Settings.Provider.builtInNames.filter { !$0.hasSuffix("-smtp") })
 }
 
 struct StatsReader {

@@ -41,7 +41,9 @@ extension Resolution {
 
 struct StatsRequest: Sendable {
     enum Grouping: String, CaseIterable {
-        case account, domain, site, source, stream, list
+        case account, domain
+        case provider = "site"
+        case source, stream, list
     }
 
     let by: Grouping?
@@ -96,7 +98,7 @@ struct StatsRequest: Sendable {
     private static func stored(_ name: String, _ by: Grouping?) -> String {
         switch by {
         case .source: IPAddress(name)?.description ?? name
-        case .domain, .site:
+        case .domain, .provider:
             DomainName.ascii(name.hasSuffix(".") ? String(name.dropLast()) : name) ?? name
         case .account, .stream, .list, nil: name
         }

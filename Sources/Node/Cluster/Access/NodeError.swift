@@ -16,7 +16,7 @@ package enum NodeError: Error, Equatable, Sendable {
     /// The command was proposed but got no result in time. It may still take effect.
     case timedOut
     case noSuchNode(NodeName)
-    case noSuchSite(String)
+    case noSuchProvider(String)
     case noSuchAccount(String)
     /// The key that asks has been revoked since its request began.
     case keyRevoked

@@ -2,9 +2,9 @@
 //
 // A peer may take a large body more slowly than the client sends it. A backlog in memory could be
 // bounded only by stalling the client or dropping the peer. So each peer has its own sender, which
-// reads the chunks back from the local journal at the pace of its link. For example, a peer that is
-// asked only after 15 MB have arrived starts at chunk 0. It delays no other peer, and costs one
-// chunk of memory.
+// reads the chunks back from the local journal at the speed of its link. For example, a peer
+// that is asked only after 15 MB have arrived starts at chunk 0. It delays no other peer, and costs
+// one chunk of memory.
 //
 // The journal returns a chunk only after its sync. So the rest of a complete body is sent from
 // memory if it is still there, and the peer syncs at the same time as this node.

@@ -9,11 +9,11 @@ import Logging
 import MailQueue
 import Networking
 import NodeAPI
-import Pace
 import Primitives
 import Replication
 import Storage
 import Synchronization
+import Throttle
 
 /// `@unchecked Sendable`: `coordinator` is touched on the node's loop only, `board` guards itself.
 final class NodeConnectionQuota: @unchecked Sendable {
@@ -23,7 +23,7 @@ final class NodeConnectionQuota: @unchecked Sendable {
     private let board = ConnectionQuotaBoard()
     private(set) var coordinator = ConnectionQuotaCoordinator()
     /// As of the leader's last plan; see `DispatchRules`.
-    private(set) var isShutOut: ((SessionID, PaceKey) -> Bool)?
+    private(set) var isShutOut: ((SessionID, ThrottleKey) -> Bool)?
     private var lapsedAt: Instant?
 
     init(_ context: NodeContext, _ lease: SessionLease) {
@@ -39,7 +39,7 @@ final class NodeConnectionQuota: @unchecked Sendable {
     /// A single node gets the whole limit.
     func share(of destination: String) -> Int {
         guard self.context.options.isClustered else {
-            if PaceShare.isOwn(destination) { return .max }
+            if ThrottleShare.isOwn(destination) { return .max }
             return self.context.shared.connectionsPerDestination.load(ordering: .relaxed)
         }
         return self.board.share(of: destination)

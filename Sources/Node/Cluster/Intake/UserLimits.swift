@@ -13,9 +13,9 @@ extension Intake {
         let bound = NIOLoopBound(answer, eventLoop: loop)
         self.node.onLoop { node in
             // Below that level, nothing keeps an account's rate.
-            let isPaced = node.context.machine.queue.level >= FeatureLevel.pacing
+            let isThrottled = node.context.machine.queue.level >= FeatureLevel.throttling
             let hasRoom =
-                (limit.yieldsToRate && isPaced)
+                (limit.yieldsToRate && isThrottled)
                 || node.context.machine.queue.hasRoom(
                     forUser: user, limit: limit.messages, at: node.queueTime)
             loop.execute { bound.value(hasRoom) }

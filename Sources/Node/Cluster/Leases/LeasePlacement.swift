@@ -42,7 +42,7 @@ extension NodeContext {
         }
         if let view = self.placement.view, now < view.until { return view.spreading }
         var spreading = Spreading()
-        spreading.connections = self.clusterSettings.siteConnections
+        spreading.connections = self.clusterSettings.providerConnections
         let (own, leader) = (self.identity.node, self.machine.replica.raft.leader)
         spreading.leader = leader == self.machine.id ? own : self.directory.name(of: leader)
         if !self.withholdsMail(own) { spreading.routes[own] = self.clusterSettings.digests.routes }

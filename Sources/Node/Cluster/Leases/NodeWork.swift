@@ -29,7 +29,8 @@ extension Node {
             originalBytes: work.originalBytes, acceptedAt: work.acceptedAt,
             body: self.bodies.recent[id.message],
             origin: MailOrigin(envelope, level: self.context.machine.queue.level),
-            waivesTLSPolicy: envelope.waivesTLSPolicy, pacing: work.pacing, client: work.client,
+            waivesTLSPolicy: envelope.waivesTLSPolicy, throttling: work.throttling,
+            client: work.client,
             limit: work.limit)
         leased.survivesFailure = work.survivesFailure
         leased.envelope = envelope

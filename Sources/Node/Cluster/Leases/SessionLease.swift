@@ -32,11 +32,11 @@ final class SessionLease: @unchecked Sendable {
 
     /// Whether a renewal is to be sent now.
     ///
-    /// - Parameter pace: the interval between calls.
-    func isDue(_ now: Instant, pace: Duration) -> Bool {
+    /// - Parameter interval: the time between calls.
+    func isDue(_ now: Instant, interval: Duration) -> Bool {
         let pause = min(self.context.options.renewal, self.clock.timing.renewalMax)
         // Round to the nearest timer tick, so that a renewal is not a whole tick late.
-        guard now - self.sentLast + pace / 2 >= pause else { return false }
+        guard now - self.sentLast + interval / 2 >= pause else { return false }
         self.sentLast = now
         return true
     }

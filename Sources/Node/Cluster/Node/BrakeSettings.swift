@@ -14,7 +14,7 @@ extension BrakePolicy {
         self.complaints = Limit(
             minimum: settings.minReportable, report: settings.reportComplaints,
             pause: settings.pauseComplaints)
-        self.reportingSites = settings.reportingSites
+        self.reportingProviders = settings.reportingProviders
         self.abuse.reportSpam = settings.reportSpamRefusals ?? 0
         self.abuse.pauseSpam = settings.pauseSpamRefusals ?? 0
         self.abuse.reportVolume = settings.reportKeyVolume ?? 0

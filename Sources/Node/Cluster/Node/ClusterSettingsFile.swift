@@ -2,13 +2,13 @@
 
 import MailQueue
 import OpenSSL
-import Pace
 import PeerProtocol
 import Primitives
 import Raft
 import Replication
 import Settings
 import Tables
+import Throttle
 
 struct ClusterSettingsFile {
     var values: ClusterSettings
@@ -33,9 +33,9 @@ struct ClusterSettingsFile {
     let helo: String
     let sources: [String]
     let webhooks: [String]
-    let sites: SiteDirectory
+    let providers: ProviderDirectory
     /// See `Spreading.connections`.
-    let siteConnections: [String: Int]
+    let providerConnections: [String: Int]
     /// `delivery.connections`.
     let nodeConnections: Int
     /// See `LeasePlan.partRecipients`: at least 100, in whole transactions.
@@ -63,11 +63,11 @@ struct ClusterSettingsFile {
         self.helo = settings.delivery.helo.isEmpty ? settings.node.hostname : settings.delivery.helo
         self.sources = settings.delivery.source
         self.webhooks = settings.webhooks.map(\.name)
-        let sites = SiteDirectory(settings)
-        self.sites = sites
+        let providers = ProviderDirectory(settings)
+        self.providers = providers
         self.nodeConnections = settings.delivery.connections
-        self.siteConnections = sites.names.reduce(into: [:]) {
-            $0[$1] = sites.site(named: $1).connections.start
+        self.providerConnections = providers.names.reduce(into: [:]) {
+            $0[$1] = providers.provider(named: $1).connections.start
         }
         let transaction = settings.delivery.recipientsPerTransaction
         self.partRecipients = (99 / transaction + 1) * transaction

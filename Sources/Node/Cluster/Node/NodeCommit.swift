@@ -112,7 +112,7 @@ extension Node {
         }
         self.snapshots.sender.compactLog()
         self.checkQuota()
-        self.pace.showIfChanged()
+        self.throttle.showIfChanged()
         self.current.isUnderWay = false
         if !news.foreign.isEmpty || !news.work.isEmpty {
             self.deliverVerdicts(news.foreign, news.work)
@@ -164,7 +164,7 @@ extension Node {
             self.history.applied(entry.index, at: logged.wall, by: logged.command.origin?.session)
             self.observer?.applied(entry, result, by: self)
             isTick = logged.command.action.kind == .tick
-            if case .sessionOpened = result { self.pace.noteNewSession() }
+            if case .sessionOpened = result { self.throttle.noteNewSession() }
             self.follow(logged.command, result, own: session, &news)
         case nil:
             self.history.applied(entry.index, at: nil, by: nil)

@@ -62,7 +62,7 @@ package struct RunningNode: Sendable {
     package var access: NodeAccess { NodeAccess(node: self.node) }
     package var keys: ClusterDKIMKeys { ClusterDKIMKeys(node: self.node) }
     package var policies: ClusterSTSPolicies { ClusterSTSPolicies(node: self.node) }
-    package var pace: ClusterPace { ClusterPace(node: self.node) }
+    package var throttle: ClusterThrottle { ClusterThrottle(node: self.node) }
     let node: Node
 }
 
@@ -390,7 +390,7 @@ extension Node {
         self.retention.keep()
         self.signingKeys.refresh()
         self.feedback.makeSecretIfWanted()
-        self.pace.eachSecond()
+        self.throttle.eachSecond()
         self.checkQuota()
         if self.mesh == nil { self.startTimers() }
         self.updateObstacle()

@@ -12,18 +12,19 @@ import Storage
 import Synchronization
 
 extension Node {
-    /// While mail is queued or kept, or a site is paced, the leader writes queue time this often.
+    /// While mail is queued or kept, or a provider is throttled, the leader writes queue time this
+    /// often.
     private static let tickInterval = Duration.seconds(30)
 
     func startTimers() {
-        let pace = min(self.options.renewal, SessionTiming.renewalLeast)
+        let interval = min(self.options.renewal, SessionTiming.renewalLeast)
         self.timers.append(
             self.loop.scheduleRepeatedTask(
-                initialDelay: .zero, delay: .nanoseconds(pace.inNanoseconds)
+                initialDelay: .zero, delay: .nanoseconds(interval.inNanoseconds)
             ) { _ in
                 let now = SystemClock.bootTime()
-                self.liveness.pauses.tick(at: now, nextIn: pace)
-                if self.lease.isDue(now, pace: pace) { self.renew() }
+                self.liveness.pauses.tick(at: now, nextIn: interval)
+                if self.lease.isDue(now, interval: interval) { self.renew() }
             })
         self.timers.append(
             self.loop.scheduleRepeatedTask(initialDelay: .seconds(1), delay: .seconds(1)) { _ in
@@ -84,7 +85,7 @@ extension Node {
         self.proposeSuppressionPolicy()
         self.recalls.stopSuppressed()
         self.proposeBrakePolicy()
-        self.pace.eachSecond()
+        self.throttle.eachSecond()
         self.outliers.eachSecond()
         self.rerouteWaitingMail()
         self.wakeWaitingMail()
@@ -105,7 +106,7 @@ extension Node {
         self.reportIfDue(now)
         let waiting =
             self.context.machine.queue.counts.messages > 0
-            || !self.context.machine.queue.pace.isEmpty
+            || !self.context.machine.queue.throttle.isEmpty
             || self.context.machine.queue.keptUsage.messages > 0
         let stamped = self.context.machine.queue.time
         if self.phase == .ready, waiting, self.waiters.isEmpty, self.context.machine.isReadyLeader,

@@ -113,7 +113,7 @@ extension Node: PeerEvents {
         case .inventory(let inventory):
             self.receive(inventory, of: node)
             self.retention.shareHostnames()
-        case .siteUse(let message): self.surveys.receive(message, from: node)
+        case .providerUse(let message): self.surveys.receive(message, from: node)
         case .exchange(let exchange): self.requests.receive(exchange, from: node, incarnation)
         case .digests(let digests): self.directory.note(digests, of: node)
         case .referral(let name, let host, let port):

@@ -48,7 +48,8 @@ final class NodeSnapshots {
         case .snapshotAnswer(let id, let verdict, let taken):
             self.sender.answered(id, verdict, taken, holder)
         case .raft, .forward, .forwardRefused, .renew, .renewed, .bootstrap, .status, .sign,
-            .signed, .referral, .digests, .serviceFaults, .signIn, .inventory, .siteUse, .bodyOpen,
+            .signed, .referral, .digests, .serviceFaults, .signIn, .inventory, .providerUse,
+            .bodyOpen,
             .bodyChunk, .bodyEnd, .bodyWhole, .bodyStored, .bodyRefused, .bodyAbandoned,
             .fetchBody, .fetchMore, .fetchEnded, .fetchedHead, .fetchedPiece, .fetchFailed,
             .fetchEvents, .fetchedEvents, .exchange:

@@ -28,8 +28,8 @@ package protocol LeaseConsumer: AnyObject, Sendable {
     /// Tests a path without mail. The result goes to `LeaseSource.report`.
     func run(_ probe: PathProbe)
 
-    /// `LeaseSource.share(of:)` or the pace of a site has changed. Waiting work may now get a
-    /// connection. Excess connections close; busy ones finish their transaction first.
+    /// `LeaseSource.share(of:)` or the throttle of a provider has changed. Waiting work may now get
+    /// a connection. Excess connections close; busy ones finish their transaction first.
     func sharesChanged()
 
     /// The leases have lapsed: every connection ends at once.

@@ -31,7 +31,7 @@ package struct LeasedDelivery: Sendable {
     package var body: MessageBody?
     package var origin: MailOrigin
     package var waivesTLSPolicy: Bool
-    package var pacing: Pacing
+    package var throttling: Throttling
     package var client: RouteClient
     /// See `Timing.end`.
     package var limit: WallTime?
@@ -50,7 +50,8 @@ package struct LeasedDelivery: Sendable {
         eightBit: Bool, utf8: Bool, ret: DSNReturn?, envid: String?,
         recipients: [(index: UInt16, recipient: Recipient)], originalBytes: UInt64,
         acceptedAt: WallTime, body: MessageBody? = nil, origin: MailOrigin = .stranger,
-        waivesTLSPolicy: Bool = false, pacing: Pacing = Pacing(), client: RouteClient = .stranger,
+        waivesTLSPolicy: Bool = false, throttling: Throttling = Throttling(),
+        client: RouteClient = .stranger,
         limit: WallTime? = nil
     ) {
         self.id = id
@@ -68,7 +69,7 @@ package struct LeasedDelivery: Sendable {
         self.body = body
         self.origin = origin
         self.waivesTLSPolicy = waivesTLSPolicy
-        self.pacing = pacing
+        self.throttling = throttling
         self.client = client
         self.limit = limit
     }
@@ -84,7 +85,9 @@ package struct LeasedDelivery: Sendable {
         .deferred, Reply(451, EnhancedCode(4, 4, 7), "the sender's time limit has passed"))
 
     /// The name under which the leader counts this lease when it divides connections.
-    package var quotaName: String { self.pacing.site.isEmpty ? self.destination : self.pacing.site }
+    package var quotaName: String {
+        self.throttling.provider.isEmpty ? self.destination : self.throttling.provider
+    }
 }
 
 /// What the tokens and links of a message are made from.

@@ -6,8 +6,8 @@ extension ProblemKind {
     static let ofDelivery: [ProblemKind] = [
         .sourceBlocked,
         .sourceRefused,
-        .siteAlert,
-        .sitePaused,
+        .providerAlert,
+        .providerPaused,
         .poolPaused,
         .poolMissing,
         .proxyFailing,
@@ -18,17 +18,17 @@ extension ProblemKind {
         .oauthFailing,
         .dnsSilent,
         .setAside,
-        .siteSuspended,
-        .siteDeferring,
-        .siteFailing,
+        .providerSuspended,
+        .providerDeferring,
+        .providerFailing,
         .sourcePaused,
         .warmUp,
         .dnssecUnavailable,
     ]
 
     package static let sourceBlocked = ProblemKind(
-        "source_blocked", .warning, .critical, about: .site, traits: [.holdsMailUp],
-        step: .resumeSite,
+        "source_blocked", .warning, .critical, about: .provider, traits: [.holdsMailUp],
+        step: .resumeProvider,
         meaning: """
             A provider [blocks](../Guides/Troubleshooting.md#when-a-provider-blocks-you) one of \
             your source addresses. If three providers name a block list, the status shows only \
@@ -54,8 +54,8 @@ extension ProblemKind {
             SOURCE`
             """)
 
-    package static let siteAlert = ProblemKind(
-        "site_alert", .warning, .warning, about: .site, step: .resumeSite,
+    package static let providerAlert = ProblemKind(
+        "site_alert", .warning, .warning, about: .provider, step: .resumeProvider,
         meaning: """
             A provider rejects mail for a reason that an operator must fix. See \
             [Troubleshooting](../Guides/Troubleshooting.md#why-is-mail-slow-or-stuck).
@@ -63,8 +63,8 @@ extension ProblemKind {
         remedy: "fix the problem that the reply describes, then run `posthouse provider resume "
             + "PROVIDER`")
 
-    package static let sitePaused = ProblemKind(
-        "site_paused", .warning, .warning, about: .site, step: .resumeSite,
+    package static let providerPaused = ProblemKind(
+        "site_paused", .warning, .warning, about: .provider, step: .resumeProvider,
         meaning: """
             Sending from one of your source addresses to a provider is paused, and mail for that \
             provider is waiting. The status lists the five providers with the most waiting mail.
@@ -103,7 +103,7 @@ extension ProblemKind {
             """)
 
     package static let dkimRecordLost = ProblemKind(
-        "dkim_record_lost", .warning, .warning, about: .site,
+        "dkim_record_lost", .warning, .warning, about: .provider,
         meaning: """
             A domain's mail waits because its [DKIM record is missing or \
             wrong](../Guides/DKIM.md#if-a-dkim-record-is-deleted). The remedy contains the \
@@ -173,8 +173,8 @@ extension ProblemKind {
             automatically
             """)
 
-    package static let siteSuspended = ProblemKind(
-        "site_suspended", .warning, .warning, about: .site, traits: [.onlyInProblemList],
+    package static let providerSuspended = ProblemKind(
+        "site_suspended", .warning, .warning, about: .provider, traits: [.onlyInProblemList],
         meaning: """
             None of a destination's hosts can be used. The problem is reported for a built-in \
             provider, a `[[provider]]` or a route, and for any other provider that has at least \
@@ -182,16 +182,16 @@ extension ProblemKind {
             """,
         remedy: "if other providers fail too, check that the nodes may connect to port 25")
 
-    package static let siteDeferring = ProblemKind(
-        "site_deferring", .warning, .warning, about: .site, traits: [.onlyInProblemList],
+    package static let providerDeferring = ProblemKind(
+        "site_deferring", .warning, .warning, about: .provider, traits: [.onlyInProblemList],
         meaning: """
             A provider has at least 100 deferred deliveries, and has deferred more mail than it \
             accepted in the last hour.
             """,
         remedy: "read the provider's replies; the mail is retried automatically")
 
-    package static let siteFailing = ProblemKind(
-        "site_failing", .warning, .warning, about: .site, traits: [.onlyInProblemList],
+    package static let providerFailing = ProblemKind(
+        "site_failing", .warning, .warning, about: .provider, traits: [.onlyInProblemList],
         meaning: """
             In the last hour, mail for at least 100 recipients at one provider has hard-bounced \
             or expired, and fewer recipients were delivered than failed.
@@ -206,7 +206,7 @@ extension ProblemKind {
         remedy: "`posthouse source resume SOURCE`")
 
     package static let warmUp = ProblemKind(
-        "warm_up", .note, .note, about: .site, traits: [.affectsFlow],
+        "warm_up", .note, .note, about: .provider, traits: [.affectsFlow],
         meaning: """
             A source address has reached today's \
             [warm-up](../Guides/Throttling.md#warm-up-a-new-address) limit for a provider.

@@ -150,7 +150,7 @@ extension ProblemKind {
         remedy: "correct the route, or `posthouse account create ACCOUNT`")
 
     package static let refusalsIgnored = ProblemKind(
-        "refusals_ignored", .note, .note, about: .site, traits: [.affectsFlow],
+        "refusals_ignored", .note, .note, about: .provider, traits: [.affectsFlow],
         meaning: """
             Within the last day, a provider has rejected nearly all recipients as unknown. \
             Posthouse [does not suppress any \
@@ -159,7 +159,7 @@ extension ProblemKind {
         remedy: "if these mailboxes really do not exist: `posthouse suppress add ADDRESS`")
 
     package static let complaintsUncounted = ProblemKind(
-        "complaints_uncounted", .note, .note, about: .site, traits: [.affectsFlow],
+        "complaints_uncounted", .note, .note, about: .provider, traits: [.affectsFlow],
         meaning: """
             Within the last week, Posthouse received a complaint about mail to a provider that is \
             not listed in `brake.reporting_providers`. See [the \

@@ -38,7 +38,9 @@ package struct ProblemKind: Hashable, Sendable {
 
     /// What a problem is about. Raw values appear in JSON.
     package enum Subject: String, Sendable {
-        case cluster, node, zone, site, host, pool, source, account, webhook
+        case cluster, node, zone
+        case provider = "site"
+        case host, pool, source, account, webhook
     }
 
     package enum Trait: Sendable {
@@ -77,7 +79,7 @@ package struct ProblemKind: Hashable, Sendable {
 
     /// The action that `cluster problems` and the console offer to end a problem.
     package enum Step: Sendable {
-        case resumeSite, resumeAccount, undrain, finalize, releaseReports
+        case resumeProvider, resumeAccount, undrain, finalize, releaseReports
     }
 
     /// The label in JSON, in metrics and between nodes. A released label never changes.

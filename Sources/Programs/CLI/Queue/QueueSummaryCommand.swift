@@ -1,4 +1,4 @@
-// QueueSummaryCommand.swift - posthouse queue summary: waiting recipients by site and age.
+// QueueSummaryCommand.swift - posthouse queue summary: waiting recipients by provider and age.
 
 import API
 import ArgumentParser
@@ -19,14 +19,16 @@ struct QueueSummaryCommand: APICommand {
         var table = TextTable(
             [("PROVIDER", .left)] + titles.map { ($0, .right) } + [("LAST REPLY", .left)])
         var total = [Int](repeating: 0, count: titles.count)
-        for site in summary.sites {
-            let byAge = ages.indices.map { $0 < site.byAge.count ? site.byAge[$0] : 0 }
+        for provider in summary.providers {
+            let byAge = ages.indices.map { $0 < provider.byAge.count ? provider.byAge[$0] : 0 }
             let numbers =
-                [site.recipients] + byAge + [site.due, site.leased, site.deferred, site.held]
+                [provider.recipients] + byAge + [
+                    provider.due, provider.leased, provider.deferred, provider.held,
+                ]
             total = zip(total, numbers).map { $0 &+ $1 }
             table.rows.append(
-                [Human.safe(site.site, limit: 40)] + numbers.map { Human.count($0) }
-                    + [Human.safe(site.lastReply ?? "-", limit: 60)])
+                [Human.safe(provider.provider, limit: 40)] + numbers.map { Human.count($0) }
+                    + [Human.safe(provider.lastReply ?? "-", limit: 60)])
         }
         table.rows.append(["(total)"] + total.map { Human.count($0) } + [""])
         return table.text

@@ -1,4 +1,4 @@
-// StatsCommand.swift - posthouse stats: what has become of the mail, by sender, site or time.
+// StatsCommand.swift - posthouse stats: what has become of the mail, by sender, provider or time.
 
 import API
 package import ArgumentParser

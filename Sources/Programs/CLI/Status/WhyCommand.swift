@@ -27,10 +27,10 @@ private struct WhyPage {
     let now: Int64
 
     var text: String {
-        var lines = [("Provider", "\(self.why.site)   (\(self.why.found))")]
+        var lines = [("Provider", "\(self.why.provider)   (\(self.why.found))")]
         lines.append(("Waiting", Self.text(self.why.queue)))
-        if self.why.siteQueue != self.why.queue {
-            lines.append(("", "whole provider: \(Self.text(self.why.siteQueue))"))
+        if self.why.providerQueue != self.why.queue {
+            lines.append(("", "whole provider: \(Self.text(self.why.providerQueue))"))
         }
         for (place, cause) in self.why.causes.enumerated() {
             lines.append((place == 0 ? "Causes" : "", self.text(cause)))

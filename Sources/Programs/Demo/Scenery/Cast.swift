@@ -65,7 +65,7 @@ enum Cast {
     ///
     /// - Parameter today: as 2027-03-02.
     static func settings(today: some StringProtocol) -> String {
-        let sites = Provider.allCases.map {
+        let providers = Provider.allCases.map {
             "[[provider]]\nname = \"\($0.rawValue)\"\nmx = [\"*.\($0.domain)\"]\n"
         }
         return """
@@ -100,7 +100,7 @@ enum Cast {
             name = "app"
             networks = ["127.0.0.0/8"]
 
-            \(sites.joined(separator: "\n"))
+            \(providers.joined(separator: "\n"))
             """
     }
 }

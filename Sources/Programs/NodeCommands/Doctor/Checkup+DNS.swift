@@ -30,7 +30,7 @@ extension Checkup {
         var sending = SendingNodes(senders)
         if let account {
             let shared = try await self.domains.pools(ofPlatform: account)
-            let pools = shared ?? [self.sites.pool(of: account)]
+            let pools = shared ?? [self.providers.pool(of: account)]
             sending.pools = pools.flatMap { Self.pools(from: $0, settings) }
         }
         let hasFiles = known.domains.contains { !$0.files.isEmpty }

@@ -47,15 +47,16 @@ package final class Checkup: DoctorChecks {
     /// They begin with the first check.
     private static let threads = DedicatedThreads(count: 2)
 
-    let sites: SiteService
+    let providers: ProviderService
     let domains: DomainService
     /// The node's own resolver.
     let resolver: Networking.Resolver
     private let lastTrial = Mutex<RouteTrial?>(nil)
 
-    package init(sites: SiteService, domains: DomainService, resolver: Networking.Resolver) {
+    package init(providers: ProviderService, domains: DomainService, resolver: Networking.Resolver)
+    {
         self.resolver = resolver
-        self.sites = sites
+        self.providers = providers
         self.domains = domains
     }
 
@@ -174,7 +175,7 @@ package final class Checkup: DoctorChecks {
         let envelope = request.recipient.map { " --from \(request.from ?? "") --rcpt \($0)" }
         let details = "posthouse check route \(request.to)\(envelope ?? "") shows the dialogue"
         do {
-            return try await self.sites.checkRoute(request).hosts.map { host in
+            return try await self.providers.checkRoute(request).hosts.map { host in
                 let isDirect = host.via == "mx"
                 let text = "\(isDirect ? "the MX host of \(request.to)" : host.via): \(host.result)"
                 if host.works { return Check(.ok, "route", text) }

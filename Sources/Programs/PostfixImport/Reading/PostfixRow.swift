@@ -116,9 +116,9 @@ extension PostfixImporter {
             if key.hasPrefix("@") { return [("*" + key, 4)] }
 
             let local = self.localDomains
-            let sites =
+            let providers =
                 form == .alias || local.contains(self.origin) ? local : [self.origin] + local
-            return sites.map { ("\(key)@\($0)", 2) }
+            return providers.map { ("\(key)@\($0)", 2) }
         case .access, .transport:
             if key.hasSuffix("@") { return form == .access ? [(key + "*", Self.lastRank)] : [] }
             return self.patterns(

@@ -8,11 +8,11 @@ import Settings
 struct PostfixNextHosts {
     private let postfix: PostfixImporter
     var security: PostfixSecurity
-    var sites: PostfixSites
+    var providers: PostfixProviders
 
     init(_ postfix: PostfixImporter) {
         (self.postfix, self.security) = (postfix, PostfixSecurity(postfix))
-        self.sites = PostfixSites(postfix)
+        self.providers = PostfixProviders(postfix)
     }
 
     /// With the tables of its fallbacks. Nil if the first hop cannot be read.
@@ -91,7 +91,7 @@ struct PostfixNextHosts {
             self.postfix.notes.add(.otherRoute, hop, "smtps goes to \(host), not to its MX hosts")
         }
         table.set("via", "\(isImplicit ? "smtps" : isByMX ? "mx" : service.command)://\(endpoint)")
-        self.sites.add(host: host, service)
+        self.providers.add(host: host, service)
         self.security.secure(
             &table, hop: text.lowercased(), host: host, service, isImplicit: isImplicit,
             isByMX: isByMX && !isImplicit, login: login)

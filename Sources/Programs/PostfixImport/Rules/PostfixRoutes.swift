@@ -70,7 +70,7 @@ struct PostfixRoutes {
             for sender in [Sender()] + self.senders.filter({ $0.transport != nil }) {
                 let (name, hop) = self.transport(row.value, home, sender)
                 guard hop.text.isEmpty, let service = self.service(name) else { continue }
-                self.hosts.sites.add(domain: sender.pattern == nil ? domain : nil, service)
+                self.hosts.providers.add(domain: sender.pattern == nil ? domain : nil, service)
             }
         }
     }
@@ -289,7 +289,7 @@ struct PostfixRoutes {
 
     // MARK: Printing
 
-    /// The routes, then the sites and the TLS overrides.
+    /// The routes, then the providers and the TLS overrides.
     mutating func tables() -> [PrintedTable] {
         self.noteOwnNames()
         var rules: [Rule] = []
@@ -327,7 +327,7 @@ struct PostfixRoutes {
         let general = groups.last.flatMap { $0.patterns.last == "*" ? $0.ways.count : nil } ?? 0
         routes.insert(contentsOf: self.routesOfDomainTables(), at: routes.count - general)
         routes.insert(contentsOf: self.routesOfTransportTables(), at: 0)
-        return routes + self.hosts.sites.tables
+        return routes + self.hosts.providers.tables
             + self.hosts.security.overrides(isDirect: self.isDirect)
     }
 

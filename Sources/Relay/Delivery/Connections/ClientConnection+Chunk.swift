@@ -6,8 +6,8 @@ import MailQueue
 import NIOCore
 import Networking
 import NodeAPI
-import Pace
 import SMTP
+import Throttle
 
 extension ClientConnection {
     private enum Window {
@@ -65,8 +65,8 @@ extension ClientConnection {
         let text = reply.lenient.summary.lowercased()
         if ["bdat", "chunk", "pipelin"].contains(where: { text.contains($0) }) { return true }
         let answered: ReplyStage = stage == .mail ? .mail : stage == .recipient ? .recipient : .data
-        let judgement = self.owner.routing.sites.judge(
-            reply, at: answered, site: self.egress.key.site, role: .exchanger)
+        let judgement = self.owner.routing.providers.judge(
+            reply, at: answered, provider: self.egress.key.provider, role: .exchanger)
         switch judgement.replyClass {
         case .badMailbox, .inactiveMailbox, .mailboxFull, .badDomain, .messageTooLarge,
             .spamContent, .loop, .rateLimited, .greylisted, .reputationBlock:

@@ -39,7 +39,7 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
     private static let idleBytes = 16_384
 
     let host: PlannedHost
-    /// Whose mail it carries now; it may pass to another destination of the site.
+    /// Whose mail it carries now; it may pass to another destination of the provider.
     var destination: Destination
     let egress: Egress
     /// Nil: it is a direct connection.
@@ -375,7 +375,7 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
         if self.isStopping || now - self.openedAt > age || self.isSurplus(now)
             || self.transactions >= self.destination.messagesPerConnection(from: self.egress, now)
             || self.owner.needsSlot(of: self, now)
-            || self.destination.wantsSlot(of: self) || !self.destination.site.redirect(self)
+            || self.destination.wantsSlot(of: self) || !self.destination.provider.redirect(self)
         {
             self.quit()
             return

@@ -19,7 +19,7 @@ import Primitives
 struct ConnectionReserve {
     /// This bit of a party's number marks the party's bulk mail. `Sender.party` leaves it clear.
     static let bulkBit: UInt64 = 1
-    /// The bits of a party's number above this many hold `Pacing.platform`.
+    /// The bits of a party's number above this many hold `Throttling.platform`.
     static let platformShift: UInt64 = 32
 
     /// The connections of each party and stream, or nil while they are not counted.
@@ -84,8 +84,8 @@ extension Piece {
     /// An account and the reports about its mail are one party. So is all incoming mail, and so are
     /// all probes.
     fileprivate var party: UInt64 {
-        let sender: UInt32 = self.lease?.delivery.pacing.sender ?? 0
-        let platform = UInt64(self.lease?.delivery.pacing.platform ?? 0)
+        let sender: UInt32 = self.lease?.delivery.throttling.sender ?? 0
+        let platform = UInt64(self.lease?.delivery.throttling.platform ?? 0)
         let party =
             platform << ConnectionReserve.platformShift | UInt64(Sender.party(ofNumber: sender))
         return self.isBulk ? party | ConnectionReserve.bulkBit : party

@@ -3,7 +3,7 @@
 // `delivery.connections` limits a node's outgoing connections, and each event loop has a number of
 // these slots. When all slots are taken, a few busy providers could keep them for ever. A
 // destination that gets no slot therefore joins a waiting line. A destination is "starved" if its
-// provider (its "site") has no connection at all, and starved destinations get the next free slots.
+// provider has no connection at all, and starved destinations get the next free slots.
 //
 // The loop also frees a slot for a starved destination. A connection closes between transactions if
 // its provider has no more work, or if its provider has several connections and its last message
@@ -22,7 +22,8 @@ struct ConnectionSlots {
     var taken = 0
     /// This many free slots are kept for starved destinations until their turn on the loop.
     var reserved = 0
-    /// The sites of these waiting destinations had no connection, so these destinations go first.
+    /// The providers of these waiting destinations had no connection, so these destinations go
+    /// first.
     private var starved = Deque<Destination>()
     /// The destinations are in order of arrival, without duplicates.
     private var waiting = Deque<Destination>()
@@ -31,7 +32,7 @@ struct ConnectionSlots {
 
     /// - Returns: false if the destination is already waiting.
     mutating func wait(_ destination: Destination) -> Bool {
-        if !destination.awaitsFirstSlot, destination.site.connectionCount == 0 {
+        if !destination.awaitsFirstSlot, destination.provider.connectionCount == 0 {
             destination.awaitsFirstSlot = true
             self.starved.append(destination)
         }
@@ -41,10 +42,10 @@ struct ConnectionSlots {
         return true
     }
 
-    /// Returns whether a site with work has no connection, and waits for a slot.
+    /// Returns whether a provider with work has no connection, and waits for a slot.
     mutating func hasStarved() -> Bool {
         while let first = self.starved.first {
-            if first.waiting > 0, first.site.connectionCount == 0 { return true }
+            if first.waiting > 0, first.provider.connectionCount == 0 { return true }
             self.starved.removeFirst().awaitsFirstSlot = false
         }
         return false

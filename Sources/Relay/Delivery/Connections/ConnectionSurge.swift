@@ -1,4 +1,4 @@
-// ConnectionSurge.swift - notices that a loop has begun a backlog for many sites at once.
+// ConnectionSurge.swift - notices that a loop has begun a backlog for many providers at once.
 //
 // Why       its own handshakes and signatures then slow every connection down. That looks like
 //           stalled hosts, and further connections would make it worse.
@@ -13,7 +13,7 @@ struct ConnectionSurge {
         static let connections = 16
         static let waitingAtStart = 100
         static let waitingAtEnd = 20
-        /// Mail that waits for throttled sites must not prolong it for ever.
+        /// Mail that waits for throttled providers must not prolong it for ever.
         static let ticks = 30
         /// During a surge, so many pieces may wait for each connection, and for so long.
         static let messages = 10

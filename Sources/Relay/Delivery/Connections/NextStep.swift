@@ -1,9 +1,9 @@
 // NextStep.swift - what follows for each recipient of a transaction that has ended.
 
 import NIOCore
-import Pace
 import Primitives
 import SMTP
+import Throttle
 
 enum NextStep {
     case settle(Verdict)

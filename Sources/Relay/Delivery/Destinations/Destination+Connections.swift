@@ -9,9 +9,9 @@ import DequeModule
 import MailPolicy
 import NIOCore
 import NodeAPI
-import Pace
 import Primitives
 import SMTP
+import Throttle
 
 extension Destination {
     // MARK: - Opening
@@ -23,7 +23,7 @@ extension Destination {
         let openingMax = backoff == nil ? self.waiting : min(1, self.waiting)
         while opening < openingMax && self.connections.count < backoff?.connections ?? .max {
             let ready = self.readyEgresses(now)
-            if ready.isEmpty { self.site.windows[self.key.pool]?.lacksAddress = true }
+            if ready.isEmpty { self.provider.windows[self.key.pool]?.lacksAddress = true }
             guard !ready.isEmpty, !self.hasEnoughConnections(now),
                 let host = self.pick(now, from: ready)?.planned,
                 case let able = ready.filter({ self.mayConnect($0, to: host) }),
@@ -31,7 +31,7 @@ extension Destination {
                 let party = self.owner.takeSlot(for: self, quota: egress.quota)
             else { return }
             opening += 1
-            self.site.windows[self.key.pool]?.openedConnections += 1
+            self.provider.windows[self.key.pool]?.openedConnections += 1
             let connection = ClientConnection(to: host, self, from: egress)
             connection.party = party
             self.connections.append(connection)
@@ -41,7 +41,8 @@ extension Destination {
         }
     }
 
-    /// Those that may open a connection now. The others ask for a share, or set the site's timer.
+    /// Those that may open a connection now. The others ask for a share, or set the provider's
+    /// timer.
     private func readyEgresses(_ now: NIODeadline) -> [Egress] {
         var ready: [Egress] = []
         for egress in self.egresses where !self.yieldsToMail(at: egress) {
@@ -50,15 +51,15 @@ extension Destination {
                 egress.requestShare(counted: lease?.delivery.quotaName, now)
                 continue
             }
-            if time <= now { ready.append(egress) } else { self.site.wake(at: time) }
+            if time <= now { ready.append(egress) } else { self.provider.wake(at: time) }
         }
         return ready
     }
 
-    /// Foreign hosts get a quarter of a named site's connections, so that they cannot block it.
+    /// Foreign hosts get a quarter of a named provider's connections, so that they cannot block it.
     private func mayConnect(_ egress: Egress, to host: PlannedHost) -> Bool {
         guard egress.reaches(host.address) else { return false }
-        return !self.site.site.isNamed || !self.foreignHosts.contains(host.name)
+        return !self.provider.provider.isNamed || !self.foreignHosts.contains(host.name)
             || egress.connections.count(where: \.isForeign) < max(1, egress.share / 4)
     }
 
@@ -105,7 +106,7 @@ extension Destination {
         return choice?.host
     }
 
-    /// Takes over an idle connection of another destination of the site.
+    /// Takes over an idle connection of another destination of the provider.
     func adopt(_ connection: ClientConnection) {
         let former = connection.destination
         former.connections.removeAll { $0 === connection }
@@ -188,7 +189,7 @@ extension Destination {
             self.fruitless = 0
             self.blameHost(of: connection) { self.leaveAlone(host, reply, .now()) }
         }
-        self.site.pump(after: self)
+        self.provider.pump(after: self)
         self.owner.forgetIfUnused(self)
     }
 

@@ -1,22 +1,23 @@
 // Destination+Extensions.swift - which offers of a destination's hosts are ignored.
 
-import Pace
 import Settings
+import Throttle
 
 extension Destination {
-    /// Those of its route, of its site and of the site "*" together.
+    /// Those of its route, of its provider and of the provider "*" together.
     var hiddenExtensions: Set<String> {
-        let bySite = self.owner.routing.hiddenExtensions
-        guard !bySite.isEmpty else { return self.hostOptions.hiddenExtensions }
-        var site = self.host.site
-        // A loop without pacing, such as that of `check route`, has not joined the site.
+        let byProvider = self.owner.routing.hiddenExtensions
+        guard !byProvider.isEmpty else { return self.hostOptions.hiddenExtensions }
+        var provider = self.host.provider
+        // A loop without throttling, such as that of `check route`, has not joined the provider.
         if case .domain(let domain, _) = self.target {
             let exchangers = self.hosts.hosts.map {
                 (preference: $0.planned.preference, host: $0.planned.name)
             }
-            site = self.owner.routing.sites.site(domain: domain, exchangers: exchangers).name
+            provider =
+                self.owner.routing.providers.provider(domain: domain, exchangers: exchangers).name
         }
-        let words = [Settings.Site.allName, site].flatMap { bySite[$0] ?? [] }
+        let words = [Settings.Provider.allName, provider].flatMap { byProvider[$0] ?? [] }
         return self.hostOptions.hiddenExtensions.union(words)
     }
 }

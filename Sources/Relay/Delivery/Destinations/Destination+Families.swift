@@ -23,9 +23,9 @@
 
 import MailQueue
 import NIOCore
-import Pace
 import Primitives
 import SMTP
+import Throttle
 
 extension Destination {
     /// Leaves out the hosts that no permitted source address reaches.
@@ -126,15 +126,15 @@ extension Destination {
             self.owner.routing.source.isEmpty, self.owner.routing.pools.all.isEmpty
         else { return false }
         let ignored = [self.owner.routing.nodeSource, AddressFamily.v6.rawValue]
-        return !self.site.records.contains {
+        return !self.provider.records.contains {
             $0.key.senderDomain == nil && !ignored.contains($0.key.source)
-                && self.site.isBlocked($0.key.source)
+                && self.provider.isBlocked($0.key.source)
         }
     }
 
     /// Returns whether mail can still leave after a block of this family. If not, the whole egress
-    /// is paused, so that the leader holds the mail back. Other domains of the site may have IPv4
-    /// hosts.
+    /// is paused, so that the leader holds the mail back. Other domains of the provider may have
+    /// IPv4 hosts.
     func outlastsBlock(of family: AddressFamily) -> Bool {
         switch family {
         case .v4: self.isOpen(.v6, .now())

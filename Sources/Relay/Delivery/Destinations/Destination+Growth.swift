@@ -1,7 +1,7 @@
 // Destination+Growth.swift - whether another connection would still find mail once it is open.
 //
 // Why       it costs both sides a handshake, and takes one of the host's few places.
-// Never     waits for a stalled connection: the site's timer asks again.
+// Never     waits for a stalled connection: the provider's timer asks again.
 
 import DequeModule
 import NIOCore
@@ -32,12 +32,12 @@ extension Destination {
         }
         if awaitsFirst, room > 0 { room = .max }
         if room < self.waiting { return false }
-        let rivals = room < self.site.waiting ? self.site.destinations : []
+        let rivals = room < self.provider.waiting ? self.provider.destinations : []
         for other in rivals where other === self || !other.hosts.hosts.isEmpty {
             room -= other.waiting
             if room < 0 { return false }
         }
-        self.site.wake(at: stalledAt)
+        self.provider.wake(at: stalledAt)
         return true
     }
 
@@ -58,7 +58,7 @@ extension Destination {
 
     /// The connection has opened, so its stall timeout is no longer a guess.
     func reconsiderGrowth(beside connection: ClientConnection) {
-        guard !connection.egress.isFull, self.site.waiting > 0 else { return }
-        self.site.wake(at: connection.takenAt + connection.egress.times.stallTimeout)
+        guard !connection.egress.isFull, self.provider.waiting > 0 else { return }
+        self.provider.wake(at: connection.takenAt + connection.egress.times.stallTimeout)
     }
 }

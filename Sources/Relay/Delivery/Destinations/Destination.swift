@@ -14,16 +14,16 @@ import MailQueue
 import NIOCore
 import Networking
 import NodeAPI
-import Pace
 import Primitives
 import SMTP
+import Throttle
 
 /// Confined to its loop.
 final class Destination {
     enum Limit {
         /// How long an unusable host is skipped.
         static let hostPause = TimeAmount.seconds(60)
-        /// How long a host that refused a connection comes last. It outlasts the site's rests.
+        /// How long a host that refused a connection comes last. It outlasts the provider's rests.
         static let refusalAge = TimeAmount.minutes(20)
         /// An older host plan is made again, with its TLS policy. It stays in use meanwhile.
         static let planAge = TimeAmount.seconds(120)
@@ -65,14 +65,14 @@ final class Destination {
 
     let key: Key
     /// A guess until the MX records are known.
-    var site: SiteQueue {
+    var provider: ProviderQueue {
         didSet {
             oldValue.waiting -= self.waiting
-            self.site.waiting += self.waiting
+            self.provider.waiting += self.waiting
         }
     }
-    /// Names of its hosts that are not the site's. Anyone can list a provider's host beside their
-    /// own, so these must not speak for the site.
+    /// Names of its hosts that are not the provider's. Anyone can list a provider's host beside
+    /// their own, so these must not speak for the provider.
     var foreignHosts: Set<String> = []
     /// Those that may carry its mail and reach one of its hosts.
     var egresses: [Egress] = []
@@ -116,8 +116,8 @@ final class Destination {
     var awaitsSlot = false
     var awaitsFirstSlot = false
 
-    init(_ key: Key, host: NextHost, site: SiteQueue, owner: DeliveryLoop) {
-        self.site = site
+    init(_ key: Key, host: NextHost, provider: ProviderQueue, owner: DeliveryLoop) {
+        self.provider = provider
         self.key = key
         self.host = host
         self.owner = owner
@@ -176,7 +176,7 @@ final class Destination {
 
     private func recount() {
         let count = self.fresh.count + self.moved.count
-        self.site.waiting += count - self.waiting
+        self.provider.waiting += count - self.waiting
         self.waiting = count
     }
 
@@ -193,8 +193,8 @@ final class Destination {
         if self.isAbandoned { self.lead(to: host) }
         if let lease = piece.lease { self.approach.opinion = lease.opinion }
         var piece = piece
-        piece.turn = self.site.takeTurn(for: piece)
-        self.fresh.insertByTurn(piece, current: self.site.turns.current)
+        piece.turn = self.provider.takeTurn(for: piece)
+        self.fresh.insertByTurn(piece, current: self.provider.turns.current)
     }
 
     func takeFirst() -> Piece? { self.fresh.popFirst() }
@@ -203,7 +203,7 @@ final class Destination {
     func next(for connection: ClientConnection, _ now: NIODeadline) -> Piece? {
         guard self.waiting > 0, let due = connection.due else { return nil }
         guard due <= now else {
-            self.site.wake(at: due)
+            self.provider.wake(at: due)
             return nil
         }
         while var piece = self.candidate(for: connection) {
@@ -229,7 +229,7 @@ final class Destination {
                     self.clearSuspension(of: lease.delivery.destination)
                 }
                 connection.egress.begin(now)
-                self.site.serves(piece)
+                self.provider.serves(piece)
                 piece.successBefore = self.owner.failingHosts[self.name]?.judge.lastSuccess
                 return piece
             case .lapsed:
@@ -325,7 +325,7 @@ final class Destination {
         defer { self.isPumping = false }
         if !self.hostOptions.isRouted { self.renewPlan(.now()) }
         self.serveIdle()
-        self.site.offerIdle(to: self)
+        self.provider.offerIdle(to: self)
         guard self.waiting > 0 else { return }
         let now = NIODeadline.now()
         self.renewPlan(now)
@@ -366,7 +366,7 @@ final class Destination {
             // A lookup may outlast the service.
             defer { withExtendedLifetime(owner) {} }
             self.isPolicyOutdated = false
-            if case .hosts(let hosts) = result, !self.joinSite(of: hosts) {
+            if case .hosts(let hosts) = result, !self.joinProvider(of: hosts) {
                 self.plan = .none
                 self.hosts.forget()
                 return self.owner.forgetIfUnused(self)

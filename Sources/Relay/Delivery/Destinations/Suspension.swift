@@ -106,7 +106,7 @@ extension DeliveryLoop {
         let table = self.routing.table
         // A route by sender or address may have taken over some mail of any group. Only behind a
         // backlog could that mail wait for long, so a small group is not worth a scan of the queue.
-        let isSmall = pieces.count < pieces.first?.lease?.delivery.pacing.window ?? 0
+        let isSmall = pieces.count < pieces.first?.lease?.delivery.throttling.window ?? 0
         let isMoved = pieces.contains { $0.lease?.delivery.client.move != nil }
         let isByName = (table.isByDomain || isSmall) && !isMoved
         let told = isByName ? table.destination(ofGroup: group).map { $0 == host } : nil

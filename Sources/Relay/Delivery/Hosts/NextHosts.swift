@@ -8,11 +8,11 @@ import MailPolicy
 import MailQueue
 import Networking
 import NodeAPI
-import Pace
 import Primitives
 import SMTP
 import Settings
 import Synchronization
+import Throttle
 
 /// A routed next host, or a domain to resolve by MX.
 struct NextHost: Sendable {
@@ -20,8 +20,8 @@ struct NextHost: Sendable {
     var name: String
     /// In lower case: a domain whose mail goes there.
     var domain: String
-    /// The name of its site as far as it is known, else `name`. It selects the loop.
-    var site: String
+    /// The name of its provider as far as it is known, else `name`. It selects the loop.
+    var provider: String
     /// Nil: no route leads there.
     var hop: RouteTable.Hop?
     /// A fallback has here the name of its route's first next host, which the queue knows the mail
@@ -42,14 +42,15 @@ extension Routing {
     /// - Parameter domain: in lower case.
     func nextHost(by hop: RouteTable.Hop?, to domain: String) -> NextHost {
         let name = self.table.destination(by: hop, to: domain)
-        let site = hop.flatMap { self.table.site(of: domain, $0.settings) }
+        let provider = hop.flatMap { self.table.provider(of: domain, $0.settings) }
         // Mail under a TLS override shares the host's limits and pauses with all other mail.
         // The search for a substring is slow, and most names have no mark.
         let hasMark = name.utf8.contains(UInt8(ascii: ";"))
         let mark = hasMark ? name.firstRange(of: TLSOverrides.mark) : nil
         let plain = mark.map { String(name[..<$0.lowerBound]) }
         return NextHost(
-            name: name, domain: domain, site: site?.name ?? Self.short(plain ?? name), hop: hop,
+            name: name, domain: domain, provider: provider?.name ?? Self.short(plain ?? name),
+            hop: hop,
             generation: self.generation)
     }
 
@@ -134,10 +135,10 @@ struct NextHosts {
         return host
     }
 
-    mutating func learn(site: String, of host: NextHost) {
+    mutating func learn(provider: String, of host: NextHost) {
         for hop in [nil, host.hop.map { ObjectIdentifier($0) }] {
             let key = Key(domain: host.domain[...], hop: hop)
-            if self.known[key]?.name == host.name { self.known[key]?.site = site }
+            if self.known[key]?.name == host.name { self.known[key]?.provider = provider }
         }
     }
 

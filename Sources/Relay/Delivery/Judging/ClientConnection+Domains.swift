@@ -4,15 +4,15 @@
 // when a connection takes the message, and just before its transaction.
 //
 // Cost      mail for a provider without limited domains or charges builds no attributes.
-// See       Pace/Judging/NodeJudge+Domains.swift, which decides.
+// See       Throttle/Judging/NodeJudge+Domains.swift, which decides.
 
 import DKIM
 import MailQueue
 import NIOCore
 import NodeAPI
-import Pace
 import Primitives
 import SMTP
+import Throttle
 
 extension ClientConnection {
     /// A message may bring any number of signatures, and a verdict keeps their domains.
@@ -20,7 +20,7 @@ extension ClientConnection {
 
     func addDomains(of lease: Lease, to attempt: inout Attempt) {
         attempt.domains = DomainContext(
-            records: self.destination.site.records, nodes: self.owner.pace?.nodes ?? 1)
+            records: self.destination.provider.records, nodes: self.owner.throttle?.nodes ?? 1)
         attempt.domains.signingDomains = self.signingDomains(of: lease)
         attempt.domains.hasTurn = lease.hasDomainTurn
         attempt.mail[.signingDomain] = attempt.domains.signingDomains?.first
@@ -28,27 +28,27 @@ extension ClientConnection {
 
     /// Adds what only the refusal of a domain needs.
     func addComparison(for lease: Lease, to attempt: inout Attempt) {
-        let site = self.destination.site
+        let provider = self.destination.provider
         let isOther = { (piece: Piece) in
             piece.lease.map {
-                $0.delivery.pacing.sender == lease.delivery.pacing.sender
+                $0.delivery.throttling.sender == lease.delivery.throttling.sender
                     && $0.delivery.id.message != lease.delivery.id.message
             } ?? false
         }
-        attempt.domains.isAlone = !site.destinations.contains {
+        attempt.domains.isAlone = !provider.destinations.contains {
             $0.fresh.contains(where: isOther) || $0.moved.contains(where: isOther)
                 || $0.connections.compactMap(\.current).contains(where: isOther)
         }
-        let reached = site.egresses.reduce(0) { $0 + Int($1.reachedRate) }
+        let reached = provider.egresses.reduce(0) { $0 + Int($1.reachedRate) }
         attempt.domains.providerRate = UInt32(clamping: reached * attempt.domains.nodes)
     }
 
     /// Returns the verdict for mail that must wait for a limit of its domain, or nil.
     func domainVerdict(for lease: Lease) -> Verdict? {
-        let site = self.destination.site
-        guard site.limitsDomains else { return nil }
+        let provider = self.destination.provider
+        guard provider.limitsDomains else { return nil }
         guard self.owner.judge.hasCharges else {
-            return site.pause(ofSender: lease.delivery.sender)?.verdict
+            return provider.pause(ofSender: lease.delivery.sender)?.verdict
         }
         let attempt = self.attempt(of: lease)
         let verdict = self.owner.judge.with { $0.admitDomain(attempt) }
@@ -89,7 +89,7 @@ extension ClientConnection {
     /// Returns the domain of the main key first, or nil if the message is not signed yet.
     private func signingDomains(of lease: Lease) -> [String]? {
         guard lease.dkim != nil else {
-            let known = lease.delivery.pacing.earlier[text: .signedBy]
+            let known = lease.delivery.throttling.earlier[text: .signedBy]
             return known?.split(separator: " ").map(String.init)
         }
         guard let (choice, author) = lease.signedWith else { return [] }

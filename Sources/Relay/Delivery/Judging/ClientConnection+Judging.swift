@@ -8,26 +8,26 @@ import MailQueue
 import NIOCore
 import Networking
 import NodeAPI
-import Pace
 import Primitives
 import SMTP
+import Throttle
 
 extension ClientConnection {
     func attempt(of lease: Lease) -> Attempt {
         let routing = self.owner.routing
-        let pacing = lease.delivery.pacing
+        let throttling = lease.delivery.throttling
         let address = self.egress.address ?? routing.source(for: self.host.address)
         var mail: Attributes = [
             .node: routing.nodeSource, .source: address?.description ?? routing.nodeSource,
             .route: self.destination.name, .host: self.host.name,
-            .provider: self.egress.key.site, .client: String(pacing.sender),
-            .stream: pacing.isBulk ? "bulk" : "transactional",
+            .provider: self.egress.key.provider, .client: String(throttling.sender),
+            .stream: throttling.isBulk ? "bulk" : "transactional",
         ]
         mail.setSender(lease.delivery.sender)
         var attempt = Attempt(
             mail, message: lease.delivery.id.message, now: Instant(.now()),
             time: self.owner.judge.time)
-        attempt.earlier = pacing.earlier
+        attempt.earlier = throttling.earlier
         attempt.probed = lease.probedCharge
         self.addDomains(of: lease, to: &attempt)
         return attempt
@@ -35,7 +35,7 @@ extension ClientConnection {
 
     /// Returns the verdict for mail that a charge keeps from this connection, or nil.
     func chargeVerdict(for lease: Lease) -> Verdict? {
-        guard self.owner.judge.isCharged(lease.delivery, at: self.egress.key.site),
+        guard self.owner.judge.isCharged(lease.delivery, at: self.egress.key.provider),
             self.session.options.dialect == .smtp,
             lease.probedCharge == nil || self.isPausedByOperator(lease)
         else { return nil }
@@ -73,8 +73,8 @@ extension ClientConnection {
     /// Returns the rulings that a verdict of this transaction must carry.
     func tellJudge(accepted lease: Lease) -> [SpamRuling] {
         guard
-            !lease.delivery.pacing.earlier.isEmpty || lease.hasDomainTurn
-                || self.owner.judge.isWatching(lease.delivery, at: self.egress.key.site),
+            !lease.delivery.throttling.earlier.isEmpty || lease.hasDomainTurn
+                || self.owner.judge.isWatching(lease.delivery, at: self.egress.key.provider),
             self.speaksForProvider
         else { return [] }
         var attempt = self.attempt(of: lease)

@@ -6,22 +6,25 @@ import MailPolicy
 import MailQueue
 import NIOCore
 import NodeAPI
-import Pace
 import Primitives
 import SMTP
 import Settings
+import Throttle
 
 extension DeliveryLoop {
     /// Checks new work by its next host, and by the result of `recipientProviders`.
     ///
     /// - Returns: whether the lease part goes back to the queue.
-    func returnsForRule(_ leasePart: LeasePart, _ providers: [UInt16: String], at site: String)
+    func returnsForRule(
+        _ leasePart: LeasePart, _ providers: [UInt16: String], at hostProvider: String
+    )
         -> Bool
     {
-        let ruled = leasePart.delivery.pacing.ruledProviders
+        let ruled = leasePart.delivery.throttling.ruledProviders
         guard !ruled.isEmpty else { return false }
         let common = ruled.first {
-            $0 == site || $0.utf8.contains(UInt8(ascii: ":")) && QueueFilter.names(site, $0)
+            $0 == hostProvider
+                || $0.utf8.contains(UInt8(ascii: ":")) && QueueFilter.names(hostProvider, $0)
         }
         guard common != nil || leasePart.nextHost.hop?.settings.isDirect == false else {
             return false
@@ -31,14 +34,14 @@ extension DeliveryLoop {
         for place in 0..<leasePart.positions.count {
             let position = leasePart.positions[place]
             let own: String? = common ?? providers[leasePart.delivery.recipients[position].index]
-            parts[own ?? site, default: []].append(position)
+            parts[own ?? hostProvider, default: []].append(position)
         }
         guard parts.keys.contains(where: { ruled.contains($0) }) else { return false }
         self.loop.execute { [parts] in
             let lease = Lease(leasePart)
             lease.pieces = parts.count
             for (provider, positions) in parts.sorted(by: { $0.key < $1.key }) {
-                let verdict = Verdict(ruledAt: provider, earlier: lease.delivery.pacing.earlier)
+                let verdict = Verdict(ruledAt: provider, earlier: lease.delivery.throttling.earlier)
                 self.conclude(Piece(.mail(lease), .list(positions)), verdict)
             }
         }
@@ -48,8 +51,10 @@ extension DeliveryLoop {
 
 extension Destination {
     func ruleVerdict(for lease: Lease) -> Verdict? {
-        guard lease.delivery.pacing.ruledProviders.contains(self.site.name) else { return nil }
-        return Verdict(ruledAt: self.site.name, earlier: lease.delivery.pacing.earlier)
+        guard lease.delivery.throttling.ruledProviders.contains(self.provider.name) else {
+            return nil
+        }
+        return Verdict(ruledAt: self.provider.name, earlier: lease.delivery.throttling.earlier)
     }
 
     /// Checks the mail that has waited for the lookup, so that no connection is opened for it.

@@ -5,26 +5,26 @@
 
 import MailQueue
 import NodeAPI
-import Pace
 import Primitives
 import Synchronization
+import Throttle
 
 final class SharedJudge: Sendable {
     private let state = Mutex((judge: NodeJudge(), hasCharges: false))
-    private let pace: (any PaceSource)?  // existential: see DeliveryLoop
+    private let throttle: (any ThrottleSource)?  // existential: see DeliveryLoop
 
-    init(pace: (any PaceSource)?) { self.pace = pace }
+    init(throttle: (any ThrottleSource)?) { self.throttle = throttle }
 
     /// Whether the cluster has reached `FeatureLevel.charges`.
     var hasCharges: Bool { self.state.withLock { $0.hasCharges } }
 
-    var time: QueueTime { self.pace?.now ?? .zero }
+    var time: QueueTime { self.throttle?.now ?? .zero }
 
     /// Returns whether a charge may cover the mail at this provider. It allocates nothing.
     func isCharged(_ mail: LeasedDelivery, at provider: String) -> Bool {
         self.state.withLock {
             $0.judge.charges.concerns(
-                provider, client: mail.pacing.sender, sender: mail.sender, at: self.time)
+                provider, client: mail.throttling.sender, sender: mail.sender, at: self.time)
         }
     }
 
@@ -33,7 +33,8 @@ final class SharedJudge: Sendable {
         self.state.withLock {
             $0.judge.judge.isWatching(provider)
                 || $0.judge.charges.concerns(
-                    provider, client: mail.pacing.sender, sender: mail.sender, mustBeTested: true,
+                    provider, client: mail.throttling.sender, sender: mail.sender,
+                    mustBeTested: true,
                     at: self.time)
         }
     }
@@ -44,13 +45,13 @@ final class SharedJudge: Sendable {
             let records = state.judge.takeProposals()
             return (result, state.hasCharges ? records : [])
         }
-        for record in records { self.pace?.propose(record) }
+        for record in records { self.throttle?.propose(record) }
         return result
     }
 
     /// Reads the cluster's charges again.
     func refresh() {
-        guard let charges = self.pace?.charges else { return }
+        guard let charges = self.throttle?.charges else { return }
         let time = self.time
         self.state.withLock { $0.hasCharges = true }
         self.with { $0.use(charges, at: time) }

@@ -9,40 +9,42 @@
 import MailQueue
 import NIOCore
 import NodeAPI
-import Pace
 import Primitives
 import SMTP
+import Throttle
 
 extension DeliveryLoop {
     /// Returns the places of the mail's pool. The log may lag behind this node's own addresses, so
     /// they come from the settings.
-    func places(for lease: Lease, at site: String) -> [SourcePlace] {
-        guard let pace = self.activePace else { return [] }
-        let pacing = lease.delivery.pacing
+    func places(for lease: Lease, at provider: String) -> [SourcePlace] {
+        guard let throttle = self.activeThrottle else { return [] }
+        let throttling = lease.delivery.throttling
         let node = self.routing.nodeSource
         let stated = self.routing.statedSources
         let own =
-            self.routing.pools[pacing.pool]?.own.map(\.description)
+            self.routing.pools[throttling.pool]?.own.map(\.description)
             ?? (stated.isEmpty ? [node] : stated)
         var places =
             own.map { SourcePlace(node: node, source: $0) }
-            + pace.sourceMap.places(of: pacing.pool).filter { $0.node != node }
-        places.mark(pace.records(of: site), unsoundNodes: pacing.unsoundNodes, at: pace.now)
+            + throttle.sourceMap.places(of: throttling.pool).filter { $0.node != node }
+        places.mark(
+            throttle.records(of: provider), unsoundNodes: throttling.unsoundNodes, at: throttle.now)
         return places
     }
 
     /// Describes an attempt for which no connection exists.
-    func attempt(of lease: Lease, at site: String, from source: String?) -> Attempt {
-        let pacing = lease.delivery.pacing
+    func attempt(of lease: Lease, at provider: String, from source: String?) -> Attempt {
+        let throttling = lease.delivery.throttling
         var mail: Attributes = [
-            .node: self.routing.nodeSource, .route: lease.nextHost, .provider: site,
-            .client: String(pacing.sender), .stream: pacing.isBulk ? "bulk" : "transactional",
+            .node: self.routing.nodeSource, .route: lease.nextHost, .provider: provider,
+            .client: String(throttling.sender),
+            .stream: throttling.isBulk ? "bulk" : "transactional",
         ]
         mail[.source] = source
         mail.setSender(lease.delivery.sender)
         var attempt = Attempt(
             mail, message: lease.delivery.id.message, now: Instant(.now()), time: self.judge.time)
-        attempt.earlier = pacing.earlier
+        attempt.earlier = throttling.earlier
         return attempt
     }
 
@@ -50,18 +52,18 @@ extension DeliveryLoop {
     ///
     /// - Returns: false if this node has no such address, and has sent the lease back.
     func confine(_ lease: Lease, _ leasePart: LeasePart, _ key: inout Destination.Key) -> Bool {
-        let earlier = lease.delivery.pacing.earlier
-        let site = lease.host.site
+        let earlier = lease.delivery.throttling.earlier
+        let provider = lease.host.provider
         guard
             earlier.has(.leaves) || earlier.has(.refusedFrom)
-                || self.judge.isCharged(lease.delivery, at: site),
+                || self.judge.isCharged(lease.delivery, at: provider),
             SourceList.applies(to: lease.nextHost)
         else { return true }
-        var attempt = self.attempt(of: lease, at: site, from: nil)
+        var attempt = self.attempt(of: lease, at: provider, from: nil)
         let choice = SourceChoice(
             self.judge.with { $0.charges }, for: attempt.mail, earlier: earlier, at: attempt.time)
         guard !choice.allowsAll else { return true }
-        let places = self.places(for: lease, at: site)
+        let places = self.places(for: lease, at: provider)
         let usable = choice.usable(among: places)
         lease.isConfined = usable.count < places.count
         let kept = Set(usable.filter { $0.node == self.routing.nodeSource }.map(\.source))
@@ -91,10 +93,12 @@ extension DeliveryLoop {
     ) {
         // The leader cannot see a charge at one provider while it knows only the mail's domain.
         let group = lease.delivery.destination
-        if let site = charge?.attributes[.provider], site != lease.delivery.pacing.site,
+        if let provider = charge?.attributes[.provider],
+            provider != lease.delivery.throttling.provider,
             !lease.isShared, QueueGroup.host(of: group) == lease.nextHost
         {
-            self.activePace?.assign(SiteAssignment(destination: group, site: site, window: 0))
+            self.activeThrottle?.assign(
+                ProviderAssignment(destination: group, provider: provider, window: 0))
             if attempt.hasOtherSource {
                 lease.pieces = 1
                 return self.giveBack(Piece(.mail(lease), leasePart.positions))
@@ -111,16 +115,16 @@ extension Destination {
     func compareSources(_ attempt: inout Attempt, of lease: Lease) {
         let families = Set(self.hosts.up(.now()).map(\.planned.family))
         let own = attempt.mail[.source]
-        let places = self.owner.places(for: lease, at: self.site.name).filter {
+        let places = self.owner.places(for: lease, at: self.provider.name).filter {
             $0.source == own || AddressFamily(source: $0.source).map(families.contains) ?? true
         }
         attempt.compare(with: places, charges: self.owner.judge.with { $0.charges })
     }
 
-    /// Returns the verdict for mail that a pace record stops, which costs no attempt. Returns nil
-    /// below `FeatureLevel.charges`.
-    func waitingVerdict(for lease: Lease, stoppedBy record: PaceRecord) -> Verdict? {
-        var attempt = self.owner.attempt(of: lease, at: self.site.name, from: record.key.source)
+    /// Returns the verdict for mail that a throttle record stops, which costs no attempt. Returns
+    /// nil below `FeatureLevel.charges`.
+    func waitingVerdict(for lease: Lease, stoppedBy record: ThrottleRecord) -> Verdict? {
+        var attempt = self.owner.attempt(of: lease, at: self.provider.name, from: record.key.source)
         guard self.owner.judge.hasCharges, let until = record.stop(at: attempt.time) else {
             return nil
         }
@@ -128,7 +132,7 @@ extension Destination {
         // The record for all nodes or for one family names no address that the mail could leave.
         let isOfAddress = record.key.isOfNode || IPAddress(record.key.source) != nil
         let isBound = self.key.source != nil || lease.keepsAddress || lease.opinion.isBound
-        let mayLeave = isOfAddress && (!isBound || self.site.isBlocked(record.key.source))
+        let mayLeave = isOfAddress && (!isBound || self.provider.isBlocked(record.key.source))
         return Verdict(
             stoppedBy: record.key, record.verdict.reply, until: until, mayLeave: mayLeave, attempt)
     }
@@ -170,7 +174,7 @@ extension ClientConnection {
     /// problem. Until then, no alert names the sender's domain.
     func retriesElsewhere(_ lease: Lease, after reply: Reply, _ judgement: Judgement) -> Bool {
         guard judgement.action == .nothing, self.owner.judge.hasCharges,
-            self.hostRole != .smartHost, !lease.delivery.pacing.earlier.has(.refusedFor)
+            self.hostRole != .smartHost, !lease.delivery.throttling.earlier.has(.refusedFor)
         else { return false }
         var attempt = self.attempt(of: lease)
         let kind = FailureKind(judgement, reply, isSigned: attempt.mail[.signingDomain] != nil)

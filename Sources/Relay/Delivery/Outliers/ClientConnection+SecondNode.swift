@@ -9,9 +9,9 @@ import MailQueue
 import NIOCore
 import Networking
 import NodeAPI
-import Pace
 import Primitives
 import SMTP
+import Throttle
 
 /// A write that the host has not acknowledged.
 struct UnacknowledgedWrite {
@@ -36,8 +36,8 @@ extension ClientConnection {
             }
         guard failure.speaker == .host, !failure.stage.isTransaction, failure.stage != .idle
         else { return }
-        let judgement = self.owner.routing.sites.judge(
-            MaskedReply(failure.reply), at: .connect, site: self.egress.key.site,
+        let judgement = self.owner.routing.providers.judge(
+            MaskedReply(failure.reply), at: .connect, provider: self.egress.key.provider,
             role: self.hostRole)
         if judgement.replyClass.keepsAddress { self.destination.approach.keepsAddress = true }
     }
@@ -88,7 +88,7 @@ extension ClientConnection {
         guard let reply = ending.refusal else {
             var verdict = verdict
             // One lost connection does not show that the address of deferred mail is sick.
-            let earlier = lease.delivery.pacing.earlier
+            let earlier = lease.delivery.throttling.earlier
             if lease.opinion.isBound, earlier.has(.replyClass) {
                 for fact in [VerdictFact.deferredFrom, .source] {
                     verdict.facts[text: fact] = earlier[text: fact]

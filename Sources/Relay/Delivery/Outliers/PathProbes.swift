@@ -64,10 +64,10 @@ extension Routing {
     func nextHost(of path: MailPath) -> NextHost? {
         let name = QueueGroup.host(of: path.destination)
         guard !path.isRoute else {
-            let site = name.lastIndex(of: ";").flatMap {
+            let provider = name.lastIndex(of: ";").flatMap {
                 name[$0...].hasPrefix(";site=") ? $0 : nil
             }
-            let host = name[..<(site ?? name.endIndex)]
+            let host = name[..<(provider ?? name.endIndex)]
             let mark = host.firstRange(of: TLSOverrides.mark)?.lowerBound
             let domain = mark.flatMap { self.table.tlsOverrides.domain(withSuffix: host[$0...]) }
             let hop =

@@ -24,10 +24,10 @@ import MailQueue
 import NIOCore
 import Networking
 import NodeAPI
-import Pace
 import Primitives
 import SMTP
 import Settings
+import Throttle
 
 extension DeliveryLoop {
     /// Settles a lease part whose route refuses or discards it.

@@ -10,9 +10,9 @@ import MailQueue
 import NIOCore
 import Networking
 import NodeAPI
-import Pace
 import Primitives
 import SMTP
+import Throttle
 
 /// What a loop knows of a host that has deferred mail, or of a smart host that has refused mail.
 final class FailingHost {
@@ -118,7 +118,7 @@ extension DeliveryLoop {
             deferred.facts[number: .replyClass] = UInt64(ReplyClass.unknown.rawValue)
             deferred.facts[number: .scope] = UInt64(ReplyScope.message.rawValue)
         }
-        if self.activePace != nil, !verdict.facts.has(.wait),
+        if self.activeThrottle != nil, !verdict.facts.has(.wait),
             piece.bodiesSent > 0 || !lease.wantsSecondRefusal,
             let wait = host.judge.probeWait(of: message, at: time)
         {

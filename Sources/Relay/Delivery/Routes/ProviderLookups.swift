@@ -20,10 +20,10 @@ import MailQueue
 import NIOCore
 import Networking
 import NodeAPI
-import Pace
 import Primitives
 import SMTP
 import Synchronization
+import Throttle
 
 enum ProviderAnswer: Sendable {
     case found(String)
@@ -56,11 +56,12 @@ final class ProviderCache: Sendable {
 extension NameService {
     /// Calls `done` once on `loop`, possibly synchronously.
     func provider(
-        of domain: String, in sites: SiteDirectory, on loop: any EventLoop,
+        of domain: String, in providers: ProviderDirectory, on loop: any EventLoop,
         _ done: @escaping @Sendable (ProviderAnswer) -> Void
     ) {
-        let withoutHosts = ProviderAnswer.found(sites.site(domain: domain, exchangers: []).name)
-        let isStated = sites.site(ofRouteHost: "", domain: domain) != nil
+        let withoutHosts = ProviderAnswer.found(
+            providers.provider(domain: domain, exchangers: []).name)
+        let isStated = providers.provider(ofRouteHost: "", domain: domain) != nil
         guard !isStated, !domain.hasPrefix("[") else { return done(withoutHosts) }
         @Sendable func fail(_ why: String) {
             let text = "its route depends on the provider, which is not known: MX of \(domain)"
@@ -70,7 +71,7 @@ extension NameService {
             switch answer {
             case .records(let records, _):
                 let hosts = records.map { (preference: $0.preference, host: $0.host) }
-                done(.found(sites.site(domain: domain, exchangers: hosts).name))
+                done(.found(providers.provider(domain: domain, exchangers: hosts).name))
             case .null: done(withoutHosts)
             case .failed(let failure): fail("\(failure.reason)")
             case .noRecords, .noDomain:
@@ -95,7 +96,7 @@ extension DeliveryService {
         owner.loop.execute {
             let lookups = domains.map { domain -> EventLoopFuture<ProviderAnswer> in
                 let promise = owner.loop.makePromise(of: ProviderAnswer.self)
-                owner.names.provider(of: domain, in: owner.routing.sites, on: owner.loop) {
+                owner.names.provider(of: domain, in: owner.routing.providers, on: owner.loop) {
                     promise.succeed($0)
                 }
                 return promise.futureResult
@@ -132,7 +133,7 @@ extension DeliveryLoop {
         self.awaitingProvider[domain, default: []].append(whole)
         guard isFirst else { return }
         let generation = self.routing.generation
-        self.names.provider(of: domain, in: self.routing.sites, on: self.loop) { answer in
+        self.names.provider(of: domain, in: self.routing.providers, on: self.loop) { answer in
             self.loop.execute { self.use(answer, for: domain, generation: generation) }
         }
     }

@@ -11,10 +11,10 @@ import MailPolicy
 import MailQueue
 import NIOCore
 import NodeAPI
-import Pace
 import Primitives
 import SMTP
 import Settings
+import Throttle
 
 extension DeliveryLoop {
     /// After a failure, no mail waits for a lookup that only the history needs, for this long.
@@ -22,10 +22,10 @@ extension DeliveryLoop {
 
     /// Returns the known providers by envelope index, or nil if the part now waits for a lookup.
     func recipientProviders(of part: LeasePart) -> [UInt16: String]? {
-        let isRuled = !part.delivery.pacing.ruledProviders.isEmpty
+        let isRuled = !part.delivery.throttling.ruledProviders.isEmpty
         let isSteered = part.delivery.client.move != nil || part.delivery.client.provider != nil
         guard isRuled || isSteered || self.transcripts?.hasProviderRule == true,
-            part.delivery.pacing.readsGroupMarks, part.nextHost.hop?.settings.isDirect == false
+            part.delivery.throttling.readsGroupMarks, part.nextHost.hop?.settings.isDirect == false
         else { return [:] }
         let isWhole = part.parts == nil && part.positions.count == part.delivery.recipients.count
         let mayWait = isRuled || self.providerLookupsResume <= NIODeadline.now()
@@ -57,7 +57,7 @@ extension DeliveryLoop {
     }
 
     private func providerWithoutLookup(of domain: String) -> String? {
-        if let site = self.routing.sites.site(ofDomain: domain) { return site.name }
+        if let provider = self.routing.providers.provider(ofDomain: domain) { return provider.name }
         return self.service?.providers[domain]
     }
 }

@@ -7,10 +7,10 @@
 package import MailPolicy
 import MailQueue
 package import OpenSSL
-import Pace
 package import Primitives
 package import SMTP
 package import Settings
+import Throttle
 
 /// Where a destination's hosts come from.
 package enum Target: Hashable, Sendable {
@@ -99,8 +99,8 @@ package struct Routing: Sendable {
     let needsPool: Bool
     let chunking: Bool
     let followsTLSPolicies: Bool
-    let sites: SiteDirectory
-    /// By the name of each site that hides some.
+    let providers: ProviderDirectory
+    /// By the name of each provider that hides some.
     let hiddenExtensions: [String: [String]]
     var pools: Pools
     /// Local addresses to send from; the first of the host's family is used.
@@ -134,7 +134,7 @@ package struct Routing: Sendable {
 
     package init(_ settings: Settings, relayIdentity: RelayIdentity) {
         let delivery = settings.delivery
-        self.nodeSource = PaceKey.source(ofNode: settings.node.name)
+        self.nodeSource = ThrottleKey.source(ofNode: settings.node.name)
         self.table = RouteTable(settings)
         self.aliases =
             settings.aliasTable == nil ? nil : RecipientRewriting(settings, local: self.table.local)
@@ -147,8 +147,8 @@ package struct Routing: Sendable {
         self.chunking = delivery.chunking
         self.needsPool = delivery.needsPool
         self.followsTLSPolicies = delivery.tls == .policy
-        self.sites = SiteDirectory(settings)
-        let hiding = settings.sites.filter { !$0.hiddenExtensions.isEmpty }
+        self.providers = ProviderDirectory(settings)
+        let hiding = settings.providers.filter { !$0.hiddenExtensions.isEmpty }
         self.hiddenExtensions = Dictionary(
             hiding.map { ($0.name, $0.hiddenExtensions) }, uniquingKeysWith: +)
         self.pools = Pools(settings, local: relayIdentity.local)

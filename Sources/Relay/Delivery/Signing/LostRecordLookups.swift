@@ -2,7 +2,7 @@
 //
 // Order     the node keeps the lease until the lookup has ended, and only then reports the refusal.
 //           If the node dies meanwhile, another node offers the refused message again.
-// See       Pace/Judging/NodeJudge+KeyRecords.swift, which decides.
+// See       Throttle/Judging/NodeJudge+KeyRecords.swift, which decides.
 
 import DKIM
 import MailQueue
@@ -10,10 +10,10 @@ import NIOCore
 import Networking
 import NodeAPI
 import OpenSSL
-import Pace
 import Primitives
 import SMTP
 import Settings
+import Throttle
 
 extension ClientConnection {
     typealias Verdicts = [(index: UInt16, verdict: Verdict)]

@@ -33,7 +33,7 @@ extension ClientConnection {
 
     var commonFacts: Facts<AttemptFact> {
         var facts = Facts<AttemptFact>()
-        facts[text: .site] = self.egress.key.site
+        facts[text: .provider] = self.egress.key.provider
         facts[text: .source] = self.egress.address?.description
         if self.egress.address != nil { facts[text: .pool] = self.destination.key.pool }
         facts[text: .address] = self.host.socket == nil ? self.host.address.description : nil
@@ -55,10 +55,10 @@ extension ClientConnection {
         return facts
     }
 
-    /// The queue counts an outcome with `site` and `source` as mail that was offered there.
+    /// The queue counts an outcome with `provider` and `source` as mail that was offered there.
     var factsOfFailedOpening: Facts<AttemptFact> {
         var facts = self.commonFacts
-        for fact in [AttemptFact.site, .source, .atMX] { facts[bytes: fact] = nil }
+        for fact in [AttemptFact.provider, .source, .atMX] { facts[bytes: fact] = nil }
         facts[text: .localAddress] = self.sourceAddress?.description
         facts[text: .unopened] = ""
         return facts

@@ -13,10 +13,10 @@ import NIOCore
 import Networking
 import NodeAPI
 import OpenSSL
-import Pace
 import Primitives
 import SMTP
 import Settings
+import Throttle
 
 struct ConnectionRecord {
     /// The different failed openings that one lease keeps.
@@ -143,7 +143,7 @@ extension ClientConnection {
             envelope, receivedFrom: delivery.receivedFrom, bytes: delivery.originalBytes)
         mail.id = delivery.id.message
         mail.group = lease.nextHost
-        mail.provider = self.egress.key.site
+        mail.provider = self.egress.key.provider
         mail.pool = self.destination.key.pool
         mail.source = self.sourceAddress?.description
         var found = Set(recorder.rules(selecting: mail, to: recipients))
@@ -153,7 +153,7 @@ extension ClientConnection {
         where self.session.options.isRouted && addresses.contains(recipient.address) {
             mail.provider =
                 lease.providers[index]
-                ?? self.owner.routing.sites.site(ofDomain: String(recipient.domain))?.name
+                ?? self.owner.routing.providers.provider(ofDomain: String(recipient.domain))?.name
             found.formUnion(recorder.rules(selecting: mail, to: [recipient]))
         }
         return found.sorted()

@@ -66,7 +66,7 @@ package struct RouteTrials: Sendable {
         let domain = self.routing.table.domain(recipient.domain)
         let answer: ProviderAnswer = await withCheckedContinuation { continuation in
             self.loop.execute {
-                self.names.provider(of: domain, in: self.routing.sites, on: self.loop) {
+                self.names.provider(of: domain, in: self.routing.providers, on: self.loop) {
                     continuation.resume(returning: $0)
                 }
             }
@@ -96,7 +96,7 @@ package struct RouteTrials: Sendable {
         // The caller reports the result. The log is for what happens to queued mail.
         let log = Logger(label: "trial") { _ in SwiftLogNoOpLogHandler() }
         let owner = DeliveryLoop(
-            on: self.loop, of: 1, leaseSource: leases, pace: nil, routing: self.routing,
+            on: self.loop, of: 1, leaseSource: leases, throttle: nil, routing: self.routing,
             names: self.names, trust: self.trust, signer: signer, policies: self.policies,
             seed: Secrets.randomWord(), log: log, meters: DeliveryMeters(),
             proxies: ProxyWatch(leaseSource: NoLeases(), on: self.loop, log: log))

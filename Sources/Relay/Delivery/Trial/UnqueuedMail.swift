@@ -45,7 +45,7 @@ extension RouteTrials {
             utf8: !head.utf8.allSatisfy { $0 < 0x80 }, ret: nil, envid: nil,
             recipients: [(0, recipient)], originalBytes: UInt64(body.byteCount),
             acceptedAt: SystemClock.wallTime(), body: body, origin: .trusted, client: client)
-        delivery.pacing.pool = host.hop?.settings.pool ?? ""
+        delivery.throttling.pool = host.hop?.settings.pool ?? ""
         let part = LeasePart(delivery: delivery, nextHost: host, positions: .range(0..<1))
         guard let verdict = await self.attempt(part, signer: signer) else {
             return "no host has answered; see posthouse check route \(address)"

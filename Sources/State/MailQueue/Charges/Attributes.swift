@@ -9,7 +9,7 @@ import Primitives
 /// The raw values are stored.
 package enum Attribute: UInt8, CaseIterable, Sendable {
     case node = 1
-    /// The source address, or `PaceKey.source(ofNode:)` if the node does not state its address.
+    /// The source address, or `ThrottleKey.source(ofNode:)` if the node does not state its address.
     case source
     case proxy
     /// The name of the next hop, which is a route's name or the recipient's domain.
@@ -17,7 +17,7 @@ package enum Attribute: UInt8, CaseIterable, Sendable {
     /// The name of the host that answered.
     case host
     case provider
-    /// `Pacing.sender` as a decimal number. It stands for the account, user or client address.
+    /// `Throttling.sender` as a decimal number. It stands for the account, user or client address.
     /// All incoming mail is one client.
     case client
     /// The envelope sender in lower case. Mail with the null sender lacks this attribute.

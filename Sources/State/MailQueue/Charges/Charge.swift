@@ -14,9 +14,10 @@
 // For example, a provider blocks one client's mail from 192.0.2.3 at 10:00. The probe at 10:01 is
 // refused, so the next probe leaves at 10:03. The provider accepts that probe, and the charge ends.
 //
-// Format    a `PaceRecord` of the site `Charge.site`, whose state `apply` stores without reading
-//           it. The state has the rule, the attributes, the providers, four times and the strikes.
-//           A reader ignores further bytes, and ignores a charge that it cannot decode.
+// Format    a `ThrottleRecord` of the provider `Charge.provider`, whose state `apply` stores
+//           without reading it. The state has the rule, the attributes, the providers, four times
+//           and the strikes. A reader ignores further bytes, and ignores a charge that it cannot
+//           decode.
 // Since     `FeatureLevel.charges`.
 
 package import Primitives
@@ -28,10 +29,10 @@ package struct Charge: Equatable, Sendable {
     private static let doublingsMax: UInt8 = 15
 
     /// No provider or destination can have this name.
-    package static let site = "(charges)"
+    package static let provider = "(charges)"
     private static let providersMax = 4
 
-    package let key: PaceKey
+    package let key: ThrottleKey
     package let rule: ChargeRule
     package let attributes: Attributes
     /// The providers that have refused the mail. Only they can show that the cause has ended.
@@ -45,7 +46,7 @@ package struct Charge: Equatable, Sendable {
     /// If two nodes change the charge concurrently, the change with the later time is kept.
     package private(set) var changedAt: QueueTime
     package private(set) var strikes: UInt8 = 0
-    /// The `PaceRecord.version` that this value is meant to replace.
+    /// The `ThrottleRecord.version` that this value is meant to replace.
     package var version: UInt64 = 0
 
     package init(_ finding: Finding, reason: Reply?, at now: QueueTime) {
@@ -56,7 +57,7 @@ package struct Charge: Equatable, Sendable {
         }
         // An erasure cannot change a key, so `ChargeBook.hasRoom` refuses a sender's address.
         let name = "\(finding.rule.rawValue)-\(String(hash.value, radix: 36))"
-        self.key = PaceKey(site: Self.site, source: name)
+        self.key = ThrottleKey(provider: Self.provider, source: name)
         self.rule = finding.rule
         self.attributes = finding.attributes
         self.providers = Array(finding.providers.prefix(Self.providersMax))
@@ -143,8 +144,8 @@ package struct Charge: Equatable, Sendable {
 }
 
 extension Charge {
-    /// The record to propose with `setPace`.
-    package var record: PaceRecord {
+    /// The record to propose with `setThrottle`.
+    package var record: ThrottleRecord {
         var writer = ByteWriter(capacity: 128)
         writer.u8(self.rule.rawValue)
         self.attributes.encode(into: &writer)
@@ -153,7 +154,7 @@ extension Charge {
             writer.varint(time.milliseconds)
         }
         writer.u8(self.strikes)
-        var record = PaceRecord(self.key)
+        var record = ThrottleRecord(self.key)
         record.version = self.version
         record.state = writer.bytes
         record.reason = self.reason
@@ -165,10 +166,11 @@ extension Charge {
     /// kept a little, so that a node's earlier change cannot bring it back.
     var forgetAt: QueueTime {
         guard self.until != .zero else { return self.changedAt + Limit.probeTime * 2 }
-        return self.lapsesAt + (self.rule == .pausedByOperator ? PaceRecord.lastingMemory : .zero)
+        return self.lapsesAt
+            + (self.rule == .pausedByOperator ? ThrottleRecord.lastingMemory : .zero)
     }
 
-    package init(_ record: PaceRecord) throws(CodecError) {
+    package init(_ record: ThrottleRecord) throws(CodecError) {
         var reader = ByteReader(record.state)
         guard let rule = ChargeRule(rawValue: try reader.u8()) else { throw .unknown("rule") }
         self.key = record.key

@@ -11,7 +11,7 @@
 //
 // Senders can provoke charges, so `hasRoom` limits the charges of each client and domain.
 //
-// `PaceTable` derives the book from the replicated throttling records, for the scheduler, for
+// `ThrottleTable` derives the book from the replicated throttling records, for the scheduler, for
 // Delivery and for operators. `apply` never reads the book.
 
 package import Primitives
@@ -28,11 +28,11 @@ package struct ChargeBook: Sendable {
     /// The keys are providers, and the empty name holds the charges for all providers. Each list
     /// is in the order of the charges' keys.
     private var charges: [String: [Charge]] = [:]
-    private var providers: [PaceKey: String] = [:]
+    private var providers: [ThrottleKey: String] = [:]
 
     package init() {}
 
-    package subscript(key: PaceKey) -> Charge? {
+    package subscript(key: ThrottleKey) -> Charge? {
         self.providers[key].flatMap { self.charges[$0] }?.first { $0.key == key }
     }
 
@@ -106,7 +106,7 @@ package struct ChargeBook: Sendable {
     /// Returns whether the cluster may store this new charge.
     package func hasRoom(for charge: Charge, at now: QueueTime) -> Bool {
         typealias Limit = Threshold.Limit
-        guard charge.record.state.count <= PaceRecord.stateBytesMax,
+        guard charge.record.state.count <= ThrottleRecord.stateBytesMax,
             charge.attributes[.sender] == nil
         else { return false }
         guard charge.rule != .pausedByOperator else { return true }
@@ -128,15 +128,17 @@ package struct ChargeBook: Sendable {
         self.providers[charge.key] = provider
     }
 
-    mutating func remove(_ key: PaceKey) {
+    mutating func remove(_ key: ThrottleKey) {
         guard let provider = self.providers.removeValue(forKey: key) else { return }
         self.charges[provider]?.removeAll { $0.key == key }
         if self.charges[provider]?.isEmpty == true { self.charges[provider] = nil }
     }
 
-    mutating func read(_ record: PaceRecord) {
+    mutating func read(_ record: ThrottleRecord) {
         // A later release may store a rule that this one does not know. Its mail is simply tried.
-        guard record.key.site == Charge.site, let charge = try? Charge(record) else { return }
+        guard record.key.provider == Charge.provider, let charge = try? Charge(record) else {
+            return
+        }
         self.set(charge)
     }
 }

@@ -27,8 +27,10 @@ package struct SourcePlace: Equatable, Sendable {
 }
 
 extension [SourcePlace] {
-    /// Notes what a provider's pace records and the failures of nodes say about each place.
-    package mutating func mark(_ records: [PaceRecord], unsoundNodes: [String], at now: QueueTime) {
+    /// Notes what a provider's throttle records and the failures of nodes say about each place.
+    package mutating func mark(
+        _ records: [ThrottleRecord], unsoundNodes: [String], at now: QueueTime
+    ) {
         for index in self.indices {
             self[index].isSound = !unsoundNodes.contains(self[index].node)
             guard let record = records[source: self[index].source] else { continue }
@@ -57,7 +59,7 @@ package struct SourceMap: Sendable {
 
         /// Returns the addresses from which this node sends the mail of a pool.
         package func places(of pool: String) -> [SourcePlace] {
-            let node = PaceKey.source(ofNode: self.name)
+            let node = ThrottleKey.source(ofNode: self.name)
             let sources = self.list[pool]?.addresses ?? (self.stated.isEmpty ? [node] : self.stated)
             return sources.map { SourcePlace(node: node, source: $0) }
         }
@@ -105,6 +107,6 @@ extension MailQueue {
         let paths = path.isRoute ? [path] : [path, path.allDomains]
         return paths.flatMap { self.outliers.paths[$0]?.failures ?? [] }
             .filter { $0.excludes(nil) }
-            .map { PaceKey.source(ofNode: self.nodes[Int($0.node)].name) }
+            .map { ThrottleKey.source(ofNode: self.nodes[Int($0.node)].name) }
     }
 }

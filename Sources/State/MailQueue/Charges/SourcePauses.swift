@@ -54,7 +54,9 @@ extension SavedSourcePause {
 extension MailQueue {
     /// Returns the operator's pauses as a table of a backup, or nil if there are none.
     package var savedSourcePauses: TableView? {
-        let pauses = self.pace.charges.all(at: self.time).filter { $0.rule == .pausedByOperator }
+        let pauses = self.throttle.charges.all(at: self.time).filter {
+            $0.rule == .pausedByOperator
+        }
         guard !pauses.isEmpty else { return nil }
         var tables = TableSet([SavedSourcePause.self], secret: .known)
         for pause in pauses {
@@ -72,6 +74,6 @@ extension MailQueue {
             pausing: saved.source, provider: saved.provider.isEmpty ? nil : saved.provider,
             at: saved.since)
         // The log of the new cluster begins far above these versions.
-        _ = self.pace.set(charge.record, index: self.pace.revision + 1, now: .zero)
+        _ = self.throttle.set(charge.record, index: self.throttle.revision + 1, now: .zero)
     }
 }

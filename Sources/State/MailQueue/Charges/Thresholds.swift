@@ -320,7 +320,7 @@ extension Threshold {
         /// older half of the providers is forgotten.
         package static let providers = 4096
         package static let allSuspicions = 8192
-        /// The charges of a cluster. They may take a quarter of the table of pace records.
+        /// The charges of a cluster. They may take a quarter of the table of throttle records.
         package static let charges = 1024
         /// The charges on single clients, and those on senders' domains. Senders can cause both
         /// kinds at will, so a quarter of the room remains for the charges on addresses.

@@ -22,10 +22,10 @@
 package import Primitives
 package import SMTP
 
-extension PaceKey {
+extension ThrottleKey {
     /// The cause for mail that a node holds back while its smart host refuses all mail. No record
     /// has this key. The node itself retries the mail when the host accepts mail again.
-    package static let refusingHost = PaceKey(site: "(routes)", source: "refused")
+    package static let refusingHost = ThrottleKey(provider: "(routes)", source: "refused")
 }
 
 extension QueueTime {
@@ -41,7 +41,7 @@ extension Verdict {
     ///
     /// - Parameter earlier: the facts of the last attempt, which still bind the next attempt.
     package init(
-        untried reply: Reply, earlier: Facts<VerdictFact>, for cause: PaceKey, until: QueueTime
+        untried reply: Reply, earlier: Facts<VerdictFact>, for cause: ThrottleKey, until: QueueTime
     ) {
         self.init(.deferred, reply)
         self.facts = earlier
@@ -51,11 +51,11 @@ extension Verdict {
 
     /// Turns the verdict into a deferral that costs no attempt.
     ///
-    /// - Parameter cause: the key of a charge or of another pace record.
-    package mutating func wait(for cause: PaceKey, until: QueueTime) {
+    /// - Parameter cause: the key of a charge or of another throttle record.
+    package mutating func wait(for cause: ThrottleKey, until: QueueTime) {
         self.kind = .deferred
         for fact in [VerdictFact.wait, .probe] { self.facts[number: fact] = nil }
-        self.facts[text: .waitsFor] = "\(cause.site)\n\(cause.source)"
+        self.facts[text: .waitsFor] = "\(cause.provider)\n\(cause.source)"
         self.facts[number: .waitsUntil] = until.milliseconds
     }
 
@@ -64,11 +64,12 @@ extension Verdict {
         self.kind == .deferred && self.remoteHost == nil && self.facts.has(.waitsUntil)
     }
 
-    package var waitsFor: PaceKey? {
+    package var waitsFor: ThrottleKey? {
         guard let text = self.facts[text: .waitsFor], let mark = text.firstIndex(of: "\n") else {
             return nil
         }
-        return PaceKey(site: String(text[..<mark]), source: String(text[mark...].dropFirst()))
+        return ThrottleKey(
+            provider: String(text[..<mark]), source: String(text[mark...].dropFirst()))
     }
 }
 

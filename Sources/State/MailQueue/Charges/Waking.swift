@@ -57,23 +57,23 @@ package struct WaitReview: Sendable {
     fileprivate struct Circumstances: Equatable {
         var sessions: [SessionID]
         var sources: [SourceList]
-        var pauses: [PaceKey]
+        var pauses: [ThrottleKey]
     }
 
     fileprivate struct Search {
         /// Without a set of causes, the search wakes all waiting mail.
-        var causes: Set<PaceKey>?
+        var causes: Set<ThrottleKey>?
         var isSweep: Bool
         var cursor = QueueCursor()
 
-        func wakes(_ cause: PaceKey, until: QueueTime, at now: QueueTime) -> Bool {
+        func wakes(_ cause: ThrottleKey, until: QueueTime, at now: QueueTime) -> Bool {
             if self.causes?.contains(cause) != false { return true }
             // Mail that waits for a domain's rate would lose its turn.
             return self.isSweep && cause.senderDomain == nil && until > now + Limit.shortWait
         }
     }
 
-    fileprivate var causes: [PaceKey: Cause] = [:]
+    fileprivate var causes: [ThrottleKey: Cause] = [:]
     fileprivate var circumstances: Circumstances?
     fileprivate var owesSearchForAll = true
     fileprivate var restsUntil = QueueTime.zero
@@ -134,7 +134,7 @@ extension MailQueue {
         let circumstances = WaitReview.Circumstances(
             sessions: self.sessions.filter { self.delivers($0) }.map(\.id).sorted(),
             sources: self.memberSources,
-            pauses: self.pace.charges.all(at: now).filter { $0.rule == .pausedByOperator }
+            pauses: self.throttle.charges.all(at: now).filter { $0.rule == .pausedByOperator }
                 .map(\.key))
         let hasChanged = review.circumstances != nil && review.circumstances != circumstances
         review.circumstances = circumstances
@@ -150,12 +150,12 @@ extension MailQueue {
             }
             return
         }
-        var ends: [PaceKey: QueueTime] = [:]
+        var ends: [ThrottleKey: QueueTime] = [:]
         for (cause, until) in self.verdicts.waits.values {
             ends[cause] = max(until, ends[cause] ?? .zero)
         }
         review.causes = review.causes.filter { ends[$0.key] != nil }
-        var ended: Set<PaceKey> = []
+        var ended: Set<ThrottleKey> = []
         for (key, until) in ends where self.hasEnded(key, &review.causes[key], at: now) {
             if Self.isWorthWaking(until, at: now) { ended.insert(key) }
         }
@@ -178,12 +178,12 @@ extension MailQueue {
     }
 
     /// Updates what the review knows about a cause, and returns whether to wake its mail now.
-    private func hasEnded(_ key: PaceKey, _ known: inout WaitReview.Cause?, at now: QueueTime)
+    private func hasEnded(_ key: ThrottleKey, _ known: inout WaitReview.Cause?, at now: QueueTime)
         -> Bool
     {
-        let record = self.pace[key]
+        let record = self.throttle[key]
         let holds =
-            key == .refusingHost || self.pace.charges[key]?.isInForce(at: now) == true
+            key == .refusingHost || self.throttle.charges[key]?.isInForce(at: now) == true
             || record?.stop(at: now) != nil
         let old = known
         var cause = WaitReview.Cause(holds: holds, version: record?.version, wakeAt: nil)

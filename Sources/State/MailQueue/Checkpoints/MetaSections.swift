@@ -13,8 +13,8 @@ import Tables
 
 /// Raw values are stored in the meta blob.
 enum MetaSection: UInt8, CaseIterable {
-    case sites = 1
-    case pace = 2
+    case providers = 1
+    case throttle = 2
     case sources = 3
     case rules = 4
     case webhooks = 5
@@ -34,7 +34,8 @@ enum MetaSection: UInt8, CaseIterable {
         switch self {
         case .rules, .webhooks, .idempotency, .suppressions: true
         case .unconfirmed: false
-        case .sites, .pace, .sources, .tables, .statistics, .droppedReports, .outliers: false
+        case .providers, .throttle, .sources, .tables, .statistics, .droppedReports, .outliers:
+            false
         }
     }
 }
@@ -50,10 +51,10 @@ extension MailQueue {
     /// Writes nothing if the section is empty.
     private func encode(_ section: MetaSection, into writer: inout ByteWriter) {
         switch section {
-        case .sites: self.encodeSites(into: &writer)
+        case .providers: self.encodeProviders(into: &writer)
         case .outliers: self.outliers.encode(into: &writer)
         case .unconfirmed: self.encodeUnconfirmed(into: &writer)
-        case .pace: self.pace.encode(into: &writer)
+        case .throttle: self.throttle.encode(into: &writer)
         case .sources: self.encodeSources(into: &writer)
         case .rules: self.legacy.rules.encode(into: &writer)
         case .idempotency: self.legacy.idempotency.encode(into: &writer)
@@ -70,10 +71,10 @@ extension MailQueue {
         _ section: MetaSection, from reader: inout ByteReader
     ) throws(CodecError) {
         switch section {
-        case .sites: try self.restoreSites(from: &reader)
+        case .providers: try self.restoreProviders(from: &reader)
         case .outliers: try self.outliers.restore(from: &reader, nodes: self.nodes.count)
         case .unconfirmed: try self.restoreUnconfirmed(from: &reader)
-        case .pace: try self.pace.restore(from: &reader)
+        case .throttle: try self.throttle.restore(from: &reader)
         case .sources: try self.restoreSources(from: &reader)
         case .rules: try self.legacy.rules.restore(from: &reader)
         case .idempotency: try self.legacy.idempotency.restore(from: &reader)

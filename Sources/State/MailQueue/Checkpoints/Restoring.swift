@@ -96,7 +96,7 @@ extension MailQueue {
             return self.adopt(try SavedSourcePause(key: key, value: value))
         }
         if table == SavedWarmUp.table.id {
-            return self.pace.adopt(try SavedWarmUp(key: key, value: value).record)
+            return self.throttle.adopt(try SavedWarmUp(key: key, value: value).record)
         }
         guard try self.adoptStatistics(table: table, key: key, value: value) else { return }
         try self.tables.adopt(table: table, key: key, value: value, into: &batch)

@@ -162,12 +162,12 @@ package struct Command: Hashable, Sendable {
         case announceKeys([UInt8])
         /// A session: an MTA-STS policy that its node has fetched.
         case storePolicy(StoredSTSPolicy)
-        /// A session: the site that a destination's hosts belong to.
-        case assignSite(SiteAssignment)
+        /// A session: the provider that a destination's hosts belong to.
+        case assignProvider(ProviderAssignment)
         /// The leader's session: the routes give these recipients another destination now.
         case reroute([Reroute])
         /// A session: replaces the record of that key and version.
-        case setPace(PaceRecord)
+        case setThrottle(ThrottleRecord)
         /// A session: the pool addresses that its node has now.
         case announceSources(SourceList)
         /// A session: its node has failed or succeeded on the way to a destination.

@@ -87,10 +87,10 @@ extension Command {
         case .raise(let level): writer.u8(level)
         case .announceKeys(let list): writer.blob(list)
         case .storePolicy(let policy): policy.encode(into: &writer)
-        case .assignSite(let assignment): assignment.encode(into: &writer)
+        case .assignProvider(let assignment): assignment.encode(into: &writer)
         case .reroute(let moves): Reroute.encode(moves, into: &writer)
         case .reach(let report): report.encode(into: &writer)
-        case .setPace(let record): record.encode(into: &writer)
+        case .setThrottle(let record): record.encode(into: &writer)
         case .announceSources(let list): list.encode(into: &writer)
         }
     }
@@ -205,10 +205,10 @@ extension Command {
         case .raise: return .raise(to: try Self.level(from: &reader))
         case .announceKeys: return .announceKeys(try reader.blob(atMost: KeyList.bytesMax))
         case .storePolicy: return .storePolicy(try StoredSTSPolicy(from: &reader))
-        case .assignSite: return .assignSite(try SiteAssignment(from: &reader))
+        case .assignProvider: return .assignProvider(try ProviderAssignment(from: &reader))
         case .reroute: return .reroute(try Reroute.list(from: &reader))
         case .reach: return .reach(try ReachReport(from: &reader))
-        case .setPace: return .setPace(try PaceRecord(from: &reader))
+        case .setThrottle: return .setThrottle(try ThrottleRecord(from: &reader))
         case .announceSources: return .announceSources(try SourceList(from: &reader))
         }
     }

@@ -12,8 +12,8 @@ extension Command {
         case clearSuspension, cancel, report, waiveReport, admin, expire, bodyLost, tick
         case settings, drain, replicaAdded, replicasLost, removeNode
         case admit, setDesired, raise, announceKeys, storePolicy
-        case assignSite = 27
-        case setPace = 28
+        case assignProvider = 27
+        case setThrottle = 28
         case announceSources = 29
         case setRule = 30
         case cancelRule = 31
@@ -78,7 +78,7 @@ extension Command.Kind {
         case .setDesired: Traits(losesCopies: true)
         case .raise: Traits()
         case .announceKeys, .storePolicy: Traits(needsSession: true)
-        case .assignSite, .setPace, .announceSources, .reroute: Traits(needsSession: true)
+        case .assignProvider, .setThrottle, .announceSources, .reroute: Traits(needsSession: true)
         }
     }
 
@@ -104,7 +104,7 @@ extension Command.Kind {
         case .change: FeatureLevel.tables
         case .announceKeys: FeatureLevel.signing
         case .storePolicy: FeatureLevel.tlsPolicies
-        case .assignSite, .setPace, .announceSources: FeatureLevel.pacing
+        case .assignProvider, .setThrottle, .announceSources: FeatureLevel.throttling
         }
     }
 }
@@ -149,10 +149,10 @@ extension Command.Action {
         case .raise: .raise
         case .announceKeys: .announceKeys
         case .storePolicy: .storePolicy
-        case .assignSite: .assignSite
+        case .assignProvider: .assignProvider
         case .reroute: .reroute
         case .reach: .reach
-        case .setPace: .setPace
+        case .setThrottle: .setThrottle
         case .announceSources: .announceSources
         }
     }

@@ -104,7 +104,8 @@ extension MailQueue {
     func isToExpire(_ slot: UInt32, _ now: QueueTime, mayReturn: (Int) -> Bool) -> Bool {
         guard self.isOver(slot, now, self.level) else { return false }
         // The rule of that level counts the addresses of absent members too.
-        return self.level < FeatureLevel.poolExpiry || self.isOver(slot, now, FeatureLevel.pacing)
+        return self.level < FeatureLevel.poolExpiry
+            || self.isOver(slot, now, FeatureLevel.throttling)
             || !self.awaitsNode(slot, mayReturn: mayReturn)
     }
 

@@ -300,7 +300,7 @@ extension MailQueue {
         self.deliveries[slot].next = first
         if first != Slot.none { self.deliveries[first].previous = slot }
         self.sessions[index].leaseFirst = slot
-        self.countSiteLease(slot, of: index, 1)
+        self.countProviderLease(slot, of: index, 1)
         self.sessions[index].leases += 1
         if self.isBulk(slot) { self.sessions[index].bulkLeases += 1 }
         invariant(
@@ -320,6 +320,6 @@ extension MailQueue {
         if row.next != Slot.none { self.deliveries[row.next].previous = row.previous }
         self.sessions[index].leases -= 1
         if self.isBulk(slot) { self.sessions[index].bulkLeases -= 1 }
-        self.countSiteLease(slot, of: index, -1)
+        self.countProviderLease(slot, of: index, -1)
     }
 }

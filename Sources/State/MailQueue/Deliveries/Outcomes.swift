@@ -26,7 +26,9 @@ extension MailQueue {
     mutating func settle(
         _ outcome: Outcome, by session: SessionID?, _ effects: inout [Effect]
     ) -> CommandResult {
-        if !outcome.lines.allSatisfy({ self.isUntried($0.verdict) }) { self.pace.count(outcome) }
+        if !outcome.lines.allSatisfy({ self.isUntried($0.verdict) }) {
+            self.throttle.count(outcome)
+        }
         let hasMoved = self.settleMoved(outcome, &effects)
         let slot = self.slot(of: outcome.delivery)
         guard slot != Slot.none else { return hasMoved ? .done : .refused(.notLeased) }

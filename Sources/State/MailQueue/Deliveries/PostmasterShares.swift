@@ -10,7 +10,7 @@
 // its oldest report. A customer is a platform, or a managed account without a platform. All other
 // mail is the operator's own, and has no hourly limit. Incoming mail causes no such report at all.
 //
-// Durable   the hourly limit is a `BouncePace`. A report names its customer in `receivedFrom`.
+// Durable   the hourly limit is a `BounceThrottle`. A report names its customer in `receivedFrom`.
 // Since     `FeatureLevel.incoming`.
 
 import Primitives
@@ -73,13 +73,13 @@ extension MailQueue {
         guard let customer = self.customer(ofBounce: message) else { return true }
         var hash = StableHash()
         hash.add(customer)
-        var pace = self.bouncePace(hash.value)
+        var throttle = self.bounceThrottle(hash.value)
         let limit = Self.postmasterReportsPerHour
-        guard pace.takeTurn(every: .seconds(3600) / limit, burst: limit, at: self.time) else {
+        guard throttle.takeTurn(every: .seconds(3600) / limit, burst: limit, at: self.time) else {
             return false
         }
         // There is at most one such row for each account, and a full table must not lift the limit.
-        self.tables.put(pace, ignoringLimit: true)
+        self.tables.put(throttle, ignoringLimit: true)
         return true
     }
 }

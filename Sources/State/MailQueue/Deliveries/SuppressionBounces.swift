@@ -17,7 +17,8 @@
 // The lines stay with their own messages, where an erasure and a backup find them. The stored rows
 // contain everything that defines a group, so a restart rebuilds the same groups.
 //
-// See       Tables/Suppression/BouncePace (the due time); Docs/Internals/Delivery.md#suppression.
+// See       Tables/Suppression/BounceThrottle (the due time);
+//           Docs/Internals/Delivery.md#suppression.
 
 import Primitives
 import SMTP
@@ -64,15 +65,18 @@ extension MailQueue {
 
     private mutating func openGroup(for message: UInt32, lineCount: Int) -> BounceGroup.Key {
         var key = self.groupKey(of: message, dueAt: 0)
-        // The pace ignores ENVID, or a sender could fill the table with one row for each message.
+        // The throttle ignores ENVID, or a sender could fill the table with one row for each
+        // message.
         let envelope = self.messages[message].head.envelope
-        var pace = self.bouncePace(BouncePace.number(of: envelope.sender, envelope.facts.account))
-        key.dueAt = pace.dueAt.milliseconds
-        if pace.dueAt <= self.time {
-            pace.beginBounce(at: self.time)
+        var throttle = self.bounceThrottle(
+            BounceThrottle.number(of: envelope.sender, envelope.facts.account))
+        key.dueAt = throttle.dueAt.milliseconds
+        if throttle.dueAt <= self.time {
+            throttle.beginBounce(at: self.time)
             // If the table is full, rounding still gives a sender's reports a common due time.
-            let step = self.tables.put(pace) ? 1 : UInt64(BouncePace.shortestWait.inMilliseconds)
-            key.dueAt = pace.dueAt.milliseconds / step * step
+            let step =
+                self.tables.put(throttle) ? 1 : UInt64(BounceThrottle.shortestWait.inMilliseconds)
+            key.dueAt = throttle.dueAt.milliseconds / step * step
         }
         while let group = self.bounceGroups[key], group.lineCount + lineCount > Self.sharedLinesMax
         {
@@ -81,9 +85,9 @@ extension MailQueue {
         return key
     }
 
-    func bouncePace(_ number: UInt64) -> BouncePace {
-        self.tables.row(BouncePace.self, RowKey(number: number), at: self.time)
-            ?? BouncePace(sender: number)
+    func bounceThrottle(_ number: UInt64) -> BounceThrottle {
+        self.tables.row(BounceThrottle.self, RowKey(number: number), at: self.time)
+            ?? BounceThrottle(sender: number)
     }
 
     private mutating func add(

@@ -18,7 +18,7 @@ package struct DeliveryWork: Equatable, Sendable {
     /// For scheduled mail, its sender's time.
     package var acceptedAt: WallTime
     package var holders: [Holder]
-    package var pacing = Pacing()
+    package var throttling = Throttling()
     package var client = RouteClient.stranger
     /// See `Timing.end`.
     package var limit: WallTime?
@@ -35,14 +35,14 @@ package struct DeliveryWork: Equatable, Sendable {
 }
 
 /// What decides when, and from which address, a leased delivery goes.
-package struct Pacing: Equatable, Sendable {
-    /// The site under which the queue counts the lease.
-    package var site = ""
+package struct Throttling: Equatable, Sendable {
+    /// The provider under which the queue counts the lease.
+    package var provider = ""
     /// The pool of its group or account, or that pool's overflow. Empty: the default pool.
     package var pool = ""
     /// The facts of the last deferral.
     package var earlier = Facts<VerdictFact>()
-    /// The leases that the site may have.
+    /// The leases that the provider may have.
     package var window: UInt32 = 0
     /// Tells senders apart. All streams of a sender have the same.
     package var sender: UInt32 = 0
@@ -89,7 +89,7 @@ package enum BodyState: Equatable, Sendable {
 }
 
 extension MailQueue {
-    /// Nil: no such delivery, or it is not leased. `Scheduler.work` adds `Pacing.opinion`.
+    /// Nil: no such delivery, or it is not leased. `Scheduler.work` adds `Throttling.opinion`.
     package func work(_ id: DeliveryID) -> DeliveryWork? {
         let slot = self.slot(of: id)
         guard slot != Slot.none, self.deliveries[slot].state == .leased else { return nil }
@@ -102,7 +102,7 @@ extension MailQueue {
             envelope: contents.envelope, recipients: recipients,
             originalBytes: contents.originalBytes, acceptedAt: timing.start,
             holders: self.holderSets[self.messages[row.message].holders],
-            pacing: self.pacing(of: slot, recipient: recipients.first?.index),
+            throttling: self.throttling(of: slot, recipient: recipients.first?.index),
             client: self.client(ofDelivery: slot, contents), limit: timing.end,
             receivedFrom: contents.receivedFrom,
             isReport: self.messages[row.message].flags.contains(.isReport),
@@ -117,40 +117,43 @@ extension MailQueue {
         return zip(indexes, recipients).map { DeliveryWork.Entry(index: $0, recipient: $1) }
     }
 
-    private func pacing(of slot: UInt32, recipient: UInt16?) -> Pacing {
+    private func throttling(of slot: UInt32, recipient: UInt16?) -> Throttling {
         let row = self.deliveries[slot]
-        let site = self.destinations[row.destination].site
-        var pacing = Pacing()
-        pacing.site = self.destinations[site].name
-        pacing.window = UInt32(clamping: self.window(of: site))
+        let provider = self.destinations[row.destination].provider
+        var throttling = Throttling()
+        throttling.provider = self.destinations[provider].name
+        throttling.window = UInt32(clamping: self.window(of: provider))
         let sender = self.turns.senders[self.turns.lanes[row.lane].sender].sender
-        pacing.sender = sender.number
+        throttling.sender = sender.number
         let platform = self.turns.senders[self.turns.lanes[row.lane].sender].platform
         if !platform.isEmpty {
-            pacing.platform = max(1, UInt32(truncatingIfNeeded: RecentWork.key(of: platform)))
+            throttling.platform = max(1, UInt32(truncatingIfNeeded: RecentWork.key(of: platform)))
         }
-        pacing.isBulk = sender.stream == .bulk
-        pacing.pool = self.sendingPool(
-            for: self.pool(ofLane: row.lane), to: pacing.site, isBulk: pacing.isBulk, at: self.time)
-        pacing.weight = sender.weight
-        pacing.ruledProviders = self.ruledProviders(of: slot)
-        pacing.readsGroupMarks = self.readsGroupMarks
+        throttling.isBulk = sender.stream == .bulk
+        throttling.pool = self.sendingPool(
+            for: self.pool(ofLane: row.lane), to: throttling.provider, isBulk: throttling.isBulk,
+            at: self.time)
+        throttling.weight = sender.weight
+        throttling.ruledProviders = self.ruledProviders(of: slot)
+        throttling.readsGroupMarks = self.readsGroupMarks
         let verdict = recipient.map { self.messages[row.message].verdict(Int($0)) } ?? 0
         if verdict != 0, let last = self.verdicts[verdict] {
-            pacing.earlier = (self.bindingVerdict(of: slot) ?? last).facts
+            throttling.earlier = (self.bindingVerdict(of: slot) ?? last).facts
             // A node may copy these facts into a later deferral, which must count as an attempt.
-            for fact in [VerdictFact.waitsFor, .waitsUntil] { pacing.earlier[number: fact] = nil }
+            for fact in [VerdictFact.waitsFor, .waitsUntil] {
+                throttling.earlier[number: fact] = nil
+            }
             // The delivery's other recipients may have other providers.
-            pacing.earlier[text: .provider] = nil
+            throttling.earlier[text: .provider] = nil
         }
         // The mail has come to another node because no sound one has its address.
-        if self.level >= FeatureLevel.outliers, let source = pacing.earlier[text: .source],
+        if self.level >= FeatureLevel.outliers, let source = throttling.earlier[text: .source],
             IPAddress(source) != nil,
-            !self.sources(ofNode: Int(row.lastNode), in: pacing.pool).contains(source)
+            !self.sources(ofNode: Int(row.lastNode), in: throttling.pool).contains(source)
         {
-            pacing.earlier[text: .source] = nil
+            throttling.earlier[text: .source] = nil
         }
-        return pacing
+        return throttling
     }
 
     /// Nil: no such report, or it is not leased.

@@ -1,7 +1,7 @@
 // Destinations.swift - the destinations that group deliveries: name, backlog, suspension.
 //
-// Suspensions, sites and windows are replicated state. Counts are derived from the state.
-// A site has a row, too, which it shares with a destination of the same name.
+// Suspensions, providers and windows are replicated state. Counts are derived from the state.
+// A provider has a row, too, which it shares with a destination of the same name.
 
 import Primitives
 import SMTP
@@ -19,17 +19,17 @@ struct DestinationRow {
     var ready: UInt32 = 0
     var firstLane = Slot.none
 
-    /// The row of its site.
-    var site: UInt32
-    /// As a site: other destinations that belong to it, its flows and their leases.
+    /// The row of its provider.
+    var provider: UInt32
+    /// As a provider: other destinations that belong to it, its flows and their leases.
     var members: UInt32 = 0
     var flows: UInt32 = 0
-    var siteLeased: UInt32 = 0
+    var providerLeased: UInt32 = 0
     var picked: UInt32 = 0
-    /// See `SiteAssignment.window`.
+    /// See `ProviderAssignment.window`.
     var window: UInt32 = 0
 
-    var siteLeases: UInt32 { self.siteLeased + self.picked }
+    var providerLeases: UInt32 { self.providerLeased + self.picked }
 
     /// While set, ready deliveries do not count as due. Tracks `suspendedUntil` as time advances.
     var isSuspended = false
@@ -70,10 +70,10 @@ struct DestinationTable {
         let slot: UInt32
         if let unused = self.free.popLast() {
             slot = unused
-            self.rows[Int(slot)] = DestinationRow(name: name, site: slot)
+            self.rows[Int(slot)] = DestinationRow(name: name, provider: slot)
         } else {
             slot = UInt32(self.rows.count)
-            self.rows.append(DestinationRow(name: name, site: slot))
+            self.rows.append(DestinationRow(name: name, provider: slot))
         }
         let group = QueueGroup(name)
         self.rows[Int(slot)].pool = group.pool
@@ -89,16 +89,16 @@ struct DestinationTable {
         let row = self.rows[Int(slot)]
         guard row.step == 0, row.members == 0, !row.name.isEmpty else { return }
         self.numbers[row.name] = nil
-        self.rows[Int(slot)] = DestinationRow(name: "", site: slot)
+        self.rows[Int(slot)] = DestinationRow(name: "", provider: slot)
         self.free.append(slot)
     }
 
-    /// Changes a destination's site. It must have no lane in a flow.
-    mutating func move(_ slot: UInt32, to site: UInt32) {
-        let old = self.rows[Int(slot)].site
-        guard old != site else { return }
-        self.rows[Int(slot)].site = site
-        if site != slot { self.rows[Int(site)].members += 1 }
+    /// Changes a destination's provider. It must have no lane in a flow.
+    mutating func move(_ slot: UInt32, to provider: UInt32) {
+        let old = self.rows[Int(slot)].provider
+        guard old != provider else { return }
+        self.rows[Int(slot)].provider = provider
+        if provider != slot { self.rows[Int(provider)].members += 1 }
         guard old != slot else { return }
         self.rows[Int(old)].members -= 1
         self.dropIfUnused(old)

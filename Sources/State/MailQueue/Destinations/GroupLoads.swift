@@ -6,13 +6,13 @@ package import SMTP
 /// The deliveries of one destination.
 package struct GroupLoad: Equatable, Sendable {
     package var name: String
-    /// The name itself, unless a node has assigned another site.
-    package var site: String
+    /// The name itself, unless a node has assigned another provider.
+    package var provider: String
     package var due = 0
     /// The part of `due` that waits for an operator's limit.
     package var limited = 0
     package var leased = 0
-    /// Includes due deliveries of a suspended destination or a paused site.
+    /// Includes due deliveries of a suspended destination or a paused provider.
     package var deferred = 0
     package var held = 0
     package var suspendedUntil: QueueTime?
@@ -32,7 +32,7 @@ extension MailQueue {
             let row = self.destinations[slot]
             let isSuspended = row.suspendedUntil > now.milliseconds
             guard row.live > row.scheduled || isSuspended else { return nil }
-            var load = GroupLoad(name: row.name, site: self.destinations[row.site].name)
+            var load = GroupLoad(name: row.name, provider: self.destinations[row.provider].name)
             if !isSuspended {
                 load.due = Int(row.ready) - self.pausedCount(ofDestination: slot, at: now)
             }

@@ -103,10 +103,10 @@ extension MailQueue {
     func knownProvider(of slot: UInt32) -> String? {
         let group = self.deliveries[slot].destination
         let marks = QueueGroup(self.destinations[group].name)
-        // The site of a smart host says nothing about the recipients.
-        guard marks.provider == nil, self.destinations[group].site != group,
+        // The provider of a smart host says nothing about the recipients.
+        guard marks.provider == nil, self.destinations[group].provider != group,
             !marks.host.utf8.contains(UInt8(ascii: ":"))
         else { return marks.provider }
-        return self.siteName(of: slot)
+        return self.providerName(of: slot)
     }
 }

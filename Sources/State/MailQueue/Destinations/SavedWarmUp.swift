@@ -11,12 +11,12 @@ package import Tables
 package struct SavedWarmUp: TableRow {
     package static let table = Table(
         id: 251, name: "warm-ups", level: FeatureLevel.earnedWarmUp,
-        rowsMax: PaceTable.lastingRecordsMax, kind: .resident(bytesMax: 64 << 20),
+        rowsMax: ThrottleTable.lastingRecordsMax, kind: .resident(bytesMax: 64 << 20),
         backup: .included)
 
-    var record: PaceRecord
+    var record: ThrottleRecord
 
-    package var key: RowKey { RowKey(self.record.key.site, self.record.key.source) }
+    package var key: RowKey { RowKey(self.record.key.provider, self.record.key.source) }
 
     package func encode(into writer: inout ByteWriter) {
         writer.varint(self.record.allowance)
@@ -30,31 +30,33 @@ package struct SavedWarmUp: TableRow {
 
 extension SavedWarmUp {
     package init(key: inout KeyReader, from reader: inout ByteReader) throws(CodecError) {
-        let site = try key.text()
-        var record = PaceRecord(PaceKey(site: site, source: try key.text()))
+        let provider = try key.text()
+        var record = ThrottleRecord(ThrottleKey(provider: provider, source: try key.text()))
         record.allowance = try reader.varint()
         record.sent = try reader.varint()
         record.deferred = try reader.varint()
         record.allowanceUntil = try reader.time()
         record.forgetAt = try reader.time()
-        record.state = try reader.blob(atMost: PaceRecord.stateBytesMax)
+        record.state = try reader.blob(atMost: ThrottleRecord.stateBytesMax)
         self.init(record: record)
     }
 
     package static func sample(_ number: Int, _ generator: inout Generator) -> Self {
-        Self(record: PaceRecord(PaceKey(site: "sample\(number).example", source: "192.0.2.1")))
+        Self(
+            record: ThrottleRecord(
+                ThrottleKey(provider: "sample\(number).example", source: "192.0.2.1")))
     }
 }
 
 extension MailQueue {
     /// Returns the warm-ups as a table of a backup, or nil if there are none.
     package var savedWarmUps: TableView? {
-        let records = self.pace.records.filter { $0.isLasting(at: self.time) }
+        let records = self.throttle.records.filter { $0.isLasting(at: self.time) }
         guard !records.isEmpty else { return nil }
         var tables = TableSet([SavedWarmUp.self], secret: .known)
         for var record in records {
             // The record is no longer current then, so the tuner reads only the warm-up in it.
-            record.forgetAt = min(record.forgetAt, self.time + PaceRecord.lastingMemory)
+            record.forgetAt = min(record.forgetAt, self.time + ThrottleRecord.lastingMemory)
             tables.put(SavedWarmUp(record: record), ignoringLimit: true)
         }
         return tables.view(of: SavedWarmUp.table, at: self.time)

@@ -146,7 +146,7 @@ extension MailQueue {
 
     /// The texts that `maskSharedReplies` would look at.
     package var sharedReplies: [String] {
-        var lines = self.pace.allRecords.flatMap { record in
+        var lines = self.throttle.allRecords.flatMap { record in
             (record.reason?.lines ?? []) + [String(decoding: record.state, as: UTF8.self)]
         }
         for slot in self.destinations.slots {
@@ -155,13 +155,13 @@ extension MailQueue {
         return lines
     }
 
-    /// The reply that has slowed a site or suspended a destination may name its recipient.
+    /// The reply that has slowed a provider or suspended a destination may name its recipient.
     private mutating func maskSharedReplies(_ person: Person) {
-        for old in self.pace.allRecords {
+        for old in self.throttle.allRecords {
             var record = old
             record.reason = old.reason.map { person.masked($0) }
             record.state = person.masked(old.state)
-            if record != old { _ = self.setPace(record) }
+            if record != old { _ = self.setThrottle(record) }
         }
         for slot in self.destinations.slots {
             let old = self.destinations[slot].reason

@@ -105,7 +105,7 @@ extension MailQueue {
         self.record(.possibleDuplicate, recipient, of: message, details)
     }
 
-    /// Call before a lease is given back. If no host could be used or the site has paused its
+    /// Call before a lease is given back. If no host could be used or the provider has paused its
     /// sources, the attempt has ended without an outcome, and this is its event.
     mutating func recordStop(_ slot: UInt32, after facts: Facts<AttemptFact>) {
         let row = self.deliveries[slot]
@@ -114,10 +114,11 @@ extension MailQueue {
         var until = QueueTime(milliseconds: destination.suspendedUntil)
         if until > self.time {
             details.verdict = self.verdicts[destination.reason]
-        } else if let stop = self.paceStop(of: slot, at: self.time),
+        } else if let stop = self.throttleStop(of: slot, at: self.time),
             stop.record.pausedUntil > self.time
         {
-            // Without the site's words, which may name the recipient of somebody else's message.
+            // Without the provider's words, which may name the recipient of somebody else's
+            // message.
             let code = stop.record.reason.map { " after a reply with code \($0.code)" } ?? ""
             let reply = Reply(451, EnhancedCode(4, 7, 0), "mail to this site is paused\(code)")
             (details.verdict, until) = (Verdict(.deferred, reply), stop.until)

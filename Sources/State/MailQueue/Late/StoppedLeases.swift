@@ -1,6 +1,6 @@
 // StoppedLeases.swift - finds leased mail that an entry has stopped since it was leased.
 //
-// Why       a lease may wait long for a slow site, and `screen` runs only when one is granted.
+// Why       a lease may wait long for a slow provider, and `screen` runs only when one is granted.
 // Cost      a search for one address decodes only mail that has a part of it among its bytes.
 //           A node's leases can have a million recipients, so they are checked in steps.
 

@@ -1,18 +1,18 @@
-// LegacyEvidence.swift - first refusals and the sites' shares, below `FeatureLevel.tables`.
+// LegacyEvidence.swift - first refusals and the providers' shares, below `FeatureLevel.tables`.
 //
-// Limits    `firstBouncesMax` addresses refused once and `sitesMax` sites; then the older half
-//           goes.
+// Limits    `firstBouncesMax` addresses refused once and `providersMax` providers; then the older
+//           half goes.
 // See       Messages/BounceSuppression, which has the rule.
 
 import Primitives
 
 struct LegacyEvidence {
     static let firstBouncesMax = 100_000
-    static let sitesMax = 10_000
+    static let providersMax = 10_000
 
-    /// Both are sorted by hash. A site enters with its first refusal.
+    /// Both are sorted by hash. A provider enters with its first refusal.
     private(set) var firstBounces: [FirstBounce] = []
-    private(set) var sites: [SiteRefusals] = []
+    private(set) var providers: [ProviderRefusals] = []
 
     init() {}
 
@@ -23,14 +23,16 @@ struct LegacyEvidence {
         return (index, index < self.firstBounces.count && self.firstBounces[index].hash == hash)
     }
 
-    private func site(_ hash: UInt64) -> (index: Int, exists: Bool) {
-        let index = self.sites.leadingCount { $0.hash < hash }
-        return (index, index < self.sites.count && self.sites[index].hash == hash)
+    private func provider(_ hash: UInt64) -> (index: Int, exists: Bool) {
+        let index = self.providers.leadingCount { $0.hash < hash }
+        return (index, index < self.providers.count && self.providers[index].hash == hash)
     }
 
-    mutating func delivered(at site: String) {
-        guard case (let index, true) = self.site(SiteRefusals.hash(site)) else { return }
-        self.sites[index].add(isRefusal: false)
+    mutating func delivered(at provider: String) {
+        guard case (let index, true) = self.provider(ProviderRefusals.hash(provider)) else {
+            return
+        }
+        self.providers[index].add(isRefusal: false)
     }
 
     mutating func clearBounce(_ address: String) {
@@ -45,19 +47,21 @@ struct LegacyEvidence {
 
     /// - Returns: whether the address is to be suppressed.
     mutating func refused(
-        _ address: String, at site: String, interval: Duration, now: QueueTime
+        _ address: String, at provider: String, interval: Duration, now: QueueTime
     ) -> Bool {
         self.makeRoom()
-        let (hash, siteHash) = (FirstBounce.hash(address), SiteRefusals.hash(site))
-        let (row, isKnown) = self.site(siteHash)
-        if !isKnown { self.sites.insert(SiteRefusals(hash: siteHash, refusedAt: now), at: row) }
-        self.sites[row].refusedAt = now
-        let (index, exists) = self.firstBounce(hash)
-        // Much mail to one dead address says nothing about its site.
-        if !exists || now - self.firstBounces[index].refusedAt >= interval {
-            self.sites[row].add(isRefusal: true)
+        let (hash, providerHash) = (FirstBounce.hash(address), ProviderRefusals.hash(provider))
+        let (row, isKnown) = self.provider(providerHash)
+        if !isKnown {
+            self.providers.insert(ProviderRefusals(hash: providerHash, refusedAt: now), at: row)
         }
-        guard !self.sites[row].isSurging else { return false }
+        self.providers[row].refusedAt = now
+        let (index, exists) = self.firstBounce(hash)
+        // Much mail to one dead address says nothing about its provider.
+        if !exists || now - self.firstBounces[index].refusedAt >= interval {
+            self.providers[row].add(isRefusal: true)
+        }
+        guard !self.providers[row].isSurging else { return false }
         guard exists else {
             self.firstBounces.insert(FirstBounce(hash: hash, refusedAt: now), at: index)
             return false
@@ -76,9 +80,9 @@ struct LegacyEvidence {
             let median = self.firstBounces.map(\.refusedAt).sorted()[Self.firstBouncesMax / 2]
             self.firstBounces.removeAll { $0.refusedAt <= median }
         }
-        if self.sites.count >= Self.sitesMax {
-            let median = self.sites.map(\.refusedAt).sorted()[Self.sitesMax / 2]
-            self.sites.removeAll { $0.refusedAt <= median }
+        if self.providers.count >= Self.providersMax {
+            let median = self.providers.map(\.refusedAt).sorted()[Self.providersMax / 2]
+            self.providers.removeAll { $0.refusedAt <= median }
         }
     }
 
@@ -88,12 +92,12 @@ struct LegacyEvidence {
             writer.u64(firstBounce.hash)
             writer.varint(firstBounce.refusedAt.milliseconds)
         }
-        writer.varint(self.sites.count)
-        for site in self.sites {
-            writer.u64(site.hash)
-            writer.varint(site.refusedAt.milliseconds)
-            writer.varint(UInt64(site.recent))
-            writer.varint(UInt64(site.usual))
+        writer.varint(self.providers.count)
+        for provider in self.providers {
+            writer.u64(provider.hash)
+            writer.varint(provider.refusedAt.milliseconds)
+            writer.varint(UInt64(provider.recent))
+            writer.varint(UInt64(provider.usual))
         }
     }
 
@@ -104,12 +108,12 @@ struct LegacyEvidence {
                     hash: try reader.u64(), refusedAt: QueueTime(milliseconds: try reader.varint()))
             )
         }
-        for _ in 0..<(try reader.count(atMost: Self.sitesMax)) {
-            self.sites.append(
-                SiteRefusals(
+        for _ in 0..<(try reader.count(atMost: Self.providersMax)) {
+            self.providers.append(
+                ProviderRefusals(
                     hash: try reader.u64(), refusedAt: QueueTime(milliseconds: try reader.varint()),
-                    recent: Int64(try reader.count(atMost: Int(SiteRefusals.whole))),
-                    usual: Int64(try reader.count(atMost: Int(SiteRefusals.whole)))))
+                    recent: Int64(try reader.count(atMost: Int(ProviderRefusals.whole))),
+                    usual: Int64(try reader.count(atMost: Int(ProviderRefusals.whole)))))
         }
     }
 }

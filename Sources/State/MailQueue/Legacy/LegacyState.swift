@@ -71,7 +71,7 @@ extension MailQueue {
             })
         self.move(old.suppressions.entries)
         self.move(old.suppressions.evidence.firstBounces)
-        self.move(old.suppressions.evidence.sites)
+        self.move(old.suppressions.evidence.providers)
         self.move(old.policies.rows.map { STSPolicyRow(policy: $0.policy, end: $0.end) })
         self.move(old.webhooks.rows)
         self.move(old.idempotency.rows)

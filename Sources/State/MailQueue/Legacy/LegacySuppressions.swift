@@ -70,9 +70,10 @@ package struct LegacySuppressions: Sendable {
     }
 
     /// Records a refusal, and adds the entry if it is the second.
-    mutating func refused(_ entry: Suppression, at site: String) {
+    mutating func refused(_ entry: Suppression, at provider: String) {
         let interval = self.policy.interval
-        guard self.evidence.refused(entry.address, at: site, interval: interval, now: entry.since)
+        guard
+            self.evidence.refused(entry.address, at: provider, interval: interval, now: entry.since)
         else { return }
         self.add(automatic: entry)
     }

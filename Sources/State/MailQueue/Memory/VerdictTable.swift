@@ -32,7 +32,7 @@ struct VerdictTable {
     private(set) var budgetedBytes = 0
     private(set) var otherBytes = 0
     /// The cause and the end of each verdict that only waits. `apply` must not read them.
-    private(set) var waits: [UInt32: (cause: PaceKey, until: QueueTime)] = [:]
+    private(set) var waits: [UInt32: (cause: ThrottleKey, until: QueueTime)] = [:]
     private var encoded: [[UInt8]] = [[]]
     private var references: [UInt32] = [0]
     private var free: [UInt32] = []

@@ -243,12 +243,12 @@ extension MailQueue {
     }
 
     /// The lane's deliveries that a pause holds: those that would be due without it, and those
-    /// that their destination or site stops anyway.
+    /// that their destination or provider stops anyway.
     func pausedCounts(of lane: LaneRow, at now: QueueTime) -> (due: Int, stopped: Int) {
         guard lane.ready > 0, self.turns.senders[lane.sender].isPaused else { return (0, 0) }
         let isDue =
             !self.destinations[lane.destination].isSuspended
-            && self.paceStop(of: lane.readyFirst, at: now) == nil
+            && self.throttleStop(of: lane.readyFirst, at: now) == nil
         return isDue ? (Int(lane.ready), 0) : (0, Int(lane.ready))
     }
 

@@ -82,11 +82,12 @@ extension MailQueue {
         return self.holderSets.hasRoom(for: holders) ? nil : .tooManyPlacements
     }
 
-    /// New mail must not overtake its sender's backlog, and a slow site must not use up all credit.
+    /// New mail must not overtake its sender's backlog, and a slow provider must not use up all
+    /// credit.
     private func mayLeaseFirst(_ delivery: UInt32, to index: Int) -> Bool {
         let lane = self.turns.lanes[self.deliveries[delivery].lane]
         let destination = self.destinations[lane.destination]
-        let queued = self.entryLevel >= FeatureLevel.pacing ? lane.queued : destination.queued
+        let queued = self.entryLevel >= FeatureLevel.throttling ? lane.queued : destination.queued
         guard self.canLease(index) else { return false }
         let room = self.sessions[index].credit - self.sessions[index].leases
         return queued == 0 && self.hasCredit(for: delivery, at: index)

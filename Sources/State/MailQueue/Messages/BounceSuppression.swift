@@ -29,21 +29,21 @@ extension MailQueue {
         let row = self.deliveries[slot]
         // A stranger chooses where the bounce of incoming mail goes.
         guard !self.messages[row.message].isIncoming else { return }
-        let site = outcome.facts[text: .site] ?? self.destinations[row.destination].name
+        let hostProvider = outcome.facts[text: .provider] ?? self.destinations[row.destination].name
         let lines = lines.filter { $0.verdict.kind != .deferred }
         var addresses: [String] = []
-        if Self.isRoute(site) || self.hasFirstBounces(account)
+        if Self.isRoute(hostProvider) || self.hasFirstBounces(account)
             || lines.contains(where: { $0.verdict.kind == .failed })
         {
             addresses = self.addresses(at: lines.map(\.recipient), of: row.message)
         }
-        var run = (provider: site, deliveries: 0)
+        var run = (provider: hostProvider, deliveries: 0)
         for (index, line) in lines.enumerated() {
             let address = addresses.isEmpty ? nil : addresses[index]
             if line.verdict.kind == .failed {
                 // Strangers must not be able to put an address on the list.
                 if let address, self.messages[row.message].head.envelope.isTrusted {
-                    self.recordRefusal(line.verdict, of: address, at: site, for: account)
+                    self.recordRefusal(line.verdict, of: address, at: hostProvider, for: account)
                 }
                 continue
             }
@@ -52,10 +52,10 @@ extension MailQueue {
                     of: address, for: account, by: self.messages[row.message].queueID)
             }
             guard self.usesWishRules else {
-                self.averageDelivery(at: site)
+                self.averageDelivery(at: hostProvider)
                 continue
             }
-            let provider = address.map { Self.provider(of: $0, at: site) } ?? site
+            let provider = address.map { Self.provider(of: $0, at: hostProvider) } ?? hostProvider
             if provider != run.provider {
                 if run.deliveries > 0 { self.countDeliveries(run.deliveries, at: run.provider) }
                 run = (provider, 0)
@@ -82,15 +82,18 @@ extension MailQueue {
         guard let verdict = event.verdict else { return }
         self.recordRefusal(
             verdict, of: copy.address,
-            at: copy.attempt[text: .site] ?? Self.lowercaseDomain(of: copy.address), for: account,
+            at: copy.attempt[text: .provider] ?? Self.lowercaseDomain(of: copy.address),
+            for: account,
             deliveredAt: copy.deliveredAt)
     }
 
-    private static func isRoute(_ site: String) -> Bool { site.utf8.contains(UInt8(ascii: ":")) }
+    private static func isRoute(_ provider: String) -> Bool {
+        provider.utf8.contains(UInt8(ascii: ":"))
+    }
 
     /// A smart host passes on the answers of many providers, so each domain stands for itself.
-    private static func provider(of address: String, at site: String) -> String {
-        Self.isRoute(site) ? Self.lowercaseDomain(of: address) : site
+    private static func provider(of address: String, at provider: String) -> String {
+        Self.isRoute(provider) ? Self.lowercaseDomain(of: address) : provider
     }
 
     static func lowercaseDomain(of address: String) -> String {
@@ -98,27 +101,30 @@ extension MailQueue {
         return String(decoding: name, as: UTF8.self)
     }
 
-    /// A site that refuses one of our addresses may tell the others that mailboxes are gone.
-    private func isStopped(_ site: String) -> Bool {
-        self.pace[site: site].contains { $0.stoppedSince != .zero && $0.isCurrent(at: self.time) }
+    /// A provider that refuses one of our addresses may tell the others that mailboxes are gone.
+    private func isStopped(_ provider: String) -> Bool {
+        self.throttle[provider: provider].contains {
+            $0.stoppedSince != .zero && $0.isCurrent(at: self.time)
+        }
     }
 
     private mutating func recordRefusal(
-        _ verdict: Verdict, of address: String, at site: String, for account: String?,
+        _ verdict: Verdict, of address: String, at provider: String, for account: String?,
         deliveredAt: WallTime? = nil
     ) {
         guard let cause = verdict.deadAddressCause, cause == .unknownMailbox || self.usesWishRules,
-            !self.isStopped(site), !self.isListed(address, for: account)
+            !self.isStopped(provider), !self.isListed(address, for: account)
         else { return }
         var entry = self.entry(for: address, isAutomatic: true, reason: verdict.reply.summary)
-        guard self.usesTables else { return self.legacy.suppressions.refused(entry, at: site) }
+        guard self.usesTables else { return self.legacy.suppressions.refused(entry, at: provider) }
         guard let (interval, since) = self.bounceRules(for: account) else { return }
         let first = self.firstRefusal(of: address, for: account).flatMap { $0 >= since ? $0 : nil }
         let now = self.time
         // Much mail to one dead address says nothing about its provider.
         let isRepeat = first.map { now - $0 < interval } ?? false
         guard self.usesWishRules else {
-            guard self.averageRefusal(at: site, isRepeat: isRepeat, since: since), !isRepeat else {
+            guard self.averageRefusal(at: provider, isRepeat: isRepeat, since: since), !isRepeat
+            else {
                 return
             }
             guard first == nil else { return self.addAutomatic(entry, for: account) }
@@ -129,7 +135,7 @@ extension MailQueue {
         entry.expiry = lifetimes.min().map { now + $0 }
         let refusal = AddressRefusal(
             cause: cause, entry: entry, account: account,
-            provider: Self.provider(of: address, at: site), deliveredAt: deliveredAt)
+            provider: Self.provider(of: address, at: provider), deliveredAt: deliveredAt)
         self.weigh(refusal, after: first)
     }
 

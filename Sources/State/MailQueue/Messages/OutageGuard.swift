@@ -78,7 +78,7 @@ extension MailQueue {
             return self.currentPeriod(of: refusal.provider)
         }
         let age = self.statistics.wallTime(of: self.time).map { $0 - deliveredAt } ?? .zero
-        let hash = SiteRefusals.hash(refusal.provider)
+        let hash = ProviderRefusals.hash(refusal.provider)
         var start: QueueTime?
         for _ in 0..<Self.searchedPeriodsMax {
             guard let period = self.storedPeriod(of: hash, start: start) else { return nil }
@@ -93,7 +93,7 @@ extension MailQueue {
 
     /// Returns the period for a result that comes now. The caller stores the period.
     private mutating func currentPeriod(of provider: String) -> ProviderPeriod {
-        let hash = SiteRefusals.hash(provider)
+        let hash = ProviderRefusals.hash(provider)
         guard var period = self.storedPeriod(of: hash, start: nil) else {
             return ProviderPeriod(provider: hash, start: self.time)
         }

@@ -33,7 +33,7 @@ package struct SourceList: Hashable, Sendable {
     /// An unknown pool means the default one.
     subscript(pool: String) -> Pool? { self.pools.first { $0.name == pool } ?? self.pools.first }
 
-    /// The `PaceKey.source` values for mail of `pool`.
+    /// The `ThrottleKey.source` values for mail of `pool`.
     package func sources(of pool: String) -> [String] { self[pool]?.addresses ?? [""] }
 
     var hasOverflow: Bool { self.pools.contains { $0.overflow != nil } }
@@ -123,7 +123,7 @@ extension MailQueue {
             .filter { $0.nodes.count < members.count }
     }
 
-    /// The `PaceKey.source` values of this node for mail of `pool`.
+    /// The `ThrottleKey.source` values of this node for mail of `pool`.
     ///
     /// A node that does not know a pool would use its default one. So it gets no mail of a pool
     /// that has proxies on any member: that mail must not leave directly.

@@ -1,4 +1,4 @@
-// QueueSummary.swift - pending recipients by site, age and state, for `queue summary`.
+// QueueSummary.swift - pending recipients by provider, age and state, for `queue summary`.
 //
 // Never     counts scheduled mail, which is no backlog.
 // Cost      one pass over the messages, in slices sized by the caller. No envelope is decoded.
@@ -6,8 +6,8 @@
 package import Primitives
 package import SMTP
 
-/// Counts the pending recipients of one site, once by age and once by state.
-package struct SiteBacklog: Equatable, Sendable {
+/// Counts the pending recipients of one provider, once by age and once by state.
+package struct ProviderBacklog: Equatable, Sendable {
     /// The limits of the age classes. A last class takes what is older.
     package static let ages: [(label: String, below: Duration)] = [
         ("5m", .seconds(300)), ("15m", .seconds(900)), ("1h", .seconds(3600)),
@@ -27,7 +27,7 @@ package struct SiteBacklog: Equatable, Sendable {
     package var recipients: Int { self.due + self.leased + self.deferred + self.held }
 
     /// - Parameter newer: of a later slice.
-    package mutating func add(_ newer: SiteBacklog) {
+    package mutating func add(_ newer: ProviderBacklog) {
         for index in self.byAge.indices { self.byAge[index] += newer.byAge[index] }
         self.due += newer.due
         self.leased += newer.leased
@@ -40,24 +40,25 @@ package struct SiteBacklog: Equatable, Sendable {
 extension MailQueue {
     /// A destination's backlog, and its last reply as a `VerdictTable` number.
     private struct Tally {
-        var backlog = SiteBacklog()
+        var backlog = ProviderBacklog()
         var verdict: UInt32 = 0
-        /// By lane: whether the site stops its mail. Never iterated.
+        /// By lane: whether the provider stops its mail. Never iterated.
         var isPaused: [UInt32: Bool] = [:]
         var pauseReason: Reply?
     }
 
-    /// The backlogs among about `steps` more recipients. A site may be listed more than once.
+    /// The backlogs among about `steps` more recipients. A provider may be listed more than once.
     /// Advances `cursor`; its `isDone` marks the end.
     package func backlogs(
         at now: QueueTime, cursor: inout QueueCursor, steps: Int
-    ) -> [(site: String, backlog: SiteBacklog)] {
+    ) -> [(provider: String, backlog: ProviderBacklog)] {
         var tallies: [UInt32: Tally] = [:]
         var left = steps
         self.walk(QueueFilter(), &cursor, steps: steps) { slot in
             let message = self.messages[slot]
             let age = self.age(of: slot, at: now)
-            let ageClass = SiteBacklog.ages.firstIndex { age < $0.below } ?? SiteBacklog.ages.count
+            let ageClass =
+                ProviderBacklog.ages.firstIndex { age < $0.below } ?? ProviderBacklog.ages.count
             for index in 0..<message.recipientCount where message.status(index) == .pending {
                 let delivery = message.deliverySlot(message.delivery(of: index))
                 guard self.deliveries[delivery].state != .scheduled else { continue }
@@ -75,7 +76,7 @@ extension MailQueue {
             backlog.lastReply =
                 tally.pauseReason
                 ?? self.verdicts[isSuspended ? destination.reason : tally.verdict]?.reply
-            return (QueueGroup.host(of: self.destinations[destination.site].name), backlog)
+            return (QueueGroup.host(of: self.destinations[destination.provider].name), backlog)
         }
     }
 
@@ -84,7 +85,7 @@ extension MailQueue {
     ) {
         let row = self.deliveries[slot]
         tally.backlog.byAge[ageClass] += 1
-        // The reason for a hold is no reply of the site.
+        // The reason for a hold is no reply of the provider.
         if verdict != 0, row.state != .held { tally.verdict = verdict }
         switch row.state {
         case .leased: tally.backlog.leased += 1
@@ -104,10 +105,10 @@ extension MailQueue {
     }
 
     private func isPaused(_ slot: UInt32, _ now: QueueTime, _ tally: inout Tally) -> Bool {
-        guard !self.pace.isEmpty else { return false }
+        guard !self.throttle.isEmpty else { return false }
         let lane = self.deliveries[slot].lane
         if let known = tally.isPaused[lane] { return known }
-        let stop = self.paceStop(of: slot, at: now)
+        let stop = self.throttleStop(of: slot, at: now)
         tally.isPaused[lane] = stop != nil
         tally.pauseReason = stop?.record.reason ?? tally.pauseReason
         return stop != nil

@@ -35,7 +35,7 @@ package struct DeliveryView: Equatable, Sendable {
     package var indexes: [UInt16]
     /// Whether these are all of the delivery's pending recipients.
     package var isWhole: Bool
-    /// A due delivery of a suspended destination or a paused site shows as deferred.
+    /// A due delivery of a suspended destination or a paused provider shows as deferred.
     package var state: DeliveryState
     /// Counted attempts only.
     package var attempts: UInt32
@@ -143,8 +143,8 @@ extension MailQueue {
         return counts
     }
 
-    /// What operators see: as `counts`, but mail that a site's pause stops is deferred, not due.
-    /// Due mail of a paused account is held.
+    /// What operators see: as `counts`, but mail that a provider's pause stops is deferred, not
+    /// due. Due mail of a paused account is held.
     package func counts(at now: QueueTime) -> QueueCounts {
         var counts = self.counts
         for slot in self.stoppedDestinations(at: now) where !self.destinations[slot].isSuspended {

@@ -64,7 +64,7 @@ extension MailQueue {
         if case .noAddress = stop { return .noSource }
         if !self.sessions.contains(where: { self.delivers($0) }) { return .noSource }
         if self.destinations[row.destination].suspendedUntil > now { return .unreachable }
-        if case .pace = stop { return .providerPaused }
+        if case .throttle = stop { return .providerPaused }
         if row.state == .deferred, row.payload > now { return self.causeOfDeferral(slot) }
         let lane = self.turns.lanes[row.lane]
         if lane.flow != Slot.none, !self.hasRoom(flow: lane.flow, at: self.level) {
@@ -81,11 +81,11 @@ extension MailQueue {
         else { return .retry }
         if key == .refusingHost { return .unreachable }
         if key.senderDomain != nil { return .domainLimited }
-        guard key.site == Charge.site else {
+        guard key.provider == Charge.provider else {
             // The fact may also be left over from an earlier move.
             return verdict.facts[text: .leaves] == key.source ? .sourcePaused : .providerPaused
         }
-        guard let charge = self.pace.charges[key], charge.isInForce(at: self.time) else {
+        guard let charge = self.throttle.charges[key], charge.isInForce(at: self.time) else {
             return .retry
         }
         if charge.rule == .dkimRecordLost { return .dkimRecordLost }
@@ -98,8 +98,8 @@ extension MailQueue {
     private func pauseBeyondRetry(of slot: UInt32) -> (cause: WaitCause, until: QueueTime)? {
         let row = self.deliveries[slot]
         let due = QueueTime(milliseconds: row.payload)
-        let site = self.siteName(of: slot)
-        let records = self.pace[site: site]
+        let provider = self.providerName(of: slot)
+        let records = self.throttle[provider: provider]
         guard !records.isEmpty else { return nil }
         var pauses: [(cause: WaitCause, until: QueueTime)] = []
         if let deferred = self.bindingVerdict(of: slot).flatMap(DeferredMail.init),
@@ -114,8 +114,8 @@ extension MailQueue {
         // The queue does not know who signs the mail. Usually the sender's own domain does.
         for isSigner in [false, true] {
             for owner in [nil, String(client)] {
-                let key = PaceKey(
-                    site: site, senderDomain: mail[.senderDomain] ?? "", isSigner: isSigner,
+                let key = ThrottleKey(
+                    provider: provider, senderDomain: mail[.senderDomain] ?? "", isSigner: isSigner,
                     client: owner)
                 guard let until = records[source: key.source]?.stop(at: due) else { continue }
                 pauses.append((.domainLimited, until))
@@ -127,15 +127,16 @@ extension MailQueue {
     /// If charges stop every address that could send the delivery, returns the charge that ends
     /// first. The verdict of such mail may be older than the charge.
     private func chargeOnAllSources(of slot: UInt32) -> Charge? {
-        let provider = self.siteName(of: slot)
-        guard self.pace.charges.concerns(provider, at: self.time), let pool = self.pool(of: slot)
+        let provider = self.providerName(of: slot)
+        guard self.throttle.charges.concerns(provider, at: self.time),
+            let pool = self.pool(of: slot)
         else { return nil }
         let sender = self.turns.senders[self.turns.lanes[self.deliveries[slot].lane].sender].sender
         var mail: Attributes = [.provider: provider, .client: String(sender.number)]
         var first: Charge?
         for place in self.sourceMap.places(of: pool) {
             mail[.source] = place.source
-            let stops = self.pace.charges.covering(mail, at: self.time).filter {
+            let stops = self.throttle.charges.covering(mail, at: self.time).filter {
                 $0.rule.threshold.effect == .waits && $0.attributes[.source] != nil
                     && $0.until > self.time
             }

@@ -6,14 +6,14 @@
 package import Primitives
 
 package struct WaitPlace: Equatable, Sendable {
-    package var site: String
-    /// The `PaceKey.source` values that could send the delivery.
+    package var provider: String
+    /// The `ThrottleKey.source` values that could send the delivery.
     package var sources: [String]
     package var account: String
     /// The rate of a managed account. Other accounts have their rates in the settings.
     package var accountRate: AccountRate?
     /// About how many deliveries leave before this one: to the provider, and of the account.
-    package var aheadAtSite: Int
+    package var aheadAtProvider: Int
     package var aheadInAccount: Int
     /// About when the operator's limits let the delivery go. No limit counts beyond its end.
     package var limitedUntil = QueueTime.zero
@@ -63,13 +63,13 @@ extension MailQueue {
         -> WaitPlace
     {
         let row = self.deliveries[slot]
-        let site = self.destinations[self.destinations[row.destination].site]
+        let provider = self.destinations[self.destinations[row.destination].provider]
         let lane = self.turns.lanes[row.lane]
         let sender = self.turns.senders[lane.sender]
         // The lanes take turns, so each other lane sends about as much first, if it has that much.
         let others = max(0, self.sums.ready - Int(lane.ready))
         let siblings = lane.flow == Slot.none ? 1 : Int(self.turns.flows[lane.flow].lanes)
-        let atSite = min(others, rank * max(0, Int(site.flows) * siblings - 1))
+        let atProvider = min(others, rank * max(0, Int(provider.flows) * siblings - 1))
         let inAccount = min(others, rank * max(0, Int(sender.flows) * siblings - 1))
         let ends: [QueueTime] = self.limits(ofLane: row.lane, at: self.time).map { rule, rate in
             let share = Double(rank + 1) / Double(max(1, lane.live))
@@ -79,8 +79,9 @@ extension MailQueue {
             return min(now + Duration.seconds(min(wait, (end - self.time).inSeconds)), end)
         }
         return WaitPlace(
-            site: site.name, sources: Set(sources).sorted(), account: sender.sender.name,
-            accountRate: sender.rate, aheadAtSite: Int(site.siteLeases) + rank + atSite,
+            provider: provider.name, sources: Set(sources).sorted(), account: sender.sender.name,
+            accountRate: sender.rate,
+            aheadAtProvider: Int(provider.providerLeases) + rank + atProvider,
             aheadInAccount: rank + inAccount, limitedUntil: ends.max() ?? now)
     }
 

@@ -77,7 +77,7 @@ package struct SecondOpinion: Equatable, Sendable {
 /// A way combines the path of some mail with the failures that are recorded for that path.
 private struct Way {
     var path: MailPath
-    var site: String
+    var provider: String
     var sender: String?
     var record: PathRecord?
     var allDomains: PathRecord?
@@ -101,8 +101,8 @@ extension [Int] {
 
 extension MailQueue {
     private var mayExcludeNodes: Bool {
-        !self.outliers.paths.isEmpty || !self.outliers.addresses.isEmpty && !self.pace.isEmpty
-            || self.pace.nodeCount > 0
+        !self.outliers.paths.isEmpty || !self.outliers.addresses.isEmpty && !self.throttle.isEmpty
+            || self.throttle.nodeCount > 0
     }
 
     func constraint(
@@ -141,7 +141,7 @@ extension MailQueue {
     /// Returns the constraint for mail that is not in the queue yet.
     func constraint(toDestination name: String, pool: String, at now: QueueTime) -> NodeConstraint {
         guard self.mayExcludeNodes else { return .any }
-        let way = self.way(to: name, site: self.site(of: name) ?? name, pool: pool, at: now)
+        let way = self.way(to: name, provider: self.provider(of: name) ?? name, pool: pool, at: now)
         guard self.isTroubled(way) else { return .any }
         let able = self.sessions.indices.filter { self.maySend($0, on: way.path) }
         let chosen = self.soundest(of: able, way, now)
@@ -286,18 +286,18 @@ extension MailQueue {
         let row = self.deliveries[slot]
         var way = self.way(
             to: self.destinations[row.destination].name,
-            site: self.destinations[self.destinations[row.destination].site].name,
+            provider: self.destinations[self.destinations[row.destination].provider].name,
             pool: self.pool(ofLane: row.lane), isBulk: self.isBulk(slot), at: now)
         if way.record != nil { way.sender = self.senderName(of: slot) }
         return way
     }
 
     private func way(
-        to name: String, site: String, pool: String, isBulk: Bool = true, at now: QueueTime
+        to name: String, provider: String, pool: String, isBulk: Bool = true, at now: QueueTime
     ) -> Way {
-        let pool = self.sendingPool(for: pool, to: site, isBulk: isBulk, at: now)
+        let pool = self.sendingPool(for: pool, to: provider, isBulk: isBulk, at: now)
         let path = MailPath(destination: name, pool: pool)
-        var way = Way(path: path, site: site)
+        var way = Way(path: path, provider: provider)
         guard !self.outliers.paths.isEmpty else { return way }
         way.record = self.outliers.paths[path]
         if !path.isRoute { way.allDomains = self.outliers.paths[path.allDomains] }
@@ -305,13 +305,14 @@ extension MailQueue {
     }
 
     private func isTroubled(_ way: Way) -> Bool {
-        way.record != nil || way.allDomains != nil || self.pace[site: way.site].hasNodes
-            || !self.outliers.addresses.isEmpty && !self.pace[site: way.site].isEmpty
+        way.record != nil || way.allDomains != nil || self.throttle[provider: way.provider].hasNodes
+            || !self.outliers.addresses.isEmpty && !self.throttle[provider: way.provider].isEmpty
     }
 
-    /// Whether the site has stopped an own address of the node, or all that it has of the pool.
+    /// Whether the provider has stopped an own address of the node, or all that it has of the pool.
     private func isStopped(_ index: Int, _ way: Way, _ now: QueueTime) -> Bool {
-        guard !self.pace.isEmpty, case let records = self.pace[site: way.site], !records.isEmpty
+        guard !self.throttle.isEmpty, case let records = self.throttle[provider: way.provider],
+            !records.isEmpty
         else { return false }
         let node = self.sessions[index].node
         let isStopped = { (source: String) in records[source: source]?.stop(at: now) != nil }
@@ -324,9 +325,9 @@ extension MailQueue {
 
     /// Such a block lasts until somebody repairs the node, so no mail waits for its address.
     private func isBlockedForSetup(_ index: Int, _ way: Way, _ now: QueueTime) -> Bool {
-        guard self.pace.nodeCount > 0 else { return false }
-        let source = PaceKey.source(ofNode: self.nodes[Int(self.sessions[index].node)].name)
-        return self.pace[site: way.site][source: source]?.stop(at: now) != nil
+        guard self.throttle.nodeCount > 0 else { return false }
+        let source = ThrottleKey.source(ofNode: self.nodes[Int(self.sessions[index].node)].name)
+        return self.throttle[provider: way.provider][source: source]?.stop(at: now) != nil
     }
 
     /// Only mail can show that a refusal has ended. If it has not, another node sends that mail.

@@ -27,8 +27,8 @@ struct SourceResult {
 
     var provider: String
     /// The provider's slot in the table of destinations.
-    var site: UInt32
-    /// The pool address, or `PaceKey.source(ofNode:)` if the node uses no pool.
+    var slot: UInt32
+    /// The pool address, or `ThrottleKey.source(ofNode:)` if the node uses no pool.
     var source: String
     /// The provider has not deferred this mail from this source before.
     var isFirst: Bool
@@ -60,7 +60,7 @@ struct RetryPlacement {
     }
 
     private struct Provider {
-        var site: UInt32
+        var slot: UInt32
         /// The time of the last deferral.
         var at: QueueTime
         var sources: [String: Source] = [:]
@@ -105,17 +105,17 @@ struct RetryPlacement {
         self.providers[provider]?.scout = Scout(delivery: delivery, sources: sources, at: now)
     }
 
-    /// - Parameter watched: the sites whose accepted first attempts `apply` reports.
+    /// - Parameter watched: the providers whose accepted first attempts `apply` reports.
     mutating func record(_ result: SourceResult, at now: QueueTime, watched: inout Set<UInt32>) {
         let known = self.providers.removeValue(forKey: result.provider)
-        var provider = known ?? Provider(site: result.site, at: now)
+        var provider = known ?? Provider(slot: result.slot, at: now)
         var source = provider.sources[result.source] ?? Source()
         if result.isFirst { source.openAt = nil }
         switch result.kind {
         case .accepted:
             let isStale = known == nil && result.isFirst || now - provider.at >= Limit.memory
             guard !isStale else {
-                watched.remove(result.site)
+                watched.remove(result.slot)
                 return
             }
             if source.deferrals >= Limit.deferrals {
@@ -145,17 +145,17 @@ struct RetryPlacement {
             provider.at = now
         }
         if self.providers.count >= Threshold.Limit.providers { self.forgetOlderHalf(&watched) }
-        if provider.site != result.site { watched.remove(provider.site) }
-        provider.site = result.site
+        if provider.slot != result.slot { watched.remove(provider.slot) }
+        provider.slot = result.slot
         provider.sources[result.source] = source
         self.providers[result.provider] = provider
-        watched.insert(result.site)
+        watched.insert(result.slot)
     }
 
     private mutating func forgetOlderHalf(_ watched: inout Set<UInt32>) {
         let median = self.providers.values.map(\.at).sorted()[self.providers.count / 2]
         self.providers = self.providers.filter { $0.value.at > median }
-        watched = Set(self.providers.values.map(\.site))
+        watched = Set(self.providers.values.map(\.slot))
     }
 }
 
@@ -212,7 +212,7 @@ extension MailQueue {
     func sends(from source: String, node: UInt16, pool: String) -> Bool {
         let pooled = self.sources(ofNode: Int(node), in: pool)
         guard pooled == [""] else { return pooled.contains(source) }
-        return source == PaceKey.source(ofNode: self.nodes[Int(node)].name)
+        return source == ThrottleKey.source(ofNode: self.nodes[Int(node)].name)
             || self.outliers.addresses[node]?.contains(source) == true
     }
 
@@ -220,13 +220,13 @@ extension MailQueue {
     mutating func noteResult(_ outcome: Outcome, of slot: UInt32) {
         let row = self.deliveries[slot]
         guard self.entryLevel >= FeatureLevel.charges else { return }
-        let site = self.destinations[row.destination].site
+        let provider = self.destinations[row.destination].provider
         let isAccepted = outcome.lines.contains {
             $0.verdict.kind == .delivered || $0.verdict.kind == .relayed
         }
         var kind = SourceResult.Kind.accepted
         if isAccepted {
-            guard row.attempts > 0 || self.outbox.isWatching(site) else { return }
+            guard row.attempts > 0 || self.outbox.isWatching(provider) else { return }
         } else {
             let deferral = outcome.lines.first {
                 $0.verdict.facts.has(.deferredFrom) && $0.verdict.facts.has(.replyClass)
@@ -246,8 +246,8 @@ extension MailQueue {
                 ?? self.sends(from: earlier, node: row.lastNode, pool: pool))
         }
         let result = SourceResult(
-            provider: self.destinations[site].name, site: site,
-            source: pooled ?? PaceKey.source(ofNode: self.nodes[Int(row.lastNode)].name),
+            provider: self.destinations[provider].name, slot: provider,
+            source: pooled ?? ThrottleKey.source(ofNode: self.nodes[Int(row.lastNode)].name),
             isFirst: isFirst, kind: kind)
         self.outbox.add(.attempted(result))
     }

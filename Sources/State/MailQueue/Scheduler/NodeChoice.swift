@@ -13,7 +13,7 @@
 // 1. Keep the nodes that are configured like the nearest node.
 // 2. Keep the nodes with fewer leases than they may have connections. If there are none, mail that
 //    has already waited prefers the nodes that leave most of their connections unused.
-// 3. If the nodes share fewer connections to the provider (the "site") than there are nodes, keep
+// 3. If the nodes share fewer connections to the provider than there are nodes, keep
 //    only that many nodes. These are the nodes with the most leases for the provider, if enough
 //    nodes have any. Otherwise a quiet cluster takes the nearest node, and a busy cluster uses a
 //    hash.
@@ -54,8 +54,8 @@ struct NodeOffer: Equatable {
     var configuration: UInt64 = 0
     /// The node has this many source addresses for this mail.
     var addresses = 1
-    /// The node has this many leases for the same site.
-    var siteLeases = 0
+    /// The node has this many leases for the same provider.
+    var providerLeases = 0
     /// The load is in the units of `RecentWork`.
     var load = 0
     /// The node has at least as many leases as it may have connections.
@@ -68,7 +68,7 @@ struct NodeOffer: Equatable {
 
     /// The delivery would have this place in the line of each of the node's addresses.
     var queueLength: Double {
-        Double(self.siteLeases + 1) / Double(max(1, self.addresses))
+        Double(self.providerLeases + 1) / Double(max(1, self.addresses))
     }
 
     /// Rendezvous hashing: a node that comes or goes moves only its own keys.
@@ -97,7 +97,8 @@ struct NodeChoice {
     var homeKey: UInt64?
     /// A line may be longer by this many leases for each address, and still count as shortest.
     var queueSlack = 0
-    /// All nodes share this many connections to the site. The key is a hash of the site's name.
+    /// All nodes share this many connections to the provider. The key is a hash of the provider's
+    /// name.
     var shared: (connections: Int, key: UInt64)?
 
     /// Returns the best offer, or nil if there are no offers.
@@ -110,10 +111,10 @@ struct NodeChoice {
         offers.prefer { $0.isUnderused }
         if let shared, shared.connections < offers.count {
             // The nodes with the most leases hold the connections. Mail on others would wait.
-            let areTaken = offers.count { $0.siteLeases > 0 } >= shared.connections
+            let areTaken = offers.count { $0.providerLeases > 0 } >= shared.connections
             if !self.isBusy, !areTaken, offers.contains(nearest) { return nearest }
             offers.sort { $0.rank(for: shared.key) > $1.rank(for: shared.key) }
-            if areTaken { offers.sort { $0.siteLeases > $1.siteLeases } }
+            if areTaken { offers.sort { $0.providerLeases > $1.providerLeases } }
             offers.removeLast(offers.count - max(1, shared.connections))
         }
         let longest = self.longestLine(among: offers)

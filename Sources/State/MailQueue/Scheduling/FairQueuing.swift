@@ -1,22 +1,23 @@
-// FairQueuing.swift - the order of leases: senders take turns, then their sites, then domains.
+// FairQueuing.swift - the order of leases: senders take turns, then their providers, then domains.
 //
 // In a single first-in, first-out queue, one sender's newsletter would delay everybody's mail. The
-// queue therefore files each delivery in three levels. A site is a mailbox provider, which may host
+// queue therefore files each delivery in three levels. A mailbox provider may host
 // many destination domains.
 //
-//   sender ─▶ flow (that sender's mail to one site) ─▶ lane (to one destination) ─▶ ready list
+//   sender ─▶ flow (that sender's mail to one provider) ─▶ lane (to one destination) ─▶ ready list
 //
 // Each level has a round-robin ring of the members whose mail can be leased now. This file
 // maintains the rows and the rings, and DeliveryChoice.swift picks from them. A member that must
 // wait, for example for a rate, is parked: it leaves its ring until a given time.
 //
-// A site has a window, a number of leases, so that a slow site cannot occupy all leases that the
-// nodes can hold. A flow below its equal part of the window may exceed the window, up to twice its
-// size. A flow's first lease may exceed even that, unless the site has more flows than its window.
+// A provider has a window, a number of leases, so that a slow provider cannot occupy all leases
+// that the nodes can hold. A flow below its equal part of the window may exceed the window, up to
+// twice its size. A flow's first lease may exceed even that, unless the provider has more flows
+// than its window.
 //
-// For example, a shop has 100,000 messages for one site, and holds the whole window of 160 leases.
-// A bank submits one message for that site. The bank has less than its part of 80 leases, so its
-// message is leased at once.
+// For example, a shop has 100,000 messages for one provider, and holds the whole window of 160
+// leases. A bank submits one message for that provider. The bank has less than its part of 80
+// leases, so its message is leased at once.
 //
 // Rows and counts follow from the replicated state, so `apply` may read them. The order of the
 // rings, parking and picks differ between nodes, and must not affect `apply`.
@@ -112,8 +113,8 @@ struct SenderRow {
 
 struct FlowRow {
     let sender: UInt32
-    /// The site's row among the destinations.
-    let site: UInt32
+    /// The provider's row among the destinations.
+    let provider: UInt32
     var lanes: UInt32 = 0
     var leased: UInt32 = 0
     var firstLane = Slot.none
@@ -162,7 +163,7 @@ struct Turns {
     var parkedLanes = WakeHeap()
     var parkedFlows = WakeHeap()
     var parkedSenders = WakeHeap()
-    var siteLeases = SiteLeases()
+    var providerLeases = ProviderLeases()
     var incomingLeases = LeaseTally()
     /// This dictionary sums the senders' `leases` by platform. It is never iterated.
     var platformLeases: [String: LeaseTally] = [:]
@@ -241,35 +242,36 @@ extension MailQueue {
         self.destinations.dropIfUnused(row.destination)
     }
 
-    /// Adds the lane to the flow of its destination's site.
+    /// Adds the lane to the flow of its destination's provider.
     mutating func attach(_ lane: UInt32) {
         let row = self.turns.lanes[lane]
-        let site = self.destinations[row.destination].site
-        let key = TurnKey(row.sender, site, row.steering)
+        let provider = self.destinations[row.destination].provider
+        let key = TurnKey(row.sender, provider, row.steering)
         var flow = self.turns.flows.find(key) ?? Slot.none
         if flow == Slot.none {
-            flow = self.turns.flows.insert(FlowRow(sender: row.sender, site: site), for: key)
+            flow = self.turns.flows.insert(
+                FlowRow(sender: row.sender, provider: provider), for: key)
             self.turns.senders[row.sender].flows += 1
-            self.destinations[site].flows += 1
+            self.destinations[provider].flows += 1
         }
         self.turns.lanes[lane].flow = flow
         self.turns.flows[flow].lanes += 1
         self.turns.flows[flow].leased += row.leased
-        self.destinations[site].siteLeased += row.leased
+        self.destinations[provider].providerLeased += row.leased
     }
 
     mutating func detach(_ lane: UInt32) {
         let row = self.turns.lanes[lane]
-        let site = self.turns.flows[row.flow].site
+        let provider = self.turns.flows[row.flow].provider
         self.turns.place(lane: lane, in: row.flow, if: false)
         self.turns.flows[row.flow].lanes -= 1
         self.turns.flows[row.flow].leased -= row.leased
-        self.destinations[site].siteLeased -= row.leased
+        self.destinations[provider].providerLeased -= row.leased
         self.updateRings(flow: row.flow)
         guard self.turns.flows[row.flow].lanes == 0 else { return }
-        self.turns.flows.remove(TurnKey(row.sender, site, row.steering))
+        self.turns.flows.remove(TurnKey(row.sender, provider, row.steering))
         self.turns.senders[row.sender].flows -= 1
-        self.destinations[site].flows -= 1
+        self.destinations[provider].flows -= 1
     }
 
     /// Counts a lease of the lane that begins (1) or ends (-1).
@@ -284,33 +286,35 @@ extension MailQueue {
         self.turns.changePlatformLeases(of: row.sender) { $0.held &+= step }
         self.turns.flows[row.flow].leased &+= step
         self.destinations[row.destination].leased &+= step
-        self.destinations[self.turns.flows[row.flow].site].siteLeased &+= step
+        self.destinations[self.turns.flows[row.flow].provider].providerLeased &+= step
     }
 
     // MARK: Room for leases.
 
-    func window(of site: UInt32) -> UInt64 {
-        UInt64(max(self.destinations[site].window, self.settings.leasesPerDestination))
+    func window(of provider: UInt32) -> UInt64 {
+        UInt64(max(self.destinations[provider].window, self.settings.leasesPerDestination))
     }
 
     /// Whether the flow may get another lease, as far as its own leases decide that.
     func isDue(flow: UInt32, at level: UInt8) -> Bool {
         let row = self.turns.flows[flow]
-        let window = self.window(of: row.site)
-        if UInt64(self.destinations[row.site].siteLeases) < window { return true }
-        let part = max(1, window / UInt64(max(1, self.destinations[row.site].flows)))
+        let window = self.window(of: row.provider)
+        if UInt64(self.destinations[row.provider].providerLeases) < window { return true }
+        let part = max(1, window / UInt64(max(1, self.destinations[row.provider].flows)))
         let own = UInt64(row.leased + row.picked)
         // Without a lease of its own, nothing would wake the flow. So it is due, and gets parked.
-        return own < (level >= FeatureLevel.pacing ? part : 1)
+        return own < (level >= FeatureLevel.throttling ? part : 1)
     }
 
     func hasRoom(flow: UInt32, at level: UInt8) -> Bool {
-        let site = self.turns.flows[flow].site
-        let (window, leases) = (self.window(of: site), self.destinations[site].siteLeases)
-        guard level >= FeatureLevel.pacing else { return leases < window }
-        // Leases that were assigned to the site afterwards may be beyond any window.
+        let provider = self.turns.flows[flow].provider
+        let (window, leases) = (
+            self.window(of: provider), self.destinations[provider].providerLeases
+        )
+        guard level >= FeatureLevel.throttling else { return leases < window }
+        // Leases that were assigned to the provider afterwards may be beyond any window.
         let isFirst = self.turns.flows[flow].leased + self.turns.flows[flow].picked == 0
-        if isFirst, self.destinations[site].flows <= window { return true }
+        if isFirst, self.destinations[provider].flows <= window { return true }
         return leases < 2 * window && self.isDue(flow: flow, at: level)
     }
 

@@ -1,6 +1,6 @@
-// LeaseCounts.swift - how many deliveries of a site each node session leases.
+// LeaseCounts.swift - how many deliveries of a provider each node session leases.
 //
-// For       the leader, which allocates a site's connection shares by these counts.
+// For       the leader, which allocates a provider's connection shares by these counts.
 
 package import Primitives
 package import Spool
@@ -45,7 +45,8 @@ extension MailQueue {
             var counts: [UInt32: UInt32] = [:]
             var slot = session.leaseFirst
             while slot != Slot.none {
-                counts[self.destinations[self.deliveries[slot].destination].site, default: 0] += 1
+                counts[self.destinations[self.deliveries[slot].destination].provider, default: 0] +=
+                    1
                 slot = self.deliveries[slot].next
             }
             for (destination, count) in counts where count > least { wanted.insert(destination) }

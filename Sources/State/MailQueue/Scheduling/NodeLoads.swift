@@ -1,35 +1,37 @@
-// NodeLoads.swift - how many leases each node holds of each site.
+// NodeLoads.swift - how many leases each node holds of each provider.
 //
 // State     the counts are an index of the leases, which is rebuilt after a restart.
 // See       LeaseNodeChoice.swift, which reads it.
 
 import Primitives
 
-/// How many leases each node holds of each site.
-struct SiteLeases {
+/// How many leases each node holds of each provider.
+struct ProviderLeases {
     private struct Counts {
         var ofDestination = 0
-        var ofSite = 0
+        var ofProvider = 0
     }
 
     /// By row of the destinations and node. Never iterated.
     private var counts: [UInt64: Counts] = [:]
 
-    subscript(site: UInt32, node: UInt16) -> Int {
-        self.counts[Turns.key(site, UInt32(node))]?.ofSite ?? 0
+    subscript(provider: UInt32, node: UInt16) -> Int {
+        self.counts[Turns.key(provider, UInt32(node))]?.ofProvider ?? 0
     }
 
-    mutating func add(_ change: Int, destination: UInt32, site: UInt32, node: UInt16) {
-        let isOwnSite = destination == site
-        self.add(Counts(ofDestination: change, ofSite: isOwnSite ? change : 0), destination, node)
-        if !isOwnSite { self.add(Counts(ofSite: change), site, node) }
+    mutating func add(_ change: Int, destination: UInt32, provider: UInt32, node: UInt16) {
+        let isOwnProvider = destination == provider
+        self.add(
+            Counts(ofDestination: change, ofProvider: isOwnProvider ? change : 0), destination, node
+        )
+        if !isOwnProvider { self.add(Counts(ofProvider: change), provider, node) }
     }
 
     mutating func move(_ destination: UInt32, from old: UInt32, to new: UInt32, nodes: Int) {
         for node in 0..<UInt16(clamping: nodes) {
             guard let own = self.counts[Turns.key(destination, UInt32(node))] else { continue }
-            self.add(Counts(ofSite: -own.ofDestination), old, node)
-            self.add(Counts(ofSite: own.ofDestination), new, node)
+            self.add(Counts(ofProvider: -own.ofDestination), old, node)
+            self.add(Counts(ofProvider: own.ofDestination), new, node)
         }
     }
 
@@ -37,8 +39,8 @@ struct SiteLeases {
         func update(_ counts: inout Counts?) {
             var sum = counts ?? Counts()
             sum.ofDestination += change.ofDestination
-            sum.ofSite += change.ofSite
-            counts = sum.ofDestination == 0 && sum.ofSite == 0 ? nil : sum
+            sum.ofProvider += change.ofProvider
+            counts = sum.ofDestination == 0 && sum.ofProvider == 0 ? nil : sum
         }
         update(&self.counts[Turns.key(row, UInt32(node))])
     }
@@ -46,10 +48,10 @@ struct SiteLeases {
 
 extension MailQueue {
     /// Counts a lease of the session at `index` that begins (1) or ends (-1).
-    mutating func countSiteLease(_ slot: UInt32, of index: Int, _ change: Int) {
+    mutating func countProviderLease(_ slot: UInt32, of index: Int, _ change: Int) {
         let destination = self.deliveries[slot].destination
-        self.turns.siteLeases.add(
-            change, destination: destination, site: self.destinations[destination].site,
+        self.turns.providerLeases.add(
+            change, destination: destination, provider: self.destinations[destination].provider,
             node: self.sessions[index].node)
     }
 

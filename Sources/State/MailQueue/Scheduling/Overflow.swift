@@ -21,12 +21,12 @@
 import Primitives
 
 extension MailQueue {
-    /// Returns the pool from which mail of `pool` goes to `site` now.
-    func sendingPool(for pool: String, to site: String, isBulk: Bool = true, at now: QueueTime)
+    /// Returns the pool from which mail of `pool` goes to `provider` now.
+    func sendingPool(for pool: String, to provider: String, isBulk: Bool = true, at now: QueueTime)
         -> String
     {
         // The check reads the sessions, since `nodes` keeps every name that has ever been a member.
-        guard !self.pace.isEmpty,
+        guard !self.throttle.isEmpty,
             self.sessions.contains(where: { self.nodes[Int($0.node)].sources.hasOverflow })
         else {
             return pool
@@ -35,7 +35,7 @@ extension MailQueue {
         // Nodes with different settings can make a circle.
         let leavesPauses = !isBulk && self.level >= FeatureLevel.earnedWarmUp
         while let last = passed.last,
-            let next = self.overflow(of: last, to: site, leavesPauses: leavesPauses, at: now)
+            let next = self.overflow(of: last, to: provider, leavesPauses: leavesPauses, at: now)
         {
             guard !passed.contains(next) else { return pool }
             passed.append(next)
@@ -47,7 +47,9 @@ extension MailQueue {
     /// its allowance. Otherwise returns nil.
     ///
     /// - Parameter leavesPauses: a paused address counts too, while it is warming up.
-    private func overflow(of name: String, to site: String, leavesPauses: Bool, at now: QueueTime)
+    private func overflow(
+        of name: String, to provider: String, leavesPauses: Bool, at now: QueueTime
+    )
         -> String?
     {
         var overflow: String?
@@ -56,7 +58,7 @@ extension MailQueue {
                 continue
             }
             for address in pool.addresses {
-                guard let record = self.pace[PaceKey(site: site, source: address)],
+                guard let record = self.throttle[ThrottleKey(provider: provider, source: address)],
                     record.stop(at: now) != nil,
                     record.pausedUntil <= now || leavesPauses && record.allowanceUntil != .zero
                 else { return nil }

@@ -27,7 +27,7 @@ extension MailQueue {
         if self.turns.senders[sender].sender.isIncoming { self.turns.incomingLeases.picked += 1 }
         self.turns.changePlatformLeases(of: sender) { $0.picked += 1 }
         self.turns.flows[flow].picked += 1
-        self.destinations[self.turns.flows[flow].site].picked += 1
+        self.destinations[self.turns.flows[flow].provider].picked += 1
         self.turns.flows[flow].firstLane = self.turns.laneRings.next(after: lane)
         self.turns.senders[sender].firstFlow = self.turns.flowRings.next(after: flow)
     }
@@ -42,7 +42,7 @@ extension MailQueue {
             self.turns.changePlatformLeases(of: sender) { $0.picked = 0 }
             self.turns.lanes[lane].passed = Slot.none
             self.turns.flows[flow].picked = 0
-            self.destinations[self.turns.flows[flow].site].picked = 0
+            self.destinations[self.turns.flows[flow].provider].picked = 0
         }
         for flow in flows {
             self.turns.flows[flow].isParked = false

@@ -30,10 +30,10 @@ struct SchedulerOutbox {
 
     /// The slots of the providers that have lately deferred mail. The scheduler maintains the set,
     /// and it decides only which notes are made.
-    var watchedSites: Set<UInt32> = []
+    var watchedProviders: Set<UInt32> = []
 
-    func isWatching(_ site: UInt32) -> Bool {
-        !self.watchedSites.isEmpty && self.watchedSites.contains(site)
+    func isWatching(_ provider: UInt32) -> Bool {
+        !self.watchedProviders.isEmpty && self.watchedProviders.contains(provider)
     }
 
     mutating func add(_ note: Note) { self.notes.append(note) }

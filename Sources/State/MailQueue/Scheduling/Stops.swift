@@ -1,11 +1,11 @@
 // Stops.swift - finds out whether due mail has no source address from which it may be sent.
 //
-// Mail can be due and still get no lease. Either its site (the mailbox provider) has stopped all
+// Mail can be due and still get no lease. Either its provider has stopped all
 // addresses of the mail's IP pool, by a pause or a used warm-up allowance, or no delivering node
 // has an address of that pool. No attempt then records a reason. This file derives the reason from
 // the replicated state, for expiry and for the counts, lists and explanations that operators see.
 //
-// For example, a pool's two addresses are paused at a site until 10:05 and 10:20. Operators see
+// For example, a pool's two addresses are paused at a provider until 10:05 and 10:20. Operators see
 // that the mail waits until 10:05, and the reply that has caused that pause.
 //
 // Expired mail normally gets a last attempt. `isBlocked` tells when that attempt is out of reach:
@@ -20,10 +20,10 @@ import SMTP
 /// Why a delivery may not go, even if it is due.
 package enum DeliveryStop: Hashable, Sendable {
     /// All source addresses are paused or have used their allowance. This address resumes first.
-    case pace(PaceKey)
-    /// This site has records, but not all sources are stopped. Only the delivering node knows
+    case throttle(ThrottleKey)
+    /// This provider has records, but not all sources are stopped. Only the delivering node knows
     /// whether a pause of one address, family or sender domain concerns the delivery.
-    case unsure(site: String)
+    case unsure(provider: String)
     /// No delivering node has an address of this pool. An empty name means the default pool.
     case noAddress(pool: String)
     /// The account with this name is paused.
@@ -57,10 +57,10 @@ extension MailQueue {
         guard SourceList.applies(to: name, knowsURLs: self.readsGroupMarks) else { return nil }
         let pool = self.pool(ofLane: row.lane)
         return self.sendingPool(
-            for: pool, to: self.siteName(of: slot), isBulk: self.isBulk(slot), at: self.time)
+            for: pool, to: self.providerName(of: slot), isBulk: self.isBulk(slot), at: self.time)
     }
 
-    /// The `PaceKey.source` values from which the delivery could be sent.
+    /// The `ThrottleKey.source` values from which the delivery could be sent.
     func sources(ofDelivery slot: UInt32, _ level: UInt8) -> [String] {
         guard let pool = self.pool(of: slot) else { return [""] }
         return self.nodes.indices.filter { self.isSource($0, level) }
@@ -76,20 +76,20 @@ extension MailQueue {
         }
     }
 
-    func siteName(of slot: UInt32) -> String {
-        self.destinations[self.destinations[self.deliveries[slot].destination].site].name
+    func providerName(of slot: UInt32) -> String {
+        self.destinations[self.destinations[self.deliveries[slot].destination].provider].name
     }
 
     /// If records stop all the delivery's sources, returns the record whose stop ends first.
-    func paceStop(
+    func throttleStop(
         of slot: UInt32, at now: QueueTime, level: UInt8 = FeatureLevel.poolExpiry
-    ) -> (record: PaceRecord, until: QueueTime)? {
-        guard !self.pace.isEmpty else { return nil }
-        let site = self.siteName(of: slot)
-        guard !self.pace[site: site].isEmpty else { return nil }
-        var first: (record: PaceRecord, until: QueueTime)?
+    ) -> (record: ThrottleRecord, until: QueueTime)? {
+        guard !self.throttle.isEmpty else { return nil }
+        let provider = self.providerName(of: slot)
+        guard !self.throttle[provider: provider].isEmpty else { return nil }
+        var first: (record: ThrottleRecord, until: QueueTime)?
         for source in self.sources(ofDelivery: slot, level) {
-            guard let record = self.pace[PaceKey(site: site, source: source)],
+            guard let record = self.throttle[ThrottleKey(provider: provider, source: source)],
                 let until = record.stop(at: now)
             else { return nil }
             if first.map({ until < $0.until }) ?? true { first = (record, until) }
@@ -99,22 +99,22 @@ extension MailQueue {
 
     /// Returns the stop that operators see. `until` is nil if time alone does not end the stop.
     func stop(of slot: UInt32, at now: QueueTime) -> (cause: DeliveryStop, until: QueueTime?)? {
-        if let (record, until) = self.paceStop(of: slot, at: now) {
-            return (.pace(record.key), until)
+        if let (record, until) = self.throttleStop(of: slot, at: now) {
+            return (.throttle(record.key), until)
         }
         if self.lacksAddress(slot, FeatureLevel.poolExpiry) {
             return (.noAddress(pool: self.pool(of: slot) ?? ""), nil)
         }
-        let site = self.siteName(of: slot)
-        return self.pace[site: site].isEmpty ? nil : (.unsure(site: site), nil)
+        let provider = self.providerName(of: slot)
+        return self.throttle[provider: provider].isEmpty ? nil : (.unsure(provider: provider), nil)
     }
 
-    /// Why the delivery's destination is suspended, its site is paused, or it has no address.
+    /// Why the delivery's destination is suspended, its provider is paused, or it has no address.
     func sharedVerdict(of slot: UInt32, level: UInt8) -> Verdict? {
         if let known = self.verdicts[self.destinations[self.deliveries[slot].destination].reason] {
             return known
         }
-        if let stop = self.paceStop(of: slot, at: self.time, level: level) {
+        if let stop = self.throttleStop(of: slot, at: self.time, level: level) {
             return stop.record.reason.map { Verdict(.deferred, $0) }
         }
         guard level >= FeatureLevel.poolExpiry, self.lacksAddress(slot, level) else { return nil }
@@ -124,7 +124,7 @@ extension MailQueue {
     /// Whether a last attempt is out of reach: the delivery has no address, or they are all stopped
     /// for as long as makes a destination dead.
     func isBlocked(_ slot: UInt32, at now: QueueTime, level: UInt8) -> Bool {
-        guard let (record, until) = self.paceStop(of: slot, at: now, level: level) else {
+        guard let (record, until) = self.throttleStop(of: slot, at: now, level: level) else {
             return self.lacksAddress(slot, level)
         }
         let since = record.stoppedSince == .zero ? now : record.stoppedSince
@@ -142,36 +142,38 @@ extension MailQueue {
         }
     }
 
-    /// The ready deliveries of a destination that its site stops.
+    /// The ready deliveries of a destination that its provider stops.
     func pausedCount(ofDestination slot: UInt32, at now: QueueTime) -> Int {
-        guard !self.pace.isEmpty, self.destinations[slot].ready > 0 else { return 0 }
+        guard !self.throttle.isEmpty, self.destinations[slot].ready > 0 else { return 0 }
         var count = 0
         for lane in self.turns.destinationLanes.slots(from: self.destinations[slot].firstLane) {
             let row = self.turns.lanes[lane]
-            if row.ready > 0, self.paceStop(of: row.readyFirst, at: now) != nil {
+            if row.ready > 0, self.throttleStop(of: row.readyFirst, at: now) != nil {
                 count += Int(row.ready)
             }
         }
         return count
     }
 
-    /// The destinations that have mail, of sites that stop some source now. Visits every
-    /// destination, but only while there is such a site.
+    /// The destinations that have mail, of providers that stop some source now. Visits every
+    /// destination, but only while there is such a provider.
     func stoppedDestinations(at now: QueueTime) -> [UInt32] {
-        let sites = Set(self.pace.stoppedSites(at: now).map { self.destinations.find($0) })
-            .subtracting([Slot.none])
-        guard !sites.isEmpty else { return [] }
+        let providers = Set(
+            self.throttle.stoppedProviders(at: now).map { self.destinations.find($0) }
+        )
+        .subtracting([Slot.none])
+        guard !providers.isEmpty else { return [] }
         return self.destinations.slots.filter {
             self.destinations[$0].live > self.destinations[$0].scheduled
-                && sites.contains(self.destinations[$0].site)
+                && providers.contains(self.destinations[$0].provider)
         }
     }
 
-    /// For each site that stops some source now, the deliveries not held or scheduled.
-    package func waitingAtStoppedSites(at now: QueueTime) -> [String: Int] {
+    /// For each provider that stops some source now, the deliveries not held or scheduled.
+    package func waitingAtStoppedProviders(at now: QueueTime) -> [String: Int] {
         self.stoppedDestinations(at: now).reduce(into: [:]) { waiting, slot in
             let row = self.destinations[slot]
-            waiting[self.destinations[row.site].name, default: 0] += Int(
+            waiting[self.destinations[row.provider].name, default: 0] += Int(
                 row.live - row.held - row.scheduled)
         }
     }

@@ -12,7 +12,7 @@
 // Bulk leases can wait long for slow providers, so they may take only seven eighths of the leases
 // that a node can hold (its credit).
 //
-// See       Delivery's SiteTurns (the order on a node); Docs/Internals/Delivery.md#streams.
+// See       Delivery's ProviderTurns (the order on a node); Docs/Internals/Delivery.md#streams.
 
 import Primitives
 import SMTP
@@ -29,7 +29,7 @@ extension Sender {
     /// agreement of two strangers proves nothing about our own mail.
     package static let incomingNumber = UInt32.max - 1
 
-    /// See `Pacing.sender`.
+    /// See `Throttling.sender`.
     var number: UInt32 {
         if self.isIncoming { return Self.incomingNumber }
         return UInt32(truncatingIfNeeded: RecentWork.key(of: self.name)) ^ (self.isReports ? 1 : 0)
@@ -40,8 +40,8 @@ extension Sender {
 }
 
 extension Session {
-    /// The session may get this many further bulk leases. Bulk leases can wait long for slow sites,
-    /// so an eighth of the credit is reserved for other mail.
+    /// The session may get this many further bulk leases. Bulk leases can wait long for slow
+    /// providers, so an eighth of the credit is reserved for other mail.
     var bulkRoom: UInt32 {
         let most = self.credit - UInt32((UInt64(self.credit) + 6) / 8)
         return most - min(most, self.bulkLeases)

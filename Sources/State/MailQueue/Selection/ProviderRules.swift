@@ -17,9 +17,9 @@ package import Primitives
 package import SMTP
 
 extension Verdict {
-    fileprivate static let ruleCause = PaceKey(site: "(rules)", source: "provider")
+    fileprivate static let ruleCause = ThrottleKey(provider: "(rules)", source: "provider")
 
-    /// Creates the verdict with which a node returns mail for one of `Pacing.ruledProviders`.
+    /// Creates the verdict with which a node returns mail for one of `Throttling.ruledProviders`.
     package init(ruledAt provider: String, earlier: Facts<VerdictFact>) {
         let reply = Reply(451, EnhancedCode(4, 7, 1), "A rule selects mail for \(provider)")
         self.init(untried: reply, earlier: earlier, for: Self.ruleCause, until: .zero)

@@ -26,19 +26,21 @@ extension MailQueue {
         self.nodes.first { $0.isMember && !$0.sources.pools.isEmpty }?.sources.pools.first?.name
     }
 
-    /// One call of `groupSites` reads this many groups, so that the node's loop stays free.
+    /// One call of `groupProviders` reads this many groups, so that the node's loop stays free.
     static let sliceGroups = 2000
 
-    /// The next groups that have mail, each with the site that a node has assigned to it.
+    /// The next groups that have mail, each with the provider that a node has assigned to it.
     ///
     /// - Parameter start: 0, then the `next` of the call before; that is nil at the end.
-    package func groupSites(from start: Int) -> (found: [(name: String, site: String?)], next: Int?)
-    {
-        var groups: [(name: String, site: String?)] = []
+    package func groupProviders(from start: Int) -> (
+        found: [(name: String, provider: String?)], next: Int?
+    ) {
+        var groups: [(name: String, provider: String?)] = []
         let rest = self.destinations.slots.dropFirst(start)
         for slot in rest.prefix(Self.sliceGroups) where self.destinations[slot].live > 0 {
             let row = self.destinations[slot]
-            groups.append((row.name, row.site == slot ? nil : self.destinations[row.site].name))
+            groups.append(
+                (row.name, row.provider == slot ? nil : self.destinations[row.provider].name))
         }
         return (groups, rest.count > Self.sliceGroups ? start + Self.sliceGroups : nil)
     }
@@ -90,7 +92,7 @@ extension MailQueue {
         let last = self.verdicts[self.messages[row.message].verdict(recipient)]?.facts
         mail.provider =
             QueueGroup(mail.group ?? "").namedProvider ?? last?[text: .provider]
-            ?? self.site(ofGroup: row.destination)
+            ?? self.provider(ofGroup: row.destination)
         guard wanted.has(.source) else { return }
         // Mail has a source once an attempt has used one, or if its pool leaves no choice.
         let used = [VerdictFact.deferredFrom, .source, .refusedFrom].compactMap { last?[text: $0] }
@@ -100,9 +102,9 @@ extension MailQueue {
         if possible.allSatisfy({ $0 == possible.first }) { mail.source = possible.first }
     }
 
-    /// A group is its own site until a node has assigned another, or its route names one.
-    private func site(ofGroup group: UInt32) -> String {
-        let name = self.destinations[self.destinations[group].site].name
+    /// A group is its own provider until a node has assigned another, or its route names one.
+    private func provider(ofGroup group: UInt32) -> String {
+        let name = self.destinations[self.destinations[group].provider].name
         guard name.utf8.contains(UInt8(ascii: ";")) else { return name }
         let host = QueueGroup.host(of: name)
         return host.firstRange(of: ";site=").map { String(host[$0.upperBound...]) } ?? host

@@ -1,7 +1,7 @@
 // BatchKey.swift - what an event is counted by, until its batch is folded.
 //
 // Format    four parts, each after its u8 length: the owner (u64 `AccountID.storedIndex` and the
-//           name, or nothing), the sender's domain, the site, the source address. Names are in
+//           name, or nothing), the sender's domain, the provider, the source address. Names are in
 //           lower case. From `FeatureLevel.streams`, two more: the stream and the list.
 //           Incoming mail has an owner of its own, whose name no account can have.
 // Cost      one is built for every event, always in the same memory.

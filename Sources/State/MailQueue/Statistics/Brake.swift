@@ -27,8 +27,9 @@ struct BrakeState: Sendable {
     fileprivate var places: [AccountID: Int] = [:]
     fileprivate var outages = OutageDetector()
     var keys = KeyCounts()
-    /// The last site that has sent a complaint without being a reporting site, and that day.
-    fileprivate var unlisted = (site: "", day: Int64(0))
+    /// The last provider that has sent a complaint without being a reporting provider, and that
+    /// day.
+    fileprivate var unlisted = (provider: "", day: Int64(0))
 
     /// This cache has the policy's row and the digest of its table. It is not replicated state.
     fileprivate var policy = (row: BrakePolicy(), digest: UInt64(0))
@@ -54,7 +55,7 @@ struct BrakeState: Sendable {
             record.encode(into: &writer)
         }
         self.outages.encode(into: &writer)
-        writer.string(self.unlisted.site)
+        writer.string(self.unlisted.provider)
         writer.varint(UInt64(self.unlisted.day))
         self.keys.encode(into: &writer)
     }
@@ -73,7 +74,7 @@ struct BrakeState: Sendable {
 
 /// A finding compares an account's current record with the thresholds.
 package struct BrakeFinding: Sendable {
-    /// An outage at one site costs a sender fewer than this before it shows.
+    /// An outage at one provider costs a sender fewer than this before it shows.
     private static let badMailboxesLeast: UInt64 = 10
     /// Spam filters sometimes refuse a good message.
     private static let spamRefusalsLeast: UInt64 = 10
@@ -184,13 +185,13 @@ extension MailQueue {
             .map { ($0.owner, self.brakeFinding(of: $0.owner, at: now)) }.filter(\.1.isReported)
     }
 
-    /// A site whose complaints have lately counted for no rate.
-    package func unlistedReportingSite(at now: WallTime) -> String? {
-        let (site, day) = self.statistics.brake.unlisted
-        guard !site.isEmpty, Resolution.day.period(of: now) - day < BrakeRecord.daysMax else {
+    /// A provider whose complaints have lately counted for no rate.
+    package func unlistedReportingProvider(at now: WallTime) -> String? {
+        let (provider, day) = self.statistics.brake.unlisted
+        guard !provider.isEmpty, Resolution.day.period(of: now) - day < BrakeRecord.daysMax else {
             return nil
         }
-        return self.brakePolicy.reportingSites.contains(site) ? nil : site
+        return self.brakePolicy.reportingProviders.contains(provider) ? nil : provider
     }
 
     // MARK: Counting.
@@ -200,13 +201,13 @@ extension MailQueue {
         guard event.isAnswer || event.isBadMailbox || event.measure == .complained else { return }
         if self.entryLevel < FeatureLevel.stolenKeys { event.isSpamRefusal = false }
         let (policy, today) = (self.cachedBrakePolicy(), Resolution.day.period(of: now))
-        if event.measure == .complained, event.site.isEmpty {
-            // Without the history, the site is unknown.
-            event.isReporting = !policy.reportingSites.isEmpty
+        if event.measure == .complained, event.provider.isEmpty {
+            // Without the history, the provider is unknown.
+            event.isReporting = !policy.reportingProviders.isEmpty
         } else if event.measure == .complained || event.measure == .delivered {
-            event.isReporting = policy.reportingSites.contains(event.site)
+            event.isReporting = policy.reportingProviders.contains(event.provider)
             if event.measure == .complained, !event.isReporting {
-                self.statistics.brake.unlisted = (event.site, today)
+                self.statistics.brake.unlisted = (event.provider, today)
             }
         }
         var isDoubtful = false
@@ -279,7 +280,7 @@ extension MailQueue {
         }
         (self.statistics.brake.records, self.statistics.brake.places) = ([], [:])
         self.saveKeyCounts()
-        self.statistics.brake.outages.forgetQuietSites(at: self.time)
+        self.statistics.brake.outages.forgetQuietProviders(at: self.time)
     }
 
     // MARK: Pausing and resuming.

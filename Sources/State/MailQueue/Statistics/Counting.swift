@@ -11,7 +11,7 @@ import SMTP
 struct CountedEvent {
     let measure: Measure
     var owner = AccountID.noAccount
-    var site = ""
+    var provider = ""
     var isTest = false
     var isIncoming = false
     var stream = MailStream.transactional
@@ -19,7 +19,8 @@ struct CountedEvent {
     var isAnswer = false
     var isBadMailbox = false
     var isSpamRefusal = false
-    /// Whether the site of a delivery or a complaint is one of `BrakePolicy.reportingSites`.
+    /// Whether the provider of a delivery or a complaint is one of
+    /// `BrakePolicy.reportingProviders`.
     var isReporting = false
     /// When a delivered message was accepted or became due. For a late event, when the message
     /// left.
@@ -29,7 +30,7 @@ struct CountedEvent {
 
     init?(_ kind: EventKind, _ verdict: Verdict?, _ attempt: Facts<AttemptFact>) {
         guard let measure = Measure(kind) else { return nil }
-        (self.measure, self.site) = (measure, attempt[text: .site] ?? "")
+        (self.measure, self.provider) = (measure, attempt[text: .provider] ?? "")
         let isFailure = measure == .returned || measure == .bounced
         self.isAnswer = measure == .delivered || measure == .returned && verdict?.remoteHost != nil
         self.isBadMailbox = isFailure && verdict?.saysNoSuchMailbox == true
@@ -155,7 +156,7 @@ extension MailQueue {
         at now: WallTime
     ) {
         self.prepareBatch(for: now)
-        attempt.withBytes(of: .site) { self.statistics.key.add(name: $0) }
+        attempt.withBytes(of: .provider) { self.statistics.key.add(name: $0) }
         attempt.withBytes(of: .source) { self.statistics.key.add(name: $0) }
         if self.level >= FeatureLevel.streams {
             self.statistics.key.add(event.stream)

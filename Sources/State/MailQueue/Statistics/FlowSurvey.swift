@@ -27,7 +27,7 @@ package struct FlowSurvey: Sendable {
 
         package var state: State
         package var destination: String
-        package var site = ""
+        package var provider = ""
         package var pool = ""
         /// These numbers tell messages and mailboxes apart.
         package var message: UInt64 = 0
@@ -181,7 +181,7 @@ extension MailQueue {
         // Mail that waits behind the attempts at its destination shares their fate.
         var sample = FlowSurvey.Sample(destination.leased > 0 ? .leased : .due, destination.name)
         sample.identify(recipient, of: message)
-        sample.site = self.destinations[destination.site].name
+        sample.provider = self.destinations[destination.provider].name
         sample.pool = self.pool(of: slot) ?? ""
         sample.account = self.accountName(of: place)
         let own = self.verdicts[message.verdict(recipient)]
@@ -197,7 +197,7 @@ extension MailQueue {
             sample.state = .held
             sample.reply = self.pauseReply(of: slot)
             sample.stop = .sender
-        } else if let stop = self.paceStop(of: slot, at: now) {
+        } else if let stop = self.throttleStop(of: slot, at: now) {
             self.describeWait(for: stop.record.key, in: &sample, at: now)
         } else if self.lacksAddress(slot, FeatureLevel.poolExpiry) {
             sample.state = .deferred
@@ -214,19 +214,19 @@ extension MailQueue {
         return sample
     }
 
-    /// Records the judge's verdict for mail that waits for a charge or for a pace record.
+    /// Records the judge's verdict for mail that waits for a charge or for a throttle record.
     private func describeWait(
-        for key: PaceKey, in sample: inout FlowSurvey.Sample, at now: QueueTime
+        for key: ThrottleKey, in sample: inout FlowSurvey.Sample, at now: QueueTime
     ) {
         if key == .refusingHost {
             sample.stop = .everybody
-        } else if let charge = self.pace.charges[key], charge.isInForce(at: now) {
+        } else if let charge = self.throttle.charges[key], charge.isInForce(at: now) {
             let isOfSender = [Attribute.client, .senderDomain].contains {
                 charge.attributes[$0] != nil
             }
             sample.stop = isOfSender ? .sender : .everybody
             sample.reply = charge.reason ?? sample.reply
-        } else if let record = self.pace[key], record.pausedUntil > now {
+        } else if let record = self.throttle[key], record.pausedUntil > now {
             sample.stop = key.senderDomain == nil ? .everybody : .sender
             sample.reply = record.reason ?? sample.reply
         }

@@ -1,9 +1,10 @@
-// OutageDetector.swift - tells a site that denies good mailboxes from a sender with a bad list.
+// OutageDetector.swift - tells a provider that denies good mailboxes from a sender with a bad list.
 //
-// An account that writes to many bad mailboxes is paused (see Brake.swift). But a broken site (a
-// mailbox provider) may answer "no such mailbox" for good addresses, which must pause nobody. The
-// detector therefore compares the last results of up to eight senders at the site. Each sender
-// counts once, however much it sends, so one large bad list cannot make the site look broken.
+// An account that writes to many bad mailboxes is paused (see Brake.swift). But a broken provider
+// (a mailbox provider) may answer "no such mailbox" for good addresses, which must pause nobody.
+// The detector therefore compares the last results of up to eight senders at the provider. Each
+// sender counts once, however much it sends, so one large bad list cannot make the provider look
+// broken.
 //
 // A sender is failing if at least a quarter of its last eight results are such refusals. An outage
 // may explain a refusal in two cases:
@@ -12,17 +13,18 @@
 // - No other sender is succeeding, and the sender's last eight results are all refusals. This case
 //   does not apply to bounces that arrive after the delivery.
 //
-// For example, a site refuses half of a shop's addresses. If the site accepts the mail of two other
-// senders, the refusals count towards the shop's pause. If both are failing too, they do not.
+// For example, a provider refuses half of a shop's addresses. If the provider accepts the mail of
+// two other senders, the refusals count towards the shop's pause. If both are failing too, they do
+// not.
 //
-// A site is watched from its first such refusal until it has given none for 15 minutes.
+// A provider is watched from its first such refusal until it has given none for 15 minutes.
 //
 // See       Brake; Docs/Internals/History.md#statistics.
 
 import Primitives
 import Tables
 
-/// The last results of one sender at one site.
+/// The last results of one sender at one provider.
 private struct SenderResults {
     /// This many refusals in a row, or among the last 32 results, are a streak.
     static let streak = 8
@@ -57,18 +59,18 @@ private struct SenderResults {
 }
 
 struct OutageDetector: Sendable {
-    static let sitesMax = 1024
+    static let providersMax = 1024
     private static let sendersMax = 8
-    /// Older results say nothing about a site's present state.
+    /// Older results say nothing about a provider's present state.
     private static let window = Duration.seconds(900)
 
-    private struct Site {
+    private struct Provider {
         let id: UInt64
         var refusedAt: QueueTime
         var senders: [SenderResults] = []
     }
 
-    private var sites: [Site] = []
+    private var providers: [Provider] = []
     /// The dictionary is never iterated.
     private var places: [UInt64: Int] = [:]
 
@@ -78,17 +80,19 @@ struct OutageDetector: Sendable {
     ///
     /// - Returns: whether an outage may explain the refusal.
     mutating func add(_ event: CountedEvent, in entry: EntryStamp) -> Bool {
-        guard event.isBadMailbox || !self.sites.isEmpty else { return false }
-        let id = SiteRefusals.hash(event.site)
-        guard let site = self.places[id] ?? (event.isBadMailbox ? self.watch(id, entry.time) : nil)
+        guard event.isBadMailbox || !self.providers.isEmpty else { return false }
+        let id = ProviderRefusals.hash(event.provider)
+        guard
+            let provider = self.places[id]
+                ?? (event.isBadMailbox ? self.watch(id, entry.time) : nil)
         else { return false }
-        let index = self.senderIndex(SiteRefusals.hash(event.owner.name), at: site)
-        self.sites[site].senders[index].add(isRefusal: event.isBadMailbox, in: entry)
+        let index = self.senderIndex(ProviderRefusals.hash(event.owner.name), at: provider)
+        self.providers[provider].senders[index].add(isRefusal: event.isBadMailbox, in: entry)
         guard event.isBadMailbox else { return false }
-        self.sites[site].refusedAt = entry.time
-        let own = self.sites[site].senders[index]
+        self.providers[provider].refusedAt = entry.time
+        let own = self.providers[provider].senders[index]
         var (failing, well) = (0, 0)
-        for other in self.sites[site].senders
+        for other in self.providers[provider].senders
         where other.id != own.id && entry.time - other.seenAt < Self.window {
             if other.isFailing { failing += 1 }
             // A delivery before the streak may also be from before the outage.
@@ -100,49 +104,52 @@ struct OutageDetector: Sendable {
     }
 
     private mutating func watch(_ id: UInt64, _ now: QueueTime) -> Int {
-        var place = self.sites.count
-        if place < Self.sitesMax {
-            self.sites.append(Site(id: id, refusedAt: now))
+        var place = self.providers.count
+        if place < Self.providersMax {
+            self.providers.append(Provider(id: id, refusedAt: now))
         } else {
-            let sites = self.sites.indices
-            place = sites.min { self.sites[$0].refusedAt < self.sites[$1].refusedAt } ?? 0
-            self.places[self.sites[place].id] = nil
-            self.sites[place] = Site(id: id, refusedAt: now)
+            let providers = self.providers.indices
+            place =
+                providers.min { self.providers[$0].refusedAt < self.providers[$1].refusedAt } ?? 0
+            self.places[self.providers[place].id] = nil
+            self.providers[place] = Provider(id: id, refusedAt: now)
         }
         self.places[id] = place
         return place
     }
 
     /// Returns the sender's index. In a full list, a new sender replaces the longest silent one.
-    private mutating func senderIndex(_ id: UInt64, at site: Int) -> Int {
-        if let known = self.sites[site].senders.firstIndex(where: { $0.id == id }) {
+    private mutating func senderIndex(_ id: UInt64, at provider: Int) -> Int {
+        if let known = self.providers[provider].senders.firstIndex(where: { $0.id == id }) {
             return known
         }
-        if self.sites[site].senders.count == Self.sendersMax {
-            let entries = self.sites[site].senders.map(\.entry)
-            self.sites[site].senders.remove(
+        if self.providers[provider].senders.count == Self.sendersMax {
+            let entries = self.providers[provider].senders.map(\.entry)
+            self.providers[provider].senders.remove(
                 at: entries.indices.min { entries[$0] < entries[$1] } ?? 0)
         }
-        self.sites[site].senders.append(SenderResults(id: id))
-        return self.sites[site].senders.count - 1
+        self.providers[provider].senders.append(SenderResults(id: id))
+        return self.providers[provider].senders.count - 1
     }
 
-    mutating func forgetQuietSites(at now: QueueTime) {
-        self.sites.removeAll { now - $0.refusedAt >= Self.window }
+    mutating func forgetQuietProviders(at now: QueueTime) {
+        self.providers.removeAll { now - $0.refusedAt >= Self.window }
         self.index()
     }
 
     private mutating func index() {
-        self.places = Dictionary(self.sites.enumerated().map { ($1.id, $0) }) { first, _ in first }
+        self.places = Dictionary(self.providers.enumerated().map { ($1.id, $0) }) { first, _ in
+            first
+        }
     }
 
     func encode(into writer: inout ByteWriter) {
-        writer.varint(self.sites.count)
-        for site in self.sites {
-            writer.u64(site.id)
-            writer.time(site.refusedAt)
-            writer.varint(site.senders.count)
-            for sender in site.senders {
+        writer.varint(self.providers.count)
+        for provider in self.providers {
+            writer.u64(provider.id)
+            writer.time(provider.refusedAt)
+            writer.varint(provider.senders.count)
+            for sender in provider.senders {
                 writer.u64(sender.id)
                 writer.u32(sender.results)
                 writer.u8(sender.count)
@@ -154,17 +161,17 @@ struct OutageDetector: Sendable {
     }
 
     init(from reader: inout ByteReader) throws(CodecError) {
-        for _ in 0..<(try reader.count(atMost: Self.sitesMax)) {
-            var site = Site(id: try reader.u64(), refusedAt: try reader.time())
+        for _ in 0..<(try reader.count(atMost: Self.providersMax)) {
+            var provider = Provider(id: try reader.u64(), refusedAt: try reader.time())
             for _ in 0..<(try reader.count(atMost: Self.sendersMax)) {
-                site.senders.append(
+                provider.senders.append(
                     SenderResults(
                         id: try reader.u64(), results: try reader.u32(),
                         count: min(try reader.u8(), UInt8(SenderResults.streak)),
                         seenAt: try reader.time(), entry: try reader.varint(),
                         streakEntry: try reader.varint()))
             }
-            self.sites.append(site)
+            self.providers.append(provider)
         }
         self.index()
     }

@@ -39,15 +39,15 @@ package enum Resolution: Int, CaseIterable, Sendable {
 
 /// What the buckets of a section tell apart. Each dimension has all events.
 package enum Dimension: Int, CaseIterable, Sendable {
-    case account, accountAndDomain, accountAndSite
-    case total, site, source
+    case account, accountAndDomain, accountAndProvider
+    case total, provider, source
     /// These have the events from `FeatureLevel.streams` on. No number is left for a further one.
     case accountAndStream, accountAndList
 
     /// An owner's buckets lie in one of this many sections, so its reader skips the others.
     static let shards = 32
 
-    var hasOwners: Bool { self != .total && self != .site && self != .source }
+    var hasOwners: Bool { self != .total && self != .provider && self != .source }
 
     /// - Parameter account: only the section that has its buckets; nil: all.
     package func sections(of account: String? = nil) -> [StatisticsSection] {

@@ -15,7 +15,7 @@
 
 import Primitives
 
-/// Tallies for each combination of owner, sender domain, site, source address, stream and list.
+/// Tallies for each combination of owner, sender domain, provider, source address, stream and list.
 struct StatisticsBatch: Sendable {
     /// Bounds the meta blob, and the time that a fold blocks the node's loop.
     static let keysMax = 4096
@@ -48,7 +48,7 @@ struct StatisticsBatch: Sendable {
                 rest = rest.dropFirst(part.count)
                 return part
             }
-            let (owner, domain, site, source) = (next(), next(), next(), next())
+            let (owner, domain, provider, source) = (next(), next(), next(), next())
             let (stream, list) = (next(), next())
             let shard = Dimension.shard(of: owner.dropFirst(9))
             // Incoming mail stays apart even where accounts are added up.
@@ -64,7 +64,7 @@ struct StatisticsBatch: Sendable {
                     switch dimension {
                     case .account, .total: nil
                     case .accountAndDomain: domain
-                    case .accountAndSite, .site: site
+                    case .accountAndProvider, .provider: provider
                     case .source: source
                     case .accountAndStream: stream
                     case .accountAndList: list

@@ -16,7 +16,7 @@ package enum Measure: Int, Sendable {
     case answered
     /// Returned or bounced with "no such mailbox".
     case badMailboxes
-    /// Delivered to a site that reports complaints.
+    /// Delivered to a provider that reports complaints.
     case reportable
     /// Complaints about such mail.
     case reportedComplaints

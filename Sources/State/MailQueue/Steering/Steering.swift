@@ -73,7 +73,7 @@ extension MailQueue {
             return true
         }
         for part in parts {
-            if case .pool = order { self.inheritSite(of: row.destination, for: part.group) }
+            if case .pool = order { self.inheritProvider(of: row.destination, for: part.group) }
             let isRest = part.recipients.count == Int(self.deliveries[slot].pending)
             self.regroup(slot, isRest ? nil : part.recipients, into: part.group, with: new)
         }
@@ -133,11 +133,11 @@ extension MailQueue {
     }
 
     /// Mail that changes its pool keeps its provider, whose pauses and warm-ups then apply at once.
-    private mutating func inheritSite(of old: UInt32, for group: String) {
-        let site = self.destinations[old].site
-        guard site != old else { return }
+    private mutating func inheritProvider(of old: UInt32, for group: String) {
+        let provider = self.destinations[old].provider
+        guard provider != old else { return }
         let new = self.destinations.slot(group)
-        if self.destinations[new].live == 0 { self.destinations.move(new, to: site) }
+        if self.destinations[new].live == 0 { self.destinations.move(new, to: provider) }
     }
 
     /// Returns the holds, limits and other rules that select newly moved mail by its new pool or

@@ -15,7 +15,7 @@ struct TurnKey: Hashable {
     private let pair: UInt64
     private let steering: UInt32
 
-    /// - Parameter place: the lane's destination, or the flow's site.
+    /// - Parameter place: the lane's destination, or the flow's provider.
     init(_ sender: UInt32, _ place: UInt32, _ steering: UInt32) {
         self.pair = Turns.key(sender, place)
         self.steering = steering

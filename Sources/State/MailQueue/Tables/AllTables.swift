@@ -11,7 +11,7 @@ extension MailQueue {
         Suppression.self,  // 1
         SuppressionSettings.self,  // 2
         FirstBounce.self,  // 3
-        SiteRefusals.self,  // 4
+        ProviderRefusals.self,  // 4
         STSPolicyRow.self,  // 5
         WebhookRow.self,  // 6
         IdempotencyRow.self,  // 7
@@ -62,7 +62,7 @@ extension MailQueue {
         PendingSuppression.self,  // 122
         BulkSenders.self,  // 123
         LiftedEntry.self,  // 124
-        BouncePace.self,  // 130
+        BounceThrottle.self,  // 130
         MemberRetention.self,  // 150
         // 165 is `SavedSourcePause` and 251 is `SavedWarmUp`, which only backups have.
         KnownRecipient.self,  // 171

@@ -16,9 +16,9 @@
 // See       ConnectionQuotaPlan (the targets); Docs/Internals/Delivery.md#shared-limits.
 
 package import MailQueue
-import Pace
 package import Primitives
 package import Spool
+import Throttle
 
 package struct ConnectionQuotaAllocator: Sendable {
     /// Maximum destinations with individual shares.
@@ -48,7 +48,7 @@ package struct ConnectionQuotaAllocator: Sendable {
         var counts: [SessionID: (leases: UInt32, since: Instant)] = [:]
         /// Since when no session has needed more than the base share.
         var quietSince: Instant?
-        /// The row's own limit, if it is a `PaceShare`.
+        /// The row's own limit, if it is a `ThrottleShare`.
         var limit: UInt32 = 0
     }
 
@@ -213,7 +213,9 @@ package struct ConnectionQuotaAllocator: Sendable {
             let name = self.rows[at].name
             let share = self.seats[index].share(name).allocated
             self.rows[at].wanted[renewal.session] = share
-            if PaceShare.isOwn(name), share > 0 { self.seats[index].note(.first, of: name, now) }
+            if ThrottleShare.isOwn(name), share > 0 {
+                self.seats[index].note(.first, of: name, now)
+            }
         }
     }
 
@@ -278,7 +280,7 @@ package struct ConnectionQuotaAllocator: Sendable {
 
     /// - Parameter needs: lease counts of every destination that has a row, or for which a session
     ///   exceeds the base; sorted by destination, then session.
-    /// - Parameter ownLimit: the limit of a `PaceShare`.
+    /// - Parameter ownLimit: the limit of a `ThrottleShare`.
     package mutating func plan(
         limit: UInt32, _ needs: [LeaseCount], now: Instant,
         ownLimit: (String) -> UInt32 = { _ in 0 }
@@ -301,7 +303,7 @@ package struct ConnectionQuotaAllocator: Sendable {
         let present = self.present
         for index in self.rows.indices {
             let name = self.rows[index].name
-            if PaceShare.isOwn(name) {
+            if ThrottleShare.isOwn(name) {
                 self.divide(index, limit: ownLimit(name), present, now)
             } else {
                 self.plan(index, needed[name] ?? [:], present, now)
@@ -310,7 +312,7 @@ package struct ConnectionQuotaAllocator: Sendable {
         self.dropRows(now)
     }
 
-    /// The names of the `PaceShare`s that have users, sorted.
+    /// The names of the `ThrottleShare`s that have users, sorted.
     private mutating func usedShares(_ now: Instant) -> [String] {
         var names: Set<String> = []
         let memory = self.rows.count < Self.rowsMax ? ShareTiming.user : ShareTiming.request
@@ -328,14 +330,14 @@ package struct ConnectionQuotaAllocator: Sendable {
     ) {
         let row = self.rows[index]
         let needs = self.seats.filter { !$0.hasLeft }.map { $0.need(of: row.name, now) }
-        let shares = PaceShare.divide(
+        let shares = ThrottleShare.divide(
             limit: limit, needs: needs, shares: present.map { row.wanted[$0] ?? 0 })
         self.rows[index].limit = limit
         self.rows[index].wanted = Dictionary(uniqueKeysWithValues: zip(present, shares))
         self.rows[index].quietSince = needs.allSatisfy { $0 == .none } ? row.quietSince ?? now : nil
     }
 
-    /// Whether some `PaceShare` has too few connections for every session to have one.
+    /// Whether some `ThrottleShare` has too few connections for every session to have one.
     var hasScarceRows: Bool {
         self.rows.contains { $0.limit > 0 && $0.limit < self.seats.count }
     }
@@ -425,7 +427,7 @@ package struct ConnectionQuotaAllocator: Sendable {
                 && self.seats.allSatisfy { seat in
                     !seat.isUnknown && !seat.isUnderWay
                         && seat.rows[row.name].map {
-                            $0.bound <= (PaceShare.isOwn(row.name) ? 0 : seat.base.allocated)
+                            $0.bound <= (ThrottleShare.isOwn(row.name) ? 0 : seat.base.allocated)
                         } ?? true
                 }
         }
@@ -444,7 +446,7 @@ package struct ConnectionQuotaAllocator: Sendable {
     /// The limit minus the bounds of all other seats.
     private func room(beside index: Int, _ row: Row?) -> UInt32 {
         let name = row?.name
-        var left = row.flatMap { PaceShare.isOwn($0.name) ? $0.limit : nil } ?? self.limit
+        var left = row.flatMap { ThrottleShare.isOwn($0.name) ? $0.limit : nil } ?? self.limit
         for other in self.seats.indices where other != index {
             left -= min(left, self.seats[other].bound(name))
         }
@@ -489,7 +491,7 @@ package struct ConnectionQuotaAllocator: Sendable {
         table.base = self.next(seat.base.allocated, self.base, room, now)
         self.seats[index].base = Share(
             allocated: table.base, bound: max(seat.base.bound, table.base))
-        // Without a table of this leader, a session cannot ask for more of a `PaceShare`.
+        // Without a table of this leader, a session cannot ask for more of a `ThrottleShare`.
         guard table != seat.sent || seat.number == 0 && !seat.needs.isEmpty else { return }
         self.seats[index].sent = table
         self.seats[index].number += 1

@@ -6,8 +6,8 @@
 // See       ConnectionQuotaClient (which table), ConnectionQuotaBoard (for several threads),
 //           invariant 11.
 
-import Pace
 import Primitives
+import Throttle
 
 package struct ConnectionQuotaCounter: Sendable {
     private var table = ConnectionQuotaTable()
@@ -23,9 +23,9 @@ package struct ConnectionQuotaCounter: Sendable {
 
     package func share(of destination: String) -> UInt32 { self.table.share(of: destination) }
 
-    /// All open connections. A `PaceShare` counts some of them again.
+    /// All open connections. A `ThrottleShare` counts some of them again.
     package var total: Int {
-        self.open.reduce(0) { $0 + (PaceShare.isOwn($1.key) ? 0 : Int($1.value)) }
+        self.open.reduce(0) { $0 + (ThrottleShare.isOwn($1.key) ? 0 : Int($1.value)) }
     }
 
     /// Acquires a connection slot, if the share has one left.
@@ -68,13 +68,13 @@ package struct ConnectionQuotaCounter: Sendable {
             let open = rest.removeValue(forKey: row.destination) ?? 0
             let isSaid = isFull || open > row.share || self.requests.contains(row.destination)
             let isUnusable =
-                total >= nodeLimit && open < row.share && !PaceShare.isOwn(row.destination)
+                total >= nodeLimit && open < row.share && !ThrottleShare.isOwn(row.destination)
             guard isSaid || isUnusable else { continue }
             let share = isSaid ? row.share : HeldShare.unusable
             rows.append(HeldShare(destination: row.destination, share: share, open: open))
         }
         // No base covers these, so they are named even after their row is gone.
-        for name in rest.keys where PaceShare.isOwn(name) {
+        for name in rest.keys where ThrottleShare.isOwn(name) {
             rest[name] = nil
             self.requests.insert(name)
         }

@@ -1,7 +1,7 @@
 // ConnectionQuotaSeat.swift - what the leader knows of one session's shares and needs.
 
-import Pace
 import Primitives
+import Throttle
 
 extension ConnectionQuotaAllocator {
     struct Share {
@@ -31,8 +31,8 @@ extension ConnectionQuotaAllocator {
         var requests: [String: Instant] = [:]
         /// What the session said that it can use at most, and when.
         var usable: [String: (connections: UInt32, at: Instant)] = [:]
-        /// The last request for each `PaceShare`.
-        var needs: [String: (need: PaceShare.Need, at: Instant)] = [:]
+        /// The last request for each `ThrottleShare`.
+        var needs: [String: (need: ThrottleShare.Need, at: Instant)] = [:]
 
         func bound(_ name: String?) -> UInt32 {
             if self.isUnknown { return .max }
@@ -42,7 +42,8 @@ extension ConnectionQuotaAllocator {
 
         /// A session without this row uses its base share, if the row has one.
         func share(_ name: String) -> Share {
-            self.rows[name] ?? (PaceShare.isOwn(name) ? Share(allocated: 0, bound: 0) : self.base)
+            self.rows[name]
+                ?? (ThrottleShare.isOwn(name) ? Share(allocated: 0, bound: 0) : self.base)
         }
 
         /// Notes the requests among a report's rows: those with no other reason to be reported.
@@ -56,7 +57,7 @@ extension ConnectionQuotaAllocator {
                     if self.rows[name] != nil { self.usable[name] = (held.open, now) }
                     continue
                 }
-                let isOwn = PaceShare.isOwn(name)
+                let isOwn = ThrottleShare.isOwn(name)
                 guard renewal.allocation != 0 || held.share == (isOwn ? 0 : renewal.base) else {
                     continue
                 }
@@ -70,14 +71,14 @@ extension ConnectionQuotaAllocator {
             }
         }
 
-        mutating func note(_ need: PaceShare.Need, of name: String, _ now: Instant) {
+        mutating func note(_ need: ThrottleShare.Need, of name: String, _ now: Instant) {
             guard self.needs[name] != nil || self.needs.count < ConnectionQuotaTable.rowsMax else {
                 return
             }
             self.needs[name] = (need, now)
         }
 
-        func need(of name: String, _ now: Instant) -> PaceShare.Need {
+        func need(of name: String, _ now: Instant) -> ThrottleShare.Need {
             guard let (need, at) = self.needs[name] else { return .none }
             return now < at + ShareTiming.request ? need : .former
         }

@@ -3,8 +3,8 @@
 // See       ConnectionQuotaClient (the node's half), ConnectionQuotaAllocator (the leader's),
 //           Docs/Internals/Delivery.md#shared-limits.
 
-import Pace
 import Primitives
+import Throttle
 
 /// One node's shares: rows for named destinations, and a base share for all others.
 package struct ConnectionQuotaTable: Equatable, Sendable {
@@ -40,7 +40,7 @@ package struct ConnectionQuotaTable: Equatable, Sendable {
             }
         }
         guard low < self.rows.count, self.rows[low].destination == destination else {
-            return PaceShare.isOwn(destination) ? 0 : self.base
+            return ThrottleShare.isOwn(destination) ? 0 : self.base
         }
         return self.rows[low].share
     }
@@ -49,7 +49,7 @@ package struct ConnectionQuotaTable: Equatable, Sendable {
 package enum ShareTiming {
     /// A destination returns to the base share after no session has needed more for this long.
     package static let quiet = Duration.seconds(5)
-    /// For a `PaceShare`: how long a request counts, and how long its session counts as a user.
+    /// For a `ThrottleShare`: how long a request counts, and how long its session counts as a user.
     static let request = Duration.milliseconds(2500)
     static let user = Duration.seconds(3600)
 }

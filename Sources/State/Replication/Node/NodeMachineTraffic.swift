@@ -109,7 +109,7 @@ extension Command {
     func waiter(sender: MemberID?, leader: MemberID) -> MemberID? {
         switch self.action {
         case .outcome, .grant, .giveBack: leader
-        case .enqueue, .report, .replicaAdded, .assignSite, .reach: sender
+        case .enqueue, .report, .replicaAdded, .assignProvider, .reach: sender
         case _: nil
         }
     }

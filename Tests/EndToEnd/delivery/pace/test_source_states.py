@@ -1,6 +1,6 @@
 """Checks that mail avoids an address which providers refuse or an operator has paused.
 
-Retries are an hour apart, so mail that arrives has not waited for one. PaceTests has the rules.
+Retries are an hour apart, so mail that arrives has not waited for one. ThrottleTests has the rules.
 """
 
 import threading

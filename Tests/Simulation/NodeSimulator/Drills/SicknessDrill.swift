@@ -16,7 +16,7 @@ extension SimulationRun {
     func drillSickness(_ sickness: Sickness, _ truth: Truth, _ servers: MailServers) {
         let world = truth.world
         let clients = (0..<4).map { _ in
-            SimulatedClient(truth, truth.nodes, servers, pace: .seconds(1), isPlain: true)
+            SimulatedClient(truth, truth.nodes, servers, interval: .seconds(1), isPlain: true)
         }
         for client in clients { client.begin() }
         let leader = world.chance(500) ? truth.nodes.first(where: \.leads) : nil

@@ -28,7 +28,7 @@ extension SimulationRun {
         let restarts = truth.nodes.map(\.whenEnded)
         for node in truth.nodes { node.whenEnded = {} }
         let clients = (0..<2).map { _ in
-            SimulatedClient(truth, truth.nodes, servers, pace: .seconds(1), isPlain: true)
+            SimulatedClient(truth, truth.nodes, servers, interval: .seconds(1), isPlain: true)
         }
         for client in clients { client.begin() }
         // Slow servers keep messages in the queue, so that there are copies to lose.

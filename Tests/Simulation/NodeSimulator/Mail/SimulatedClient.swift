@@ -15,7 +15,7 @@ final class SimulatedClient {
     private let truth: Truth
     private let nodes: [SimulatedNode]
     private let servers: MailServers
-    private let pace: Duration
+    private let interval: Duration
     /// Its mail has neither times nor an account.
     private let isPlain: Bool
     private var current: ClientMessage?
@@ -28,16 +28,16 @@ final class SimulatedClient {
     /// It has found itself quiet, and plans nothing more.
     private var hasStopped = false
 
-    /// - Parameter pace: the usual time between two messages.
+    /// - Parameter interval: the usual time between two messages.
     init(
-        _ truth: Truth, _ nodes: [SimulatedNode], _ servers: MailServers, pace: Duration,
+        _ truth: Truth, _ nodes: [SimulatedNode], _ servers: MailServers, interval: Duration,
         isPlain: Bool = false
     ) {
         self.world = truth.world
         self.truth = truth
         self.nodes = nodes
         self.servers = servers
-        self.pace = pace
+        self.interval = interval
         self.isPlain = isPlain
     }
 
@@ -53,7 +53,7 @@ final class SimulatedClient {
     }
 
     func begin() {
-        let wait = self.world.magnitude(self.pace.scaled(permille: 250), self.pace * 4)
+        let wait = self.world.magnitude(self.interval.scaled(permille: 250), self.interval * 4)
         self.world.timeline.plan(in: wait) {
             self.hasStopped = self.isQuiet
             guard !self.isQuiet else { return }

@@ -32,8 +32,10 @@ final class SimulatedAttempt {
     init(_ delivery: LeasedDelivery) { self.delivery = delivery }
 
     var destination: String { self.delivery.destination }
-    var path: MailPath { MailPath(destination: self.destination, pool: self.delivery.pacing.pool) }
-    var opinion: SecondOpinion { self.delivery.pacing.opinion }
+    var path: MailPath {
+        MailPath(destination: self.destination, pool: self.delivery.throttling.pool)
+    }
+    var opinion: SecondOpinion { self.delivery.throttling.opinion }
 }
 
 /// `@unchecked Sendable`: confined to the loop of the node's process.
@@ -57,7 +59,7 @@ final class SimulatedDelivery: LeaseConsumer, @unchecked Sendable {
     /// The first lease of each session of this process.
     private var samples: [LeasedDelivery] = []
     /// Set in a run with providers.
-    var judged: JudgedDelivery? { didSet { self.paceLater() } }
+    var judged: JudgedDelivery? { didSet { self.throttleLater() } }
 
     /// - Parameter connections: at once.
     init(
@@ -163,12 +165,12 @@ final class SimulatedDelivery: LeaseConsumer, @unchecked Sendable {
     }
 
     /// Starts the mail that has waited for a rate, and returns the mail that a pause stops.
-    private func paceLater() {
+    private func throttleLater() {
         self.later(.milliseconds(100)) {
             let stopped = self.waiting.filter { self.judged?.returnIfStopped($0) == true }.map(\.id)
             self.waiting.removeAll { stopped.contains($0.id) }
             self.pump()
-            self.paceLater()
+            self.throttleLater()
         }
     }
 

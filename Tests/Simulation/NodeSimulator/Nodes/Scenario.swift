@@ -19,7 +19,7 @@ package struct Scenario {
     package var destinations = 4
     package var clients = 4
     /// The usual time between two messages of one client.
-    package var pace = Duration.milliseconds(500)
+    package var messageInterval = Duration.milliseconds(500)
     /// Connections that a node has at once, and to one destination in all.
     package var connections = 20
     package var connectionsPerDestination = 10
@@ -63,7 +63,7 @@ package struct Scenario {
     init(scale nodes: Int) {
         self.nodes = nodes
         self.clients = 20 * nodes
-        self.pace = .milliseconds(100)
+        self.messageInterval = .milliseconds(100)
         self.destinations = 8
         self.connections = 250
         self.connectionsPerDestination = 20 * nodes
@@ -75,7 +75,7 @@ package struct Scenario {
         func pick<T>(_ values: [T]) -> T { generator.pick(values) }
         self.nodes = pick([3, 3, 3, 3, 4, 5])
         self.founders = max(3, self.nodes - pick([0, 0, 1, 2]))
-        self.pace = .milliseconds(pick([150, 500, 1000, 1000, 3000, 3000]))
+        self.messageInterval = .milliseconds(pick([150, 500, 1000, 1000, 3000, 3000]))
         self.connections = pick([1, 3, 10, 50])
         self.connectionsPerDestination = pick([3, 5, 20])
         self.commitTimeout = .milliseconds(pick([1000, 3000, 10_000]))

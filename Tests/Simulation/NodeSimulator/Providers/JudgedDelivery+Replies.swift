@@ -6,9 +6,9 @@
 import Cluster
 import MailQueue
 import NodeAPI
-import Pace
 import Primitives
 import SMTP
+import Throttle
 
 extension JudgedDelivery {
     /// Returns the verdict for mail that must wait or is refused, or nil for mail that is accepted.
@@ -26,7 +26,9 @@ extension JudgedDelivery {
         var attempt = self.attempt(of: delivery, from: egress.source)
         attempt.begunAt = transaction.begunAt
         self.addDomains(of: customer, to: &attempt)
-        attempt.domains.isAlone = !others.contains { $0.pacing.sender == delivery.pacing.sender }
+        attempt.domains.isAlone = !others.contains {
+            $0.throttling.sender == delivery.throttling.sender
+        }
         if var verdict = self.admit(&attempt) {
             egress.cancelBeginning()
             attempt.noteSigners(in: &verdict)
@@ -36,7 +38,7 @@ extension JudgedDelivery {
         let refusal = self.providers.offer(
             attempt.recipient, from: egress.address, attempt: delivery.attempt)
         guard let (reply, stage) = refusal else {
-            egress.answered(accepting: delivery.pacing.sender, begunAt: attempt.startTime)
+            egress.answered(accepting: delivery.throttling.sender, begunAt: attempt.startTime)
             self.pauses.succeeded(attempt.mail, begunAt: attempt.begunAt, at: attempt.now)
             self.judge.accepted(attempt)
             return nil
@@ -55,12 +57,12 @@ extension JudgedDelivery {
 
     private func addDomains(of customer: Customer, to attempt: inout Attempt) {
         let provider = attempt.mail[.provider] ?? ""
-        let reached = self.egresses.filter { $0.key.site == provider }.map(\.reachedRate)
+        let reached = self.egresses.filter { $0.key.provider == provider }.map(\.reachedRate)
         attempt.mail[.signingDomain] = customer.signingDomain
         attempt.domains = DomainContext(
-            records: self.pace.records(of: provider), nodes: self.pace.nodes)
+            records: self.throttle.records(of: provider), nodes: self.throttle.nodes)
         attempt.domains.signingDomains = [customer.signingDomain]
-        attempt.domains.providerRate = UInt32(reached.reduce(0, +) * Double(self.pace.nodes))
+        attempt.domains.providerRate = UInt32(reached.reduce(0, +) * Double(self.throttle.nodes))
     }
 
     /// Returns the verdict for mail that must not be tried now.
@@ -83,8 +85,9 @@ extension JudgedDelivery {
         var text = SenderText(
             sender: delivery.sender, recipients: delivery.recipients.map(\.recipient))
         text.ownNames = [egress.address]
-        var judgement = self.sites.judge(
-            MaskedReply(reply, hiding: text), at: stage, site: egress.key.site, role: .exchanger)
+        var judgement = self.directory.judge(
+            MaskedReply(reply, hiding: text), at: stage, provider: egress.key.provider,
+            role: .exchanger)
         if case .pause(let time) = judgement.action, self.providers.mistake != .pausesTooLong {
             judgement.action = .pause(min(time, ProviderPlan.longestPause))
         }
@@ -102,12 +105,12 @@ extension JudgedDelivery {
         var known = PauseCircumstances()
         known.isProbe = egress.tuner.isProbing(after: judgement)
         known.othersHadTurn =
-            self.pace.nodes == 1 || failure.kind != .blocked
+            self.throttle.nodes == 1 || failure.kind != .blocked
             || attempt.time >= egress.tuner.record.pausedUntil + Threshold.Limit.probeTurn
-        known.waiting = others.filter { $0.pacing.earlier.addressRefusal == nil }
+        known.waiting = others.filter { $0.throttling.earlier.addressRefusal == nil }
             .map { Distance(attempt.mail, self.attempt(of: $0, from: nil).mail) }.max()
         known.hasOtherClient = egress.clients.hasOther(
-            than: delivery.pacing.sender, at: attempt.now)
+            than: delivery.throttling.sender, at: attempt.now)
         let isConfirmed = self.pauses.confirmsPause(failure, known, at: attempt.now)
         if !isConfirmed, known.hasOtherClient, !failure.isRepeated {
             self.judge.noteUnconfirmedBlock(
@@ -119,7 +122,7 @@ extension JudgedDelivery {
     private func react(to refusal: ThrottleTuner.Refusal, at egress: SimulatedEgress) {
         egress.react(to: refusal)
         guard self.providers.mistake == .pausesAllAddresses else { return }
-        for other in self.egresses where other.key.site == egress.key.site {
+        for other in self.egresses where other.key.provider == egress.key.provider {
             other.react(to: refusal)
         }
     }

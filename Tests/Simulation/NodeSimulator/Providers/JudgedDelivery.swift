@@ -2,24 +2,24 @@
 //
 // Order     it asks the same pure components as Delivery does, in the same order. This file chooses
 //           an address for a lease. JudgedDelivery+Replies.swift handles the provider's answer.
-// See       Delivery/Judging and Delivery/Pace, whose gathering of inputs it repeats.
+// See       Delivery/Judging and Delivery/Throttle, whose gathering of inputs it repeats.
 
 import Cluster
 import MailQueue
 import Networking
 import NodeAPI
-import Pace
 import Primitives
 import SMTP
 import Settings
+import Throttle
 
 final class JudgedDelivery {
     /// A node keeps its leases through a pause that ends this soon.
     private static let shortPause = Duration.seconds(1)
 
     let providers: Providers
-    let pace: ClusterPace
-    let sites: SiteDirectory
+    let throttle: ClusterThrottle
+    let directory: ProviderDirectory
     var judge = NodeJudge()
     var pauses = Judge.ofPauses
     /// The egresses of all providers.
@@ -29,50 +29,51 @@ final class JudgedDelivery {
     private let node: String
 
     init(_ settings: Settings, _ running: RunningNode, _ providers: Providers) {
-        let (pace, sites) = (running.pace, SiteDirectory(settings))
-        let node = PaceKey.source(ofNode: settings.node.name)
+        let (throttle, directory) = (running.throttle, ProviderDirectory(settings))
+        let node = ThrottleKey.source(ofNode: settings.node.name)
         let addresses = providers.plan.addresses[
             Scenario.names.firstIndex(of: settings.node.name) ?? 0]
         let hasPool = providers.plan.hasPool
         self.providers = providers
-        self.pace = pace
-        self.sites = sites
+        self.throttle = throttle
+        self.directory = directory
         self.leases = running.deliveryLeases
         self.node = node
         self.egresses = ProviderPlan.providers.flatMap { name in
             addresses.map {
                 SimulatedEgress(
-                    sites.site(named: name), address: $0, source: hasPool ? $0 : node, pace)
+                    directory.provider(named: name), address: $0, source: hasPool ? $0 : node,
+                    throttle)
             }
         }
         if hasPool {
-            pace.announce(SourceList(pools: [.init(name: "default", addresses: addresses)]))
+            throttle.announce(SourceList(pools: [.init(name: "default", addresses: addresses)]))
         }
     }
 
-    /// Reads the charges and the pace records again.
+    /// Reads the charges and the throttle records again.
     ///
     /// - Parameter backlog: the mail that has waited on this node, for which a rate may rise.
     func refresh(backlog: [LeasedDelivery] = []) {
-        guard let charges = self.pace.charges else { return }
-        self.judge.use(charges, at: self.pace.now)
+        guard let charges = self.throttle.charges else { return }
+        self.judge.use(charges, at: self.throttle.now)
         self.propose()
         for egress in self.egresses {
-            egress.refresh(hasBacklog: backlog.contains { $0.destination == egress.key.site })
+            egress.refresh(hasBacklog: backlog.contains { $0.destination == egress.key.provider })
         }
     }
 
     /// Call once a second. The node looks up the DKIM records that charges wait for.
     func tick(waiting: [LeasedDelivery]) {
-        for record in self.judge.lostRecords(at: self.pace.now) {
+        for record in self.judge.lostRecords(at: self.throttle.now) {
             let isGone = !self.providers.hasDKIMRecord(record.identity.domain)
-            self.judge.noteLookup(of: record, isGone: isGone, at: self.pace.now)
+            self.judge.noteLookup(of: record, isGone: isGone, at: self.throttle.now)
         }
         self.refresh(backlog: waiting)
     }
 
     func propose() {
-        for record in self.judge.takeProposals() { self.pace.propose(record) }
+        for record in self.judge.takeProposals() { self.throttle.propose(record) }
     }
 
     /// Returns nil for mail that no customer has sent.
@@ -83,15 +84,16 @@ final class JudgedDelivery {
     func attempt(of delivery: LeasedDelivery, from source: String?) -> Attempt {
         var mail: Attributes = [
             .node: self.node, .route: delivery.destination, .host: "mx.\(delivery.destination)",
-            .provider: delivery.destination, .client: String(delivery.pacing.sender),
-            .stream: delivery.pacing.isBulk ? "bulk" : "transactional",
+            .provider: delivery.destination, .client: String(delivery.throttling.sender),
+            .stream: delivery.throttling.isBulk ? "bulk" : "transactional",
         ]
         mail[.source] = source
         mail.setSender(delivery.sender)
         var attempt = Attempt(
-            mail, message: delivery.id.message, now: SystemClock.bootTime(), time: self.pace.now)
+            mail, message: delivery.id.message, now: SystemClock.bootTime(), time: self.throttle.now
+        )
         attempt.recipient = delivery.recipients[0].recipient.address
-        attempt.earlier = delivery.pacing.earlier
+        attempt.earlier = delivery.throttling.earlier
         if source != nil {
             attempt.compare(with: self.places(for: delivery), charges: self.judge.charges)
         }
@@ -99,10 +101,10 @@ final class JudgedDelivery {
     }
 
     private func places(for delivery: LeasedDelivery) -> [SourcePlace] {
-        var places = self.pace.sourceMap.places(of: delivery.pacing.pool)
+        var places = self.throttle.sourceMap.places(of: delivery.throttling.pool)
         places.mark(
-            self.pace.records(of: delivery.destination),
-            unsoundNodes: delivery.pacing.unsoundNodes, at: self.pace.now)
+            self.throttle.records(of: delivery.destination),
+            unsoundNodes: delivery.throttling.unsoundNodes, at: self.throttle.now)
         return places
     }
 
@@ -113,24 +115,26 @@ final class JudgedDelivery {
         /// The mail would come back to this node if the node gave its lease back.
         var isBound: Bool
         /// The charge that keeps the mail from this node, if `egresses` is empty.
-        var cause: PaceKey?
+        var cause: ThrottleKey?
     }
 
     private func way(of delivery: LeasedDelivery) -> Way {
-        let own = self.egresses.filter { $0.key.site == delivery.destination }
-        let (pacing, now) = (delivery.pacing, self.pace.now)
-        var way = Way(egresses: own, isBound: pacing.opinion.isBound)
-        if !pacing.earlier.isEmpty || self.judge.charges.concerns(delivery.destination, at: now) {
+        let own = self.egresses.filter { $0.key.provider == delivery.destination }
+        let (throttling, now) = (delivery.throttling, self.throttle.now)
+        var way = Way(egresses: own, isBound: throttling.opinion.isBound)
+        if !throttling.earlier.isEmpty || self.judge.charges.concerns(delivery.destination, at: now)
+        {
             let mail = self.attempt(of: delivery, from: nil).mail
             let choice = SourceChoice(
-                self.judge.charges, for: mail, earlier: pacing.earlier, at: now)
+                self.judge.charges, for: mail, earlier: throttling.earlier, at: now)
             let places = self.places(for: delivery)
             let usable = choice.usable(among: places)
             way.egresses = own.filter { egress in usable.contains { $0.source == egress.source } }
             way.isBound = way.isBound || usable.count < places.count
             way.cause = choice.charge(on: SourcePlace(node: self.node, source: own[0].source))?.key
         }
-        if let bound = way.egresses.first(where: { $0.source == pacing.earlier[text: .source] }) {
+        if let bound = way.egresses.first(where: { $0.source == throttling.earlier[text: .source] })
+        {
             way.egresses = [bound]
             way.isBound = true
         }
@@ -139,7 +143,7 @@ final class JudgedDelivery {
 
     func isDue(_ delivery: LeasedDelivery) -> Bool {
         guard self.customer(of: delivery) != nil else { return true }
-        return self.egresses.contains { $0.key.site == delivery.destination && $0.isDue }
+        return self.egresses.contains { $0.key.provider == delivery.destination && $0.isDue }
             && self.way(of: delivery).egresses.contains(where: \.isDue)
     }
 
@@ -153,7 +157,7 @@ final class JudgedDelivery {
         egress.begin(attempt)
         attempt.egress = egress
         attempt.begunAt = SystemClock.bootTime()
-        attempt.facts[text: .site] = egress.key.site
+        attempt.facts[text: .provider] = egress.key.provider
         attempt.facts[text: .source] = self.providers.plan.hasPool ? egress.address : nil
     }
 
@@ -163,11 +167,11 @@ final class JudgedDelivery {
     func returnIfStopped(_ delivery: LeasedDelivery) -> Bool {
         guard self.customer(of: delivery) != nil else { return false }
         let way = self.way(of: delivery)
-        let soon = self.pace.now + Self.shortPause
+        let soon = self.throttle.now + Self.shortPause
         guard way.egresses.allSatisfy({ $0.tuner.record.stop(at: soon) != nil }) else {
             return false
         }
-        let own = self.egresses.filter { $0.key.site == delivery.destination }
+        let own = self.egresses.filter { $0.key.provider == delivery.destination }
         guard
             let first = way.egresses.min(by: {
                 $0.tuner.record.pausedUntil < $1.tuner.record.pausedUntil

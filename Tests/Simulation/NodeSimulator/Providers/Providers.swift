@@ -7,9 +7,9 @@
 //
 // See       Docs/Internals/Testing.md#providers; JudgedDelivery.swift, which sends the mail.
 
-import Pace
 import Primitives
 import SMTP
+import Throttle
 
 /// One message. It has one recipient, whose address no other message has.
 struct ProviderMail {

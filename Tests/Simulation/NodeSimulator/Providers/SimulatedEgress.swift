@@ -1,24 +1,24 @@
 // SimulatedEgress.swift - one source address at one provider, on one simulated node.
 //
 // It takes the steps of Delivery's `Egress`, and leaves the decisions to `ThrottleTuner` and
-// `Pacer`. Nodes that share a rate get equal parts of it.
+// `Throttler`. Nodes that share a rate get equal parts of it.
 
 import Cluster
 import MailQueue
 import Networking
-import Pace
 import Primitives
+import Throttle
 
 final class SimulatedEgress {
-    let key: PaceKey
+    let key: ThrottleKey
     /// The address that the provider sees.
     let address: String
     /// The value of `Attribute.source`.
     let source: String
-    private let site: Site
-    private let pace: ClusterPace
+    private let provider: Provider
+    private let throttle: ClusterThrottle
     private(set) var tuner: ThrottleTuner
-    private var pacer = Pacer()
+    private var throttler = Throttler()
     /// The record does not answer these two events yet, so no message may begin.
     private var refusal: ThrottleTuner.Refusal?
     private var probeBegunAt: QueueTime?
@@ -26,55 +26,57 @@ final class SimulatedEgress {
     private(set) var usedAt = Instant.zero
     private(set) var clients = RecentClients()
 
-    init(_ site: Site, address: String, source: String, _ pace: ClusterPace) {
-        self.key = PaceKey(site: site.name, source: address == source ? address : "")
+    init(_ provider: Provider, address: String, source: String, _ throttle: ClusterThrottle) {
+        self.key = ThrottleKey(provider: provider.name, source: address == source ? address : "")
         self.address = address
         self.source = source
-        self.site = site
-        self.pace = pace
-        self.tuner = ThrottleTuner(site, self.key, nil, now: .zero)
+        self.provider = provider
+        self.throttle = throttle
+        self.tuner = ThrottleTuner(provider, self.key, nil, now: .zero)
     }
 
-    private var nodes: Int { min(self.pace.nodes, self.pace.owners[self.key.source] ?? .max) }
+    private var nodes: Int {
+        min(self.throttle.nodes, self.throttle.owners[self.key.source] ?? .max)
+    }
 
-    var reachedRate: Double { self.pacer.reached(at: SystemClock.bootTime()) }
+    var reachedRate: Double { self.throttler.reached(at: SystemClock.bootTime()) }
 
     var isDue: Bool {
         self.refusal == nil && self.probeBegunAt == nil
-            && self.tuner.record.stop(at: self.pace.now) == nil
+            && self.tuner.record.stop(at: self.throttle.now) == nil
             && (!self.tuner.state.isProbing || self.running.isEmpty)
-            && self.pacer.due.map { $0 <= SystemClock.bootTime() } == true
+            && self.throttler.due.map { $0 <= SystemClock.bootTime() } == true
     }
 
     /// Reads the record again, and proposes what the record still lacks.
     func refresh(hasBacklog: Bool = false) {
-        let record = self.pace.records(of: self.site.name)[source: self.key.source]
-        self.tuner = ThrottleTuner(self.site, self.key, record, now: self.pace.now)
-        self.pacer.use(
-            self.tuner.rate, stated: nil, parts: Pacer.parts / self.nodes, nodes: self.nodes,
+        let record = self.throttle.records(of: self.provider.name)[source: self.key.source]
+        self.tuner = ThrottleTuner(self.provider, self.key, record, now: self.throttle.now)
+        self.throttler.use(
+            self.tuner.rate, stated: nil, parts: Throttler.parts / self.nodes, nodes: self.nodes,
             at: SystemClock.bootTime())
         let reaction = self.refusal.flatMap { self.tuner.reacting(to: $0) }
         let resumed = self.probeBegunAt.flatMap { self.tuner.afterProbe(begunAt: $0) }
         if reaction == nil { self.refusal = nil }
         if resumed == nil { self.probeBegunAt = nil }
         let step = hasBacklog ? self.tuner.stepping(lacksConnections: false) : nil
-        if let record = reaction ?? resumed ?? step { self.pace.propose(record) }
+        if let record = reaction ?? resumed ?? step { self.throttle.propose(record) }
     }
 
     func begin(_ attempt: SimulatedAttempt) {
         self.usedAt = SystemClock.bootTime()
-        self.pacer.begin(at: self.usedAt)
+        self.throttler.begin(at: self.usedAt)
         self.running.append(attempt)
     }
 
     /// Returns the turn of a message that must wait for another cause.
-    func cancelBeginning() { self.pacer.cancel() }
+    func cancelBeginning() { self.throttler.cancel() }
 
     func end(_ attempt: SimulatedAttempt) { self.running.removeAll { $0 === attempt } }
 
     /// Records an answer that is no refusal of this address.
     func answered(accepting client: UInt32?, begunAt: QueueTime) {
-        self.pacer.answered(isAccepted: client != nil, at: SystemClock.bootTime())
+        self.throttler.answered(isAccepted: client != nil, at: SystemClock.bootTime())
         if let client { self.clients.accepted(client, at: SystemClock.bootTime()) }
         guard self.tuner.state.isProbing else { return }
         self.probeBegunAt = begunAt
@@ -83,7 +85,7 @@ final class SimulatedEgress {
 
     func react(to refusal: ThrottleTuner.Refusal) {
         var refusal = refusal
-        refusal.rate = UInt32(self.pacer.used(at: SystemClock.bootTime()) * Double(self.nodes))
+        refusal.rate = UInt32(self.throttler.used(at: SystemClock.bootTime()) * Double(self.nodes))
         self.refusal = refusal
         self.refresh()
     }
@@ -92,6 +94,6 @@ final class SimulatedEgress {
     var probedPause: Attempt.ProbedPause? {
         guard self.tuner.state.isProbing, self.tuner.stop == nil else { return nil }
         let next = self.refusal.flatMap { self.tuner.reacting(to: $0) }
-        return Attempt.ProbedPause(self.key, until: next?.stop(at: self.pace.now))
+        return Attempt.ProbedPause(self.key, until: next?.stop(at: self.throttle.now))
     }
 }

@@ -5,9 +5,9 @@
 //
 // See       Providers.swift, which applies the troubles; ProviderChecks.swift.
 
-import Pace
 import Primitives
 import SMTP
+import Throttle
 
 package enum TroubleKind: String, CaseIterable, Sendable {
     /// One provider defers each new combination of source address, sender and recipient.

@@ -12,7 +12,7 @@ import Tables
 
 struct TableTruth {
     /// The model has no rows that `apply` counts: statistics, providers' results and outages, and
-    /// the pace of bounces. Comparing the nodes' states covers those.
+    /// the throttle of bounces. Comparing the nodes' states covers those.
     var counted: Set<UInt8> = [59, 60, 61, 62, 120, 121, 130]
 
     var model = TableModel()

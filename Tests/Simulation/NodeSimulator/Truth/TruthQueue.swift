@@ -98,7 +98,7 @@ extension Truth {
             .suppress, .change, .settings, .drain, .replicaAdded, .replicasLost, .removeNode,
             .admit,
             .setDesired,
-            .raise, .announceKeys, .storePolicy, .moveWebhook, .assignSite, .setPace,
+            .raise, .announceKeys, .storePolicy, .moveWebhook, .assignProvider, .setThrottle,
             .announceSources, .lateEvent, .refusals, .reroute, .reach, .erase, .setRule,
             .cancelRule:
             return origin + String("\(command.action)".prefix(60))
@@ -121,8 +121,8 @@ extension Truth {
                 .clearSuspension, .tick, .suppress, .change, .settings, .drain, .replicaAdded,
                 .replicasLost,
                 .removeNode, .admit, .setDesired, .raise, .announceKeys, .storePolicy, .moveWebhook,
-                .assignSite,
-                .setPace, .announceSources, .lateEvent, .refusals, .reroute, .reach, .erase,
+                .assignProvider,
+                .setThrottle, .announceSources, .lateEvent, .refusals, .reroute, .reach, .erase,
                 .setRule,
                 .cancelRule:
                 []
@@ -236,7 +236,7 @@ extension Truth {
         case .admin, .closeSession, .expireSession, .outcome, .giveBack, .grant, .suspend,
             .clearSuspension, .waiveReport, .expire, .tick, .suppress, .change, .settings, .drain,
             .replicaAdded, .replicasLost, .removeNode, .admit, .setDesired, .raise, .announceKeys,
-            .storePolicy, .moveWebhook, .assignSite, .setPace, .announceSources, .lateEvent,
+            .storePolicy, .moveWebhook, .assignProvider, .setThrottle, .announceSources, .lateEvent,
             .refusals,
             .reroute, .reach, .erase,
             .setRule,
@@ -416,8 +416,9 @@ extension Truth {
             .clearSuspension, .tick, .suppress, .change, .settings, .drain, .replicaAdded,
             .replicasLost,
             .removeNode, .admit, .setDesired, .raise, .announceKeys, .storePolicy, .moveWebhook,
-            .assignSite,
-            .setPace, .announceSources, .lateEvent, .refusals, .reroute, .reach, .erase, .setRule,
+            .assignProvider,
+            .setThrottle, .announceSources, .lateEvent, .refusals, .reroute, .reach, .erase,
+            .setRule,
             .cancelRule:
             return
         }

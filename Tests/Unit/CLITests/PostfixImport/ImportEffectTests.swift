@@ -61,7 +61,8 @@ struct ImportEffectTests {
             """
         ).settings
         #expect(settings.listeners.map { $0.hiddenExtensions.sorted() } == [["DSN", "SMTPUTF8"]])
-        #expect(settings.sites.map { [$0.name] + $0.hiddenExtensions } == [["*", "PIPELINING"]])
+        #expect(
+            settings.providers.map { [$0.name] + $0.hiddenExtensions } == [["*", "PIPELINING"]])
     }
 
     @Test(arguments: [
@@ -98,10 +99,12 @@ struct ImportEffectTests {
             "slow.example 1/3s"
         ),
     ])
-    func `a pause between messages becomes a rate`(main: String, paced: String) throws {
+    func `a pause between messages becomes a rate`(main: String, throttled: String) throws {
         let imported = try ImportedPostfix(main)
-        let site = try #require(imported.settings.sites.first)
-        #expect("\((site.mx + site.domains).joined()) \(site.rate?.description ?? "")" == paced)
-        #expect(imported.settings.sites.map(\.connections) == [1] && !imported.changesMailFlow)
+        let provider = try #require(imported.settings.providers.first)
+        #expect(
+            "\((provider.mx + provider.domains).joined()) \(provider.rate?.description ?? "")"
+                == throttled)
+        #expect(imported.settings.providers.map(\.connections) == [1] && !imported.changesMailFlow)
     }
 }

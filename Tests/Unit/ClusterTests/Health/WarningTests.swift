@@ -27,27 +27,27 @@ import Testing
     @Test func `warnings come before other notes, and leave the health alone`() {
         var facts = HealthInputs(node: "a")
         facts.serviceFaults = (0..<40).map { _ in ("a", ServiceFault(.history, reason: "x")) }
-        let notes = facts.notes + [StatusReason(.sitePaused, "x", remedy: "y")]
+        let notes = facts.notes + [StatusReason(.providerPaused, "x", remedy: "y")]
         #expect(
-            StatusReason.limited(notes).first?.label == .sitePaused
+            StatusReason.limited(notes).first?.label == .providerPaused
                 && facts.health == .healthy)
     }
 
-    @Test func `the paused sites with most mail are named, and a retry hears of any pause`() {
-        var facts = PaceSnapshot(settings: PaceSettings(Settings()))
+    @Test func `the paused providers with most mail are named, and a retry hears of any pause`() {
+        var facts = ThrottleSnapshot(settings: ThrottleSettings(Settings()))
         for number in 0...7 {
-            var record = PaceRecord(PaceKey(site: "\(number).example", source: "IPv4"))
+            var record = ThrottleRecord(ThrottleKey(provider: "\(number).example", source: "IPv4"))
             record.pausedUntil = QueueTime(milliseconds: 60_000)
             (record.forgetAt, record.reason) = (record.pausedUntil, Reply(421, nil, "slower"))
             _ = facts.table.set(record, index: UInt64(number + 1), now: .zero)
         }
         let waiting = Dictionary(uniqueKeysWithValues: (0...7).map { ("\($0).example", $0) })
         let notes = facts.notes(waiting: waiting)
-        #expect(notes.map(\.label) == Array(repeating: .sitePaused, count: 6))
+        #expect(notes.map(\.label) == Array(repeating: .providerPaused, count: 6))
         #expect(
             notes[0].sentence.hasPrefix("7 deliveries wait: ") && notes[5].sentence.hasSuffix(": 2")
         )
-        let stop = DeliveryStop.unsure(site: "7.example")
+        let stop = DeliveryStop.unsure(provider: "7.example")
         #expect(
             facts.note(on: stop, deliveries: 1)?.remedy.hasSuffix("provider resume 7.example")
                 == true)
@@ -84,7 +84,7 @@ import Testing
         settings.webhooks = [Settings.Webhook()]
         rig.members[other].running.reload(settings)
         let pool = SourceList(pools: [.init(name: "bulk", addresses: ["192.0.2.1"])])
-        try await rig.on(other) { $0.pace.sources = pool }
+        try await rig.on(other) { $0.throttle.sources = pool }
         for place in 0..<3 {
             try await rig.wait {
                 let status = await rig.status(place)

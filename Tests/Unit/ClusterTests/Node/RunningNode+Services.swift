@@ -8,7 +8,7 @@ import Settings
 @testable import Operations
 
 extension RunningNode {
-    /// With default settings, so without routes, sites or accounts.
+    /// With default settings, so without routes, providers or accounts.
     var services: Services {
         let admission = AdmissionService(
             Settings(), intake: self.intake, verifier: nil, resolver: nil, loops: self.access.loop,

@@ -200,7 +200,7 @@ struct DeliveryBench {
         port: Int, mx: [String: MXAnswer] = [:], addresses: [String: AddressAnswer] = [:],
         change: (inout Settings) -> Void = { _ in },
         routing changeRouting: (inout Routing) -> Void = { _ in }, authority: String? = nil,
-        log: Logger = Logger(label: "test"), pace: NotingPace? = nil,
+        log: Logger = Logger(label: "test"), throttle: NotingThrottle? = nil,
         tick: Duration = .milliseconds(20)
     ) throws {
         var routing = Self.routing(port: port, change)
@@ -215,11 +215,11 @@ struct DeliveryBench {
                 }
             })
         self.service = DeliveryService(
-            leaseSource: self.leaseSource, pace: pace, routing: routing, names: names,
+            leaseSource: self.leaseSource, throttle: throttle, routing: routing, names: names,
             trust: try ClientTrust(authorities: authority.map { .authority($0) } ?? .system),
             loops: [MultiThreadedEventLoopGroup.singleton.next()], seed: 1,
             log: log, tick: tick)
-        pace?.state.withLock { [service] in
+        throttle?.state.withLock { [service] in
             $0.changed = { [weak service] in service?.sharesChanged() }
         }
     }

@@ -130,7 +130,7 @@ struct CommandDice {
             return .reroute([
                 Reroute(delivery: delivery, recipients: [0, 300], destination: self.text())
             ])
-        case .assignSite: return .assignSite(self.assignment())
+        case .assignProvider: return .assignProvider(self.assignment())
         case .keepTime:
             let wall = WallTime(milliseconds: Int64(bitPattern: self.number()))
             return .keepTime(wall, [DeliveryID(message: self.queueID(), index: 3)])
@@ -141,7 +141,7 @@ struct CommandDice {
             return .lateEvent(LateEvent(LateEvent.kinds[self.dice.below(3)], of: copy))
         case .reach: return .reach(self.reachReport())
         case .erase: return .erase(ErasureStep(self.text(), messages: [self.queueID()]))
-        case .setPace: return .setPace(self.pace())
+        case .setThrottle: return .setThrottle(self.throttle())
         case .refusals: return .refusals([self.refusedMail()])
         case .announceSources: return .announceSources(self.sources())
         case .drain: return .drain(node: self.text(), draining: self.flag())
@@ -213,11 +213,11 @@ struct CommandDice {
         ]
         return changes[self.dice.below(changes.count)]
     }
-    mutating func assignment() -> SiteAssignment {
-        SiteAssignment(destination: self.text(), site: self.text(), window: .max)
+    mutating func assignment() -> ProviderAssignment {
+        ProviderAssignment(destination: self.text(), provider: self.text(), window: .max)
     }
-    mutating func pace() -> PaceRecord {
-        var record = PaceRecord(PaceKey(site: self.text(), source: self.text()))
+    mutating func throttle() -> ThrottleRecord {
+        var record = ThrottleRecord(ThrottleKey(provider: self.text(), source: self.text()))
         (record.version, record.allowance) = (self.number(), self.number())
         record.pausedUntil = QueueTime(milliseconds: self.number())
         (record.reason, record.state) = (self.verdict().reply, Array(self.text().utf8.prefix(99)))

@@ -188,7 +188,7 @@ struct LevelTests {
             delivery: DeliveryID(
                 message: QueueID(session: SessionID(raw: 1), sequence: 1), index: 0),
             attempt: 1, lines: [], endsLease: true)
-        outcome.facts[text: .site] = "google"
+        outcome.facts[text: .provider] = "google"
         for action in [Command.Action.enqueue(message), .outcome(outcome)] {
             #expect(Command(action).written(at: 3).action == action)
         }

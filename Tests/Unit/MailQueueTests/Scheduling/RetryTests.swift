@@ -60,9 +60,9 @@ private final class Senders {
         let work = try #require(leased)
         let holder = self.rig.queue.holder(of: id(message))
         let node = try #require(self.sessions.firstIndex { $0 == holder })
-        let earlier = work.pacing.earlier
+        let earlier = work.throttling.earlier
         let pooled = earlier[text: .source] ?? preferred ?? self.addresses[node].first
-        let source = pooled ?? PaceKey.source(ofNode: "n\(node)")
+        let source = pooled ?? ThrottleKey.source(ofNode: "n\(node)")
         var verdict = Verdict(.delivered, Reply(250, EnhancedCode(2, 0, 0), "ok"))
         if let kind {
             verdict = Verdict(.deferred, Rig.busy)
@@ -187,7 +187,7 @@ private final class Senders {
         senders.rig.send(senders.sessions[0], .closeSession)
         senders.retry()
         let work = senders.rig.scheduler.work(id(message), in: senders.rig.queue)
-        #expect(work?.pacing.earlier.has(.moveReason) == false)
+        #expect(work?.throttling.earlier.has(.moveReason) == false)
         #expect(try senders.attempt(message, nil) != "192.0.2.1")
     }
 
@@ -205,7 +205,7 @@ private final class Senders {
         senders.rig.wait(.seconds(3600))
         senders.dispatch()
         let moved = messages.filter {
-            senders.rig.scheduler.work(id($0), in: senders.rig.queue)?.pacing.opinion.isBound
+            senders.rig.scheduler.work(id($0), in: senders.rig.queue)?.throttling.opinion.isBound
                 != true
         }
         #expect(moved.count == 1)

@@ -32,7 +32,7 @@ struct SourcePlacementTests {
 
     private func pause(_ source: String, for provider: String? = nil) {
         let charge = Charge(pausing: source, provider: provider, at: self.rig.time)
-        #expect(self.rig.send(self.sessions[0], .setPace(charge.record)) == .done)
+        #expect(self.rig.send(self.sessions[0], .setThrottle(charge.record)) == .done)
     }
 
     @Test func `a charge takes precedence over the binding of deferred mail`() {
@@ -40,7 +40,7 @@ struct SourcePlacementTests {
         #expect(self.retry(leaving: "node a") == 1)
         let finding = Finding(.spfByLookup, [.source: "node a", .senderDomain: "here.example"])
         let charge = Charge(finding, reason: nil, at: self.rig.time)
-        self.rig.send(self.sessions[0], .setPace(charge.record))
+        self.rig.send(self.sessions[0], .setThrottle(charge.record))
         #expect(self.retry() == 1)
         #expect(self.retry(from: "a@other.example") == 0)
     }
@@ -54,10 +54,11 @@ struct SourcePlacementTests {
 
     @Test func `a pause outlasts a full table, a year and a backup`() throws {
         self.pause("node a", for: "there.example")
-        for number in 0...PaceTable.recordsMax {
-            var record = PaceRecord(PaceKey(site: "\(number).example", source: ""))
+        for number in 0...ThrottleTable.recordsMax {
+            var record = ThrottleRecord(ThrottleKey(provider: "\(number).example", source: ""))
             record.forgetAt = self.rig.time + .seconds(30 * 86_400)
-            _ = self.rig.queue.pace.set(record, index: UInt64(1000 + number), now: self.rig.time)
+            _ = self.rig.queue.throttle.set(
+                record, index: UInt64(1000 + number), now: self.rig.time)
         }
         let saved = self.rig.queue.savedSourcePauses
         let view = try #require(saved)
@@ -68,7 +69,7 @@ struct SourcePlacementTests {
         for row in view.page(prefix: RowKey(), after: nil, limit: .max).rows {
             try restored.adopt(table: view.table.id, key: row.key, value: row.value, into: &batch)
         }
-        let charges = restored.pace.charges.all(at: self.rig.time + .seconds(365 * 86_400))
+        let charges = restored.throttle.charges.all(at: self.rig.time + .seconds(365 * 86_400))
         #expect(charges.map(\.attributes) == [[.source: "node a", .provider: "there.example"]])
         #expect(charges.first?.rule == .pausedByOperator)
     }

@@ -245,7 +245,7 @@ struct SpreadingTests {
         #expect(fleet.move() == 0)
     }
 
-    @Test func `new mail goes to the node that holds a site's only connection`() {
+    @Test func `new mail goes to the node that holds a provider's only connection`() {
         let fleet = Fleet(2)
         fleet.rules.spreading?.connections["big.example"] = 1
         fleet.rules.spreading?.routes["n1"] = nil
@@ -255,7 +255,7 @@ struct SpreadingTests {
         #expect(fleet.leases == [4, 0])
     }
 
-    @Test func `a site with one connection does not wait for a node that has none free`() {
+    @Test func `a provider with one connection does not wait for a node that has none free`() {
         let fleet = Fleet(3, credit: 12)
         fleet.rules.spreading?.connections["big.example"] = 1
         fleet.accept(10)
@@ -283,7 +283,7 @@ struct SpreadingTests {
         #expect(fleet.senders["big.example"] == [0, 1])
     }
 
-    @Test func `a site's mail goes to no more nodes than it allows connections`() {
+    @Test func `a provider's mail goes to no more nodes than it allows connections`() {
         let fleet = Fleet(5)
         fleet.rules.spreading?.connections["big.example"] = 2
         fleet.stream(200)

@@ -56,7 +56,7 @@ import Testing
         #expect(self.groups(message) == ["there.example", Self.spare])
         #expect(self.leases(after: 0) == 1 && self.rig.state(message) == .deferred)
         let work = self.rig.queue.work(id(message, 1))
-        #expect(work?.pacing.pool == "spare" && work?.client.move == .pool("spare"))
+        #expect(work?.throttling.pool == "spare" && work?.client.move == .pool("spare"))
     }
 
     @Test func `moved mail leaves a suspension, and its rule ends after its last delivery`() {

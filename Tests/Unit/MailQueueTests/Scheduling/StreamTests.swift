@@ -58,10 +58,10 @@ extension Rig {
         try self.rig.expectSound()
     }
 
-    @Test func `bulk for many slow sites leaves credit, also after a restart`() throws {
+    @Test func `bulk for many slow providers leaves credit, also after a restart`() throws {
         let session = self.rig.open("a", credit: 16)
-        for site in 0..<20 {
-            self.rig.enqueue(session, account: "shop", to: "s\(site).example") {
+        for provider in 0..<20 {
+            self.rig.enqueue(session, account: "shop", to: "s\(provider).example") {
                 $0.streamMark = .bulk
             }
         }
@@ -73,10 +73,10 @@ extension Rig {
         try self.rig.expectSound()
     }
 
-    @Test func `mail for many slow sites leaves credit for another sender`() throws {
+    @Test func `mail for many slow providers leaves credit for another sender`() throws {
         let session = self.rig.open("a", credit: 40)
-        for site in 0..<60 {
-            self.rig.enqueue(session, account: "shop", to: "s\(site).example")
+        for provider in 0..<60 {
+            self.rig.enqueue(session, account: "shop", to: "s\(provider).example")
         }
         try self.rig.restoreQueue()
         #expect(self.rig.dispatch().isEmpty)

@@ -10,7 +10,7 @@ import Testing
 struct WaitCauseTests {
     private let rig = Rig()
 
-    private func cause(waitingFor key: PaceKey, on session: SessionID) -> WaitCause? {
+    private func cause(waitingFor key: ThrottleKey, on session: SessionID) -> WaitCause? {
         let queueID = self.rig.enqueue(session)
         let until = self.rig.time + .seconds(30)
         let verdict = Verdict(untried: Rig.busy, earlier: Facts(), for: key, until: until)
@@ -30,10 +30,10 @@ struct WaitCauseTests {
             Finding(.addressListed, [.source: "192.0.2.1"]),
         ]
         let charges = findings.map { Charge($0, reason: nil, at: self.rig.time) }
-        for charge in charges { _ = self.rig.send(session, .setPace(charge.record)) }
+        for charge in charges { _ = self.rig.send(session, .setThrottle(charge.record)) }
         let keys = [
-            PaceKey(site: "big", senderDomain: "shop.example", isSigner: true, client: "1"),
-            PaceKey(site: "big", source: "192.0.2.1"), .refusingHost,
+            ThrottleKey(provider: "big", senderDomain: "shop.example", isSigner: true, client: "1"),
+            ThrottleKey(provider: "big", source: "192.0.2.1"), .refusingHost,
         ]
         let causes = (charges.map(\.key) + keys).map { self.cause(waitingFor: $0, on: session) }
         #expect(
@@ -44,7 +44,7 @@ struct WaitCauseTests {
 
     @Test func `a retry shows the pause of its address, and leaving mail names its source`() {
         let session = self.rig.open("a")
-        var record = PaceRecord(PaceKey(site: "", source: "192.0.2.1"))
+        var record = ThrottleRecord(ThrottleKey(provider: "", source: "192.0.2.1"))
         var bound = Verdict(.deferred, Rig.busy)
         bound.facts[text: .deferredFrom] = record.key.source
         var leaving = Verdict(.deferred, Rig.busy)
@@ -60,10 +60,10 @@ struct WaitCauseTests {
         }
         let before = ids.map { self.rig.queue.view($0)?.deliveries.first }
         #expect(before.map { $0?.cause } == [.retry, .sourcePaused])
-        record.key.site = before[0]?.destination ?? ""
+        record.key.provider = before[0]?.destination ?? ""
         record.pausedUntil = (before[0]?.nextAttempt ?? .zero) + .seconds(600)
         record.forgetAt = record.pausedUntil + .seconds(86_400)
-        _ = self.rig.send(session, .setPace(record))
+        _ = self.rig.send(session, .setThrottle(record))
         let view = self.rig.queue.view(ids[0])?.deliveries.first
         #expect(view?.cause == .providerPaused && view?.nextAttempt == record.pausedUntil)
     }
@@ -73,10 +73,11 @@ struct WaitCauseTests {
         let ids = (0..<3).map { _ in id(self.rig.enqueue(intake)) }
         let session = self.rig.open("b")
         let places = self.rig.queue.waitPlaces(of: ids, at: self.rig.time)
-        #expect(ids.map { places[$0]?.aheadAtSite } == [0, 1, 2])
+        #expect(ids.map { places[$0]?.aheadAtProvider } == [0, 1, 2])
         #expect(self.rig.queue.view(ids[0].message)?.deliveries.first?.cause == .turn)
-        let pause = Finding(.pausedByOperator, [.source: PaceKey.source(ofNode: "b")])
-        _ = self.rig.send(session, .setPace(Charge(pause, reason: nil, at: self.rig.time).record))
+        let pause = Finding(.pausedByOperator, [.source: ThrottleKey.source(ofNode: "b")])
+        _ = self.rig.send(
+            session, .setThrottle(Charge(pause, reason: nil, at: self.rig.time).record))
         let view = self.rig.queue.view(ids[0].message)?.deliveries.first
         #expect(view?.cause == .sourcePaused && view?.nextAttempt == nil)
     }

@@ -24,7 +24,7 @@ struct WaitingTests {
         #expect((view?.nextAttempt == until) == (level == 6))
         rig.wait(.seconds(70))
         rig.dispatch()
-        #expect(rig.queue.work(id(queueID))?.pacing.earlier.has(.waitsUntil) == false)
+        #expect(rig.queue.work(id(queueID))?.throttling.earlier.has(.waitsUntil) == false)
     }
 
     private static func wait(
@@ -73,10 +73,10 @@ struct WaitingTests {
     @Test func `a charge outlasts a restart, and is no record of a provider`() throws {
         let rig = Rig()
         let charge = Charge(Self.finding, reason: Rig.busy, at: rig.time)
-        _ = rig.send(rig.open("a"), .setPace(charge.record))
-        let pace = try rig.afterRestart().pace
-        #expect(pace.charges.all(at: rig.time).map(\.attributes) == [charge.attributes])
-        #expect(pace.records.isEmpty)
+        _ = rig.send(rig.open("a"), .setThrottle(charge.record))
+        let throttle = try rig.afterRestart().throttle
+        #expect(throttle.charges.all(at: rig.time).map(\.attributes) == [charge.attributes])
+        #expect(throttle.records.isEmpty)
     }
 
     @Test func `mail that waits keeps the last reply of a host`() {

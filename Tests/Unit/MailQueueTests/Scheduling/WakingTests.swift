@@ -16,10 +16,10 @@ struct WakingTests {
             _ = self.wake()
         }
 
-        func store(_ record: PaceRecord) {
+        func store(_ record: ThrottleRecord) {
             var record = record
-            record.version = self.rig.queue.pace[record.key]?.version ?? 0
-            self.rig.send(self.session, .setPace(record))
+            record.version = self.rig.queue.throttle[record.key]?.version ?? 0
+            self.rig.send(self.session, .setThrottle(record))
         }
 
         func charge(_ rule: ChargeRule, _ attributes: Attributes) -> Charge {
@@ -34,7 +34,7 @@ struct WakingTests {
             self.store(charge.record)
         }
 
-        func mail(waitingFor cause: PaceKey, seconds: Int = 900) -> DeliveryID {
+        func mail(waitingFor cause: ThrottleKey, seconds: Int = 900) -> DeliveryID {
             let delivery = id(self.rig.enqueue(self.session))
             let verdict = Verdict(
                 untried: Rig.busy, earlier: Facts(), for: cause,
@@ -81,7 +81,7 @@ struct WakingTests {
     }
 
     @Test func `a resumed provider wakes a backlog in steps`() {
-        var record = PaceRecord(PaceKey(site: "big", senderDomain: "shop.example"))
+        var record = ThrottleRecord(ThrottleKey(provider: "big", senderDomain: "shop.example"))
         record.pausedUntil = self.scene.rig.time + .seconds(900)
         record.forgetAt = record.pausedUntil
         self.scene.store(record)
@@ -94,7 +94,7 @@ struct WakingTests {
 
     @Test func `mail that waits for a rate is woken once, and keeps its turn if the rate changes`()
     {
-        var record = PaceRecord(PaceKey(site: "big", senderDomain: "shop.example"))
+        var record = ThrottleRecord(ThrottleKey(provider: "big", senderDomain: "shop.example"))
         record.forgetAt = self.scene.rig.time + .seconds(900)
         self.scene.store(record)
         let waiting = self.scene.mail(waitingFor: record.key)
@@ -174,22 +174,23 @@ struct StoredChargeTests {
 
     @Test func `in a full table, neither charges nor warm-ups push out a pause`() throws {
         let pause = Self.charge([.source: "a"], rule: .pausedByOperator)
-        func record(_ number: Int, isLasting: Bool) -> PaceRecord {
-            var record = PaceRecord(PaceKey(site: "s\(number)", source: isLasting ? "b" : "a"))
+        func record(_ number: Int, isLasting: Bool) -> ThrottleRecord {
+            var record = ThrottleRecord(
+                ThrottleKey(provider: "s\(number)", source: isLasting ? "b" : "a"))
             record.version = UInt64(number)
             record.forgetAt =
-                Self.now + .seconds(86_400) + (isLasting ? PaceRecord.lastingMemory : .zero)
+                Self.now + .seconds(86_400) + (isLasting ? ThrottleRecord.lastingMemory : .zero)
             return record
         }
         var writer = ByteWriter()
         pause.record.encode(into: &writer)
-        for number in 1..<PaceTable.recordsMax {
+        for number in 1..<ThrottleTable.recordsMax {
             record(number, isLasting: false).encode(into: &writer)
         }
-        for number in 1..<PaceTable.lastingRecordsMax {
+        for number in 1..<ThrottleTable.lastingRecordsMax {
             record(number, isLasting: true).encode(into: &writer)
         }
-        var table = PaceTable()
+        var table = ThrottleTable()
         var reader = ByteReader(writer.bytes)
         try table.restore(from: &reader)
         for number in 100_000..<100_004 {
@@ -200,8 +201,8 @@ struct StoredChargeTests {
                 #expect(result == .done)
             }
         }
-        #expect(table.records.count { $0.key.source == "a" } == PaceTable.recordsMax - 1)
-        #expect(table.records.count < PaceTable.recordsMax + PaceTable.lastingRecordsMax)
+        #expect(table.records.count { $0.key.source == "a" } == ThrottleTable.recordsMax - 1)
+        #expect(table.records.count < ThrottleTable.recordsMax + ThrottleTable.lastingRecordsMax)
         #expect(table.charges.all(at: Self.now).count == 5, "no charge evicts another")
         #expect(table.charges[pause.key] != nil)
     }

@@ -52,7 +52,7 @@ final class StatisticsRig {
     ///
     /// - Parameter rulings: the first verdict carries them.
     func send(
-        _ name: String, _ results: [Result], site: String = "far", domain: String = "x.test",
+        _ name: String, _ results: [Result], provider: String = "far", domain: String = "x.test",
         user: String? = nil, rulings: [SpamRuling] = []
     ) {
         var message = Rig.message(
@@ -75,20 +75,20 @@ final class StatisticsRig {
             return Outcome.Line(recipient: UInt16(index), verdict: verdict)
         }
         var outcome = Outcome(delivery: id(queued), attempt: 1, lines: lines, endsLease: true)
-        outcome.facts[text: .site] = site
+        outcome.facts[text: .provider] = provider
         #expect(self.rig.send(self.session, .outcome(outcome)) == .done)
     }
 
     /// - Parameter reader: nil for a new one.
     func report(
-        _ kind: EventKind, _ name: String, sent: WallTime?, site: String = "far",
+        _ kind: EventKind, _ name: String, sent: WallTime?, provider: String = "far",
         reader: String? = nil
     ) {
         let id = QueueID(session: self.session, sequence: 1)
         var copy = SentCopy(id: id, recipient: 0, reference: self.rig.index)
         copy.message.account = self.account(name).id
         copy.address = reader ?? "late\(self.rig.index)@there.example"
-        copy.attempt[text: .site] = site
+        copy.attempt[text: .provider] = provider
         if let sent { copy.deliveredAt = sent }
         var event = LateEvent(kind, of: copy)
         if kind == .bounced {

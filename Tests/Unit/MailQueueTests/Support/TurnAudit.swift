@@ -1,4 +1,4 @@
-// TurnAudit.swift - counts lanes, flows and sites again from the deliveries, and checks the rings.
+// TurnAudit.swift - recounts lanes, flows and providers from the deliveries, and checks the rings.
 
 @testable import MailQueue
 
@@ -22,7 +22,9 @@ extension MailQueue {
                 return "lane"
             }
             let destination = self.destinations[lane.destination]
-            if self.turns.flows[lane.flow].site != destination.site { return "site of a lane" }
+            if self.turns.flows[lane.flow].provider != destination.provider {
+                return "site of a lane"
+            }
             if lane.ready != counts.ready { return "ready of a lane" }
             let belongs = counts.ready > 0 && !destination.isSuspended && !lane.isParked
             if belongs != self.turns.laneRings.contains(slot) { return "ring of lanes" }
@@ -41,7 +43,7 @@ extension MailQueue {
     }
 
     private func auditFlows(_ leases: [UInt32: UInt32]) -> String? {
-        var sites: [UInt32: (flows: UInt32, leased: UInt32)] = [:]
+        var providers: [UInt32: (flows: UInt32, leased: UInt32)] = [:]
         for (slot, leased) in leases {
             let flow = self.turns.flows[slot]
             if flow.leased != leased || flow.picked != 0 { return "flow" }
@@ -61,12 +63,12 @@ extension MailQueue {
             {
                 return "lost sender"
             }
-            let before = sites[flow.site] ?? (0, 0)
-            sites[flow.site] = (before.flows + 1, before.leased + leased)
+            let before = providers[flow.provider] ?? (0, 0)
+            providers[flow.provider] = (before.flows + 1, before.leased + leased)
         }
         for slot in self.destinations.slots where !self.destinations[slot].name.isEmpty {
             let row = self.destinations[slot]
-            if (row.flows, row.siteLeases) != sites[slot] ?? (0, 0) { return "site" }
+            if (row.flows, row.providerLeases) != providers[slot] ?? (0, 0) { return "site" }
             if row.live == 0, row.step == 0, row.members == 0 { return "a row without use" }
         }
         let senders = Set(leases.keys.map { self.turns.flows[$0].sender })

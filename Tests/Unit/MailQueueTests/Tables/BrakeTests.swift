@@ -14,7 +14,7 @@ import Testing
         var policy = BrakePolicy()
         policy.badMailboxes = .init(minimum: 100, report: 50_000, pause: 100_000)
         policy.complaints = .init(minimum: 100, report: 1000, pause: 20_000)
-        policy.reportingSites = ["yahoo"]
+        policy.reportingProviders = ["yahoo"]
         self.mail.store(policy)
         self.mail.pass(.seconds(3600))
     }
@@ -47,7 +47,7 @@ import Testing
         for day in 0..<5 {
             self.mail.send("large", .of(500, .delivered))
             #expect(!self.mail.isPaused("small"), "day \(day)")
-            self.mail.send("small", .of(2, .gone) + .of(18, .delivered), site: "near")
+            self.mail.send("small", .of(2, .gone) + .of(18, .delivered), provider: "near")
             self.mail.pass(.seconds(86_400))
         }
         self.mail.send("large", .of(25, .gone, .delivered, .delivered, .delivered))
@@ -77,7 +77,7 @@ import Testing
     }
 
     @Test(arguments: [1, 2, 3, 20])
-    func `a site that denies all mailboxes pauses nobody`(senders: Int) {
+    func `a provider that denies all mailboxes pauses nobody`(senders: Int) {
         let names = (0..<senders).map { "s\($0)" }
         self.mail.send("earlier", [.gone] + .of(9, .delivered))
         for name in names { self.mail.send(name, .of(95, .delivered)) }
@@ -87,7 +87,7 @@ import Testing
         #expect(!names.contains(where: self.mail.isPaused))
     }
 
-    @Test func `a site that denies half of all mailboxes pauses nobody`() {
+    @Test func `a provider that denies half of all mailboxes pauses nobody`() {
         let names = ["a", "b", "c"]
         for _ in 0..<60 {
             for name in names { self.mail.send(name, [.delivered, .gone]) }
@@ -111,18 +111,18 @@ import Testing
         #expect(self.mail.isPaused("shop"))
     }
 
-    @Test func `complaints count against the reporting sites' mail of their day`() throws {
+    @Test func `complaints count against the reporting providers' mail of their day`() throws {
         let sent = self.mail.now
-        self.mail.send("shop", .of(200, .delivered), site: "yahoo")
-        self.mail.send("shop", .of(900, .delivered), site: "google")
-        self.mail.report(.complained, "shop", sent: sent, site: "google")
+        self.mail.send("shop", .of(200, .delivered), provider: "yahoo")
+        self.mail.send("shop", .of(900, .delivered), provider: "google")
+        self.mail.report(.complained, "shop", sent: sent, provider: "google")
         #expect(self.reported.isEmpty)
-        #expect(self.mail.rig.queue.unlistedReportingSite(at: sent) == "google")
+        #expect(self.mail.rig.queue.unlistedReportingProvider(at: sent) == "google")
         self.mail.pass(.seconds(86_400))
-        self.mail.send("shop", .of(100, .delivered), site: "yahoo")
-        for _ in 0..<5 { self.mail.report(.complained, "shop", sent: sent, site: "yahoo") }
+        self.mail.send("shop", .of(100, .delivered), provider: "yahoo")
+        for _ in 0..<5 { self.mail.report(.complained, "shop", sent: sent, provider: "yahoo") }
         #expect(self.reported == ["shop"] && !self.mail.isPaused("shop"))
-        self.mail.report(.complained, "shop", sent: sent, site: "")
+        self.mail.report(.complained, "shop", sent: sent, provider: "")
         #expect(self.mail.finding("shop").text == "complaints: 6 of 300 recipients (2%) in 2 days")
         #expect(self.mail.isPaused("shop"))
     }
@@ -133,11 +133,11 @@ import Testing
         policy.complaints.pause = 1000
         self.mail.store(policy)
         let sent = self.mail.now
-        self.mail.send("shop", .of(100, .delivered), site: "yahoo")
+        self.mail.send("shop", .of(100, .delivered), provider: "yahoo")
         for _ in 0..<4 {
             for form in forms {
-                self.mail.report(.complained, "shop", sent: sent, site: "yahoo", reader: form)
-                self.mail.report(.bounced, "shop", sent: sent, site: "yahoo", reader: form)
+                self.mail.report(.complained, "shop", sent: sent, provider: "yahoo", reader: form)
+                self.mail.report(.bounced, "shop", sent: sent, provider: "yahoo", reader: form)
             }
             self.mail.pass(.seconds(86_400))
             try self.mail.restart()
@@ -145,19 +145,19 @@ import Testing
         let finding = self.mail.finding("shop")
         #expect(finding.complaints.count == 1 && finding.badMailboxes.count == 1)
         #expect(self.reported == ["shop"] && !self.mail.isPaused("shop"))
-        self.mail.report(.complained, "shop", sent: sent, site: "yahoo")
+        self.mail.report(.complained, "shop", sent: sent, provider: "yahoo")
         #expect(self.mail.isPaused("shop"))
     }
 
     @Test func `a reader counts again after a week, or after 32 others`() {
         func complain(_ reader: String?) -> UInt64 {
             self.mail.report(
-                .complained, "shop", sent: self.mail.now, site: "yahoo", reader: reader)
+                .complained, "shop", sent: self.mail.now, provider: "yahoo", reader: reader)
             return self.mail.finding("shop").complaints.count
         }
         for _ in 0..<2 {
             self.mail.pass(.seconds(7 * 86_400))
-            self.mail.send("shop", [.delivered], site: "yahoo")
+            self.mail.send("shop", [.delivered], provider: "yahoo")
             #expect(complain("jo@y.test") == 1)
         }
         for _ in 1..<BrakeRecord.Reporter.countMax { _ = complain(nil) }
@@ -166,27 +166,29 @@ import Testing
 
     @Test func `after a resume, only new mail counts`() throws {
         let sent = self.mail.now
-        self.mail.send("shop", .of(100, .delivered), site: "yahoo")
-        for _ in 0..<2 { self.mail.report(.complained, "shop", sent: sent, site: "yahoo") }
+        self.mail.send("shop", .of(100, .delivered), provider: "yahoo")
+        for _ in 0..<2 { self.mail.report(.complained, "shop", sent: sent, provider: "yahoo") }
         #expect(self.mail.isPaused("shop"))
         self.mail.pass(.seconds(1))
         self.mail.resume("shop")
         try self.mail.restart()
-        self.mail.send("shop", .of(100, .delivered), site: "yahoo")
+        self.mail.send("shop", .of(100, .delivered), provider: "yahoo")
         for time in [sent, sent, nil, nil] {
-            self.mail.report(.complained, "shop", sent: time, site: "yahoo")
+            self.mail.report(.complained, "shop", sent: time, provider: "yahoo")
         }
         #expect(self.reported.isEmpty && !self.mail.isPaused("shop"))
-        for _ in 0..<2 { self.mail.report(.complained, "shop", sent: self.mail.now, site: "yahoo") }
+        for _ in 0..<2 {
+            self.mail.report(.complained, "shop", sent: self.mail.now, provider: "yahoo")
+        }
         #expect(self.mail.isPaused("shop"))
     }
 
-    @Test func `more refusing sites than are watched still count`() throws {
-        for number in 0...OutageDetector.sitesMax {
-            self.mail.send("shop\(number / 99)", [.gone], site: "s\(number)")
+    @Test func `more refusing providers than are watched still count`() throws {
+        for number in 0...OutageDetector.providersMax {
+            self.mail.send("shop\(number / 99)", [.gone], provider: "s\(number)")
         }
         try self.mail.restart()
-        self.mail.send("shop0", [.gone], site: "last")
+        self.mail.send("shop0", [.gone], provider: "last")
         #expect(self.mail.isPaused("shop0"))
     }
 }

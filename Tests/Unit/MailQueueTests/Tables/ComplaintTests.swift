@@ -172,7 +172,8 @@ extension ScreenedMail {
     @Test func `one sender's bounces are one report, also after a restart`() throws {
         let ids = self.readers.map { self.mail.submitGuessed(to: $0) }
         self.mail.submitGuessed(to: jo, sender: "b@here.example")
-        #expect(self.mail.leaseBounces(after: BouncePace.shortestWait - .milliseconds(1)).isEmpty)
+        #expect(
+            self.mail.leaseBounces(after: BounceThrottle.shortestWait - .milliseconds(1)).isEmpty)
         try self.mail.rig.restoreQueue()
         #expect(self.mail.leaseBounces(after: .milliseconds(1)) == [self.readers, [jo]])
         // A message that comes while the report is written must not be cleared with it.
@@ -180,12 +181,12 @@ extension ScreenedMail {
         try self.mail.rig.restoreQueue()
         self.mail.writeBounces()
         #expect(!ids.contains(where: self.mail.rig.contains))
-        #expect(self.mail.leaseBounces(after: BouncePace.shortestWait) == [["late@x.example"]])
+        #expect(self.mail.leaseBounces(after: BounceThrottle.shortestWait) == [["late@x.example"]])
     }
 
     @Test func `a report that is given back is leased again as a whole`() {
         for reader in self.readers { self.mail.submitGuessed(to: reader) }
-        #expect(self.mail.leaseBounces(after: BouncePace.shortestWait) == [self.readers])
+        #expect(self.mail.leaseBounces(after: BounceThrottle.shortestWait) == [self.readers])
         let held = self.mail.rig.queue.reportLeases(of: self.mail.session)
         _ = self.mail.rig.send(self.mail.session, .giveBack(deliveries: [], reports: held))
         #expect(self.mail.leaseBounces(after: .zero) == [self.readers])
@@ -209,12 +210,12 @@ extension ScreenedMail {
             #expect(self.mail.leaseBounces(after: .seconds(1)).count == 1)
             self.mail.writeBounces()
         }
-        self.mail.rig.wait(BouncePace.memory + .seconds(1))
+        self.mail.rig.wait(BounceThrottle.memory + .seconds(1))
         self.mail.submitGuessed(to: jo)
-        #expect(self.mail.leaseBounces(after: BouncePace.shortestWait) == [[jo]])
+        #expect(self.mail.leaseBounces(after: BounceThrottle.shortestWait) == [[jo]])
     }
 
-    @Test func `messages with different envelope ids share their sender's pace`() {
+    @Test func `messages with different envelope ids share their sender's throttle`() {
         for reader in self.readers {
             self.mail.suppress(reader, .allLists)
             self.mail.submit(link, to: reader) {
@@ -222,15 +223,16 @@ extension ScreenedMail {
                 $0.facts[number: .bouncesIfSuppressed] = 1
             }
         }
-        #expect(self.mail.rig.queue.tables.count(of: BouncePace.table) == 1)
-        #expect(self.mail.leaseBounces(after: BouncePace.shortestWait) == self.readers.map { [$0] })
+        #expect(self.mail.rig.queue.tables.count(of: BounceThrottle.table) == 1)
+        #expect(
+            self.mail.leaseBounces(after: BounceThrottle.shortestWait) == self.readers.map { [$0] })
     }
 
     @Test func `an erasure takes only its own address out of the report`() {
         let ids = self.readers.map { self.mail.submitGuessed(to: $0) }
         self.mail.apply(Command(.erase(ErasureStep(self.readers[0], messages: [ids[0]]))))
         let rest = Array(self.readers.dropFirst())
-        #expect(self.mail.leaseBounces(after: BouncePace.shortestWait) == [rest])
+        #expect(self.mail.leaseBounces(after: BounceThrottle.shortestWait) == [rest])
         // While the report is written, the address stays, so that the erasure waits.
         self.mail.apply(Command(.erase(ErasureStep(self.readers[2], messages: [ids[2]]))))
         #expect(

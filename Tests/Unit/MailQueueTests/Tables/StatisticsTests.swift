@@ -12,15 +12,15 @@ import Testing
         let mail = StatisticsRig()
         var (dice, expected) = (Generator(seed: 1), [String: UInt64]())
         for _ in 0..<120 {
-            let (name, site) = ("a\(dice.below(3))", "s\(dice.below(3))")
-            mail.send(name, [.delivered, .delivered], site: site)
-            expected["\(name)/\(site)", default: 0] += 2
+            let (name, provider) = ("a\(dice.below(3))", "s\(dice.below(3))")
+            mail.send(name, [.delivered, .delivered], provider: provider)
+            expected["\(name)/\(provider)", default: 0] += 2
             let steps: [Int64] = [0, 1, 59, 61, 3600, 40_000, -70, -90_000]
             mail.rig.wall = mail.now + .seconds(steps[Int(dice.below(8))])
             if dice.chance(permille: 100) { try mail.restart() }
         }
         for resolution in Resolution.allCases {
-            #expect(try mail.sums(.delivered, .accountAndSite, resolution) == expected)
+            #expect(try mail.sums(.delivered, .accountAndProvider, resolution) == expected)
             #expect(try mail.sums(.accepted, .total, resolution) == ["/*": 240])
         }
     }

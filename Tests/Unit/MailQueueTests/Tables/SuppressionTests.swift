@@ -85,12 +85,12 @@ private struct Bounces {
     }
 
     @Test(arguments: Rig.tableLevels)
-    func `nothing counts at a site that has stopped one of our addresses`(level: UInt8) throws {
+    func `nothing counts at a provider that has stopped one of our addresses`(level: UInt8) throws {
         let mail = Bounces(level)
-        var record = PaceRecord(PaceKey(site: "x.example", source: "192.0.2.1"))
+        var record = ThrottleRecord(ThrottleKey(provider: "x.example", source: "192.0.2.1"))
         record.stoppedSince = mail.rig.time + .milliseconds(1)
         record.forgetAt = mail.rig.time + Bounces.day * 7
-        #expect(mail.rig.send(mail.session, .setPace(record)) == .done)
+        #expect(mail.rig.send(mail.session, .setThrottle(record)) == .done)
         for _ in 0..<2 {
             mail.attempt("a@x.example")
             mail.attempt("a@y.example")
@@ -100,7 +100,7 @@ private struct Bounces {
     }
 
     @Test(arguments: Rig.tableLevels)
-    func `a site that refuses everybody for two nights suppresses nobody`(level: UInt8) throws {
+    func `a provider that refuses everybody for two nights suppresses nobody`(level: UInt8) throws {
         let mail = Bounces(level)
         for _ in 0..<2 {
             for number in 0..<50 { mail.attempt("n\(number)@x.example") }
@@ -111,7 +111,7 @@ private struct Bounces {
     }
 
     @Test(arguments: Rig.tableLevels)
-    func `a site's usual share of refusals counts, and a surge leaves no suspects`(level: UInt8)
+    func `a provider's usual share of refusals counts, and a surge leaves no suspects`(level: UInt8)
         throws
     {
         let mail = Bounces(level)
@@ -145,7 +145,7 @@ private struct Bounces {
         #expect(try mail.addresses() == ["just@b.example"])
     }
 
-    @Test func `first refusals and a site's surge outlive the move into tables`() throws {
+    @Test func `first refusals and a provider's surge outlive the move into tables`() throws {
         let mail = Bounces(FeatureLevel.tables - 1)
         for number in 0..<50 { mail.attempt("n\(number)@x.example") }
         mail.attempt("gone@y.example")

@@ -1,7 +1,7 @@
 import MailQueue
-import Pace
 import Primitives
 import Spool
+import Throttle
 
 @testable import Replication
 
@@ -183,7 +183,7 @@ struct ShareWorld {
             board.request(for: self.names[self.dice.below(3)])
         }
         for name in self.names
-        where PaceShare.isOwn(name) && self.members[place].leases[name] ?? 0 > 0 {
+        where ThrottleShare.isOwn(name) && self.members[place].leases[name] ?? 0 > 0 {
             board.request(for: name)
         }
         let report = board.report(isFull: renewal.allocation == 0)
@@ -274,7 +274,7 @@ struct ShareWorld {
 
     private mutating func answer(_ renewal: Renewal, _ node: Int, by place: Int) {
         var needs: [LeaseCount] = []
-        for name in self.names where !PaceShare.isOwn(name) {
+        for name in self.names where !ThrottleShare.isOwn(name) {
             for session in self.sessions.sorted(by: { $0.id < $1.id }) {
                 let leases = self.members[session.node].leases[name] ?? 0
                 guard leases > 0 else { continue }
@@ -311,7 +311,7 @@ struct ShareWorld {
 
     /// A limit of its own is the lower one, so that a base share would break it.
     func limit(of name: String) -> UInt32 {
-        PaceShare.isOwn(name) ? (self.limit + 3) / 4 : self.limit
+        ThrottleShare.isOwn(name) ? (self.limit + 3) / 4 : self.limit
     }
 
     func shares(_ name: String) -> [UInt32] {

@@ -93,7 +93,7 @@ struct DeliveryOutage {
         guard let destination = self.destination, !destination.isEmpty, !destination.contains("/"),
             let witness = self.witnesses.first(where: { $0.sample.destination == destination })
         else { return Self.stuckRemedy }
-        let name = siteTitle(destination)
+        let name = providerTitle(destination)
         let code = witness.sample.reply?.enhanced
         let why = "see posthouse why \(shellWord(name))"
         let check: String
@@ -118,7 +118,7 @@ struct DeliveryOutage {
         let finding = self.finding
         var sentence = "account \(name): \(finding.sentence)"
         if let destination = self.destination, QueueFilter.isHop(destination) {
-            sentence += "; the next hop is \(siteTitle(destination))"
+            sentence += "; the next hop is \(providerTitle(destination))"
         }
         return StatusReason(
             .accountFailing, sentence, remedy: finding.remedy
@@ -139,7 +139,7 @@ struct DeliveryOutage {
     private var silence: String {
         let tried = self.witnesses.with(.hanging).map { ($0.sample.destination, 1) }
         return mostFrequent(tried).map {
-            "; attempts hang without an answer, as at \(siteTitle($0))"
+            "; attempts hang without an answer, as at \(providerTitle($0))"
         }
             ?? "; no node is attempting delivery"
     }

@@ -5,9 +5,9 @@
 // See       DeliveryOutage, which weighs the witnesses.
 
 import MailQueue
-import Pace
 import Primitives
 import SMTP
+import Throttle
 
 /// One sampled recipient whose mail has not arrived.
 struct FlowWitness {

@@ -1,4 +1,4 @@
-// FlowProbes.swift - paces the probes that the verdict on the flow asks for, and keeps the results.
+// FlowProbes.swift - schedules the probes for the verdict on the flow, and keeps the results.
 //
 // Takes     the destinations to probe, the probes' answers, and the time.
 // Gives     whether a probe may begin, and the last result for each destination.

@@ -10,8 +10,8 @@ import Primitives
 
 struct StatusWatch {
     static let intervals = Duration.milliseconds(200) ... .seconds(3600)
-    /// The sites cost a node more than the status does.
-    private static let sitesMilliseconds: Int64 = 5000
+    /// The providers cost a node more than the status does.
+    private static let providersMilliseconds: Int64 = 5000
     /// Then a node that hangs shows as one that does not answer.
     private static let silenceMax = Duration.seconds(5)
 
@@ -27,7 +27,7 @@ struct StatusWatch {
         var answer: Answer<ClusterDocument>? = try self.client.call(API.clusterStatus)
         var screen = WatchScreen(answer?.value ?? ClusterDocument())
         screen.isVerbose = self.isVerbose
-        var (answeredAt, sitesAt) = (self.terminal.now(), Int64(0))
+        var (answeredAt, providersAt) = (self.terminal.now(), Int64(0))
         // What was on the screen scrolls up, and is not overwritten.
         if let size = self.size { self.terminal.write(String(repeating: "\n", count: size.rows)) }
         while true {
@@ -35,11 +35,12 @@ struct StatusWatch {
             screen.time = WallTime(milliseconds: now)
             screen.curves.add(answer?.value, atMilliseconds: now)
             if let answer { (screen.status, screen.silence, answeredAt) = (answer.value, nil, now) }
-            if self.size != nil, answer != nil, abs(now - sitesAt) >= Self.sitesMilliseconds {
-                screen.sites =
+            if self.size != nil, answer != nil, abs(now - providersAt) >= Self.providersMilliseconds
+            {
+                screen.providers =
                     screen.status.health == .noQuorum
-                    ? SlowSites(unknown: "no quorum") : SlowSites(asking: self.client)
-                sitesAt = now
+                    ? SlowProviders(unknown: "no quorum") : SlowProviders(asking: self.client)
+                providersAt = now
             }
             // NIO ignores SIGPIPE, so the command would outlive a reader such as `head`.
             let handler = signal(SIGPIPE, SIG_DFL)

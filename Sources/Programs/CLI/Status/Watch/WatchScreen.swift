@@ -10,7 +10,7 @@ struct WatchScreen {
     /// Why the newest request has failed, and for how long there has been no answer.
     var silence: (cause: String, milliseconds: Int64)?
     var curves = TrafficCurves()
-    var sites = SlowSites(unknown: "not asked yet")
+    var providers = SlowProviders(unknown: "not asked yet")
     var time = WallTime(milliseconds: 0)
 
     var isVerbose = false
@@ -23,7 +23,7 @@ struct WatchScreen {
     /// Fewer than `rows` lines, each of at most `columns` characters.
     func lines(columns: Int, rows: Int) -> [String] {
         let fixed = [self.head, self.curves.lines(columns: columns)]
-        var lists = [self.problems, self.sites.lines, self.isSimple ? [] : self.nodes]
+        var lists = [self.problems, self.providers.lines, self.isSimple ? [] : self.nodes]
             .filter { !$0.isEmpty }
         var counts = lists.map(\.count)
         // An empty line follows each part; the last one is the cursor's.

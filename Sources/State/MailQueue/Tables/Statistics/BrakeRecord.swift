@@ -52,7 +52,7 @@ package struct BrakeRecord: Equatable, Sendable {
         let number: Int64
         var answered: UInt64 = 0
         var badMailboxes: UInt64 = 0
-        /// An outage of their site may explain this many of `badMailboxes`.
+        /// An outage of their provider may explain this many of `badMailboxes`.
         var doubtful: UInt64 = 0
         var reportable: UInt64 = 0
         var complaints: UInt64 = 0
@@ -187,7 +187,7 @@ package struct BrakeRecord: Equatable, Sendable {
         self.worst(minimum: minimum, at: now) { ($0.complaints, $0.reportable) }
     }
 
-    /// How many bad mailboxes of the last `days` days an outage of their site may explain.
+    /// How many bad mailboxes of the last `days` days an outage of their provider may explain.
     package func doubtful(days: Int, at now: WallTime) -> UInt64 {
         let today = Resolution.day.period(of: now)
         return self.days.filter { (0..<Int64(days)).contains(today - $0.number) }

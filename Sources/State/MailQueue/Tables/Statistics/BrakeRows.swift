@@ -44,7 +44,7 @@ package struct BrakePolicy: TableRow {
     package private(set) var key: RowKey = Self.ownKey
     package var badMailboxes = Limit(minimum: 500, report: 50_000, pause: nil)
     package var complaints = Limit(minimum: 1000, report: 1000, pause: nil)
-    package var reportingSites: [String] = []
+    package var reportingProviders: [String] = []
     /// The row has these limits only if they differ from the defaults, which must never change.
     package var abuse = Abuse()
 
@@ -60,8 +60,8 @@ package struct BrakePolicy: TableRow {
         for limit in [self.badMailboxes, self.complaints] {
             for number in [limit.minimum, limit.report, limit.pause] { writer.varint(number) }
         }
-        writer.varint(self.reportingSites.count)
-        for site in self.reportingSites { writer.string(site) }
+        writer.varint(self.reportingProviders.count)
+        for provider in self.reportingProviders { writer.string(provider) }
         guard self.abuse != Abuse() else { return }
         writer.varint(self.abuse.reportSpam)
         writer.varint(self.abuse.pauseSpam)
@@ -80,7 +80,7 @@ package struct BrakePolicy: TableRow {
         self.key = RowKey(number: try key.number())
         (self.badMailboxes, self.complaints) = (try limit(), try limit())
         for _ in 0..<(try reader.count(atMost: reader.remaining)) {
-            self.reportingSites.append(try reader.string())
+            self.reportingProviders.append(try reader.string())
         }
         guard reader.remaining > 0 else { return }
         self.abuse.reportSpam = try reader.count(atMost: 1_000_000)

@@ -1,0 +1,208 @@
+// ProviderSettings.swift - the tables `[[provider]]` and `[[provider.on]]`: their values and keys.
+//
+// See       Docs/Guides/Throttling.md#throttling; ProviderChecks; the target Throttle, which has
+//           the built-in providers.
+
+import Primitives
+
+extension Settings {
+    /// Nil and empty values leave the built-in or default value in force.
+    package struct Provider: Hashable, Sendable {
+        /// The name of the table whose rules apply at all providers.
+        package static let allName = "*"
+        /// Rules of one table.
+        package static let rulesMax = 200
+        package static let builtInNames = [
+            "google", "outlook", "microsoft365", "yahoo", "yahoo-japan", "apple", "comcast", "gmx",
+            "mail.com", "t-online", "orange", "laposte", "mail.ru", "yandex", "qq", "netease",
+            "mimecast", "barracuda", "proofpoint", "kpn", "netvigator", "microsoft365-smtp",
+        ]
+        /// Other names by which people know the built-in providers.
+        package static let aliases = MailCondition.providerAliases
+
+        package var name = ""
+        package var mx: [String] = []
+        package var domains: [String] = []
+        package var connections: Int?
+        package var messagesPerConnection: Int?
+        package var rate: Rate?
+        /// Words of `Settings.hideableExtensions`.
+        package var hiddenExtensions: [String] = []
+        /// First match wins.
+        package var rules: [ReplyRule] = []
+        package init() {}
+    }
+
+    /// The rate of each provider that has none of its own.
+    package var defaultRate: Rate? { self.providers.first { $0.name == Provider.allName }?.rate }
+
+    package struct ReplyRule: Hashable, Sendable {
+        /// The labels of SMTP's `ReplyClass` and `ReplyScope`.
+        package static let classes = [
+            "unknown", "bad_mailbox", "inactive_mailbox", "mailbox_full", "bad_domain",
+            "message_too_large", "spam_content", "policy_auth", "reputation_block", "rate_limited",
+            "greylisted", "temporary", "relay_denied", "loop", "protocol", "tls_required",
+        ]
+        package static let scopes = [
+            "recipient", "organisation", "message", "sender_domain", "source", "site",
+        ]
+
+        package var reply = ReplyPattern("")
+        package var reaction = Reaction.nothing
+        /// Nil: what the built-in rules say.
+        package var replyClass: String?
+        package var scope: String?
+        package init() {}
+    }
+
+    package enum Reaction: Hashable, Sendable, CustomStringConvertible {
+        case nothing, alert, slower, fewerConnections, fewerMessages
+        case `defer`(Duration?)
+        case pause(Duration)
+
+        static let waits = Duration.seconds(1)...Duration.seconds(7 * 86_400)
+
+        init?(_ text: String) {
+            let words = text.lowercased().split { " -_".contains($0) }
+            let wait = Rate.span(words.dropFirst().filter { $0 != "for" }.joined()[...])
+            switch (words.first, wait) {
+            case ("pause", let wait?) where Self.waits.contains(wait): self = .pause(wait)
+            case ("defer", let wait?) where Self.waits.contains(wait): self = .defer(wait)
+            case _:
+                let plain: [Self] = [
+                    .nothing, .alert, .slower, .fewerConnections, .fewerMessages, .defer(nil),
+                ]
+                let name = words.joined(separator: "-")
+                guard let found = plain.first(where: { $0.description == name }) else { return nil }
+                self = found
+            }
+        }
+
+        package var description: String {
+            switch self {
+            case .nothing: "nothing"
+            case .alert: "alert"
+            case .slower: "slower"
+            case .fewerConnections: "fewer-connections"
+            case .fewerMessages: "fewer-messages"
+            case .defer(let wait): wait.map { "defer \(Quantity.print($0))" } ?? "defer"
+            case .pause(let wait): "pause \(Quantity.print(wait))"
+            }
+        }
+    }
+}
+
+extension Catalogue {
+    static let provider = Section<Settings.Provider>(
+        name: "provider", isArray: true,
+        text: "A provider is a group of recipient domains that share limits; see "
+            + "Docs/Guides/Throttling.md#throttling. If the name is that of a built-in "
+            + "provider, the table changes only the values that it specifies. Limits apply to "
+            + "each source address, across all nodes.",
+        keys: providerKeys(Settings.Provider()),
+        synonyms: [
+            "hosts": "mx", "max_connections": "connections", "connection_limit": "connections",
+            "max_message_rate": "rate", "rule": "on", "rules": "on",
+        ], nested: "on")
+
+    static let providerRule = Section<Settings.ReplyRule>(
+        name: "provider.on", isArray: true,
+        text: "A rule for handling a 4xx or 5xx reply from the preceding [[provider]]. The first "
+            + "matching rule applies. The provider's own rules are tried first, then the rules "
+            + "of the provider \"*\", and then the built-in rules. Test a reply with posthouse "
+            + "provider test.",
+        keys: providerRuleKeys(Settings.ReplyRule()),
+        synonyms: ["action": "do", "match": "reply", "pattern": "reply", "regex": "reply"])
+
+    private static func providerKeys(_ initial: Settings.Provider) -> [Key<Settings.Provider>] {
+        let patterns = Kind.list(
+            of: .domainPattern(allowAll: false), limit: listLimit, name: "list of domains")
+        return [
+            Key(
+                "name", .throttleName(allowAll: true), \.name, of: initial, required: true,
+                example: "\"yahoo\"", effect: .reload,
+                "The provider's name in commands, logs and metrics. The name \"*\" defines rules "
+                    + "for all providers."),
+            Key(
+                "mx", patterns, \.mx, of: initial, effect: .reload,
+                "A domain belongs to the provider if its most preferred MX host matches one of "
+                    + "these patterns, such as \"*.yahoodns.net\". The patterns also match the "
+                    + "host of a route."),
+            Key(
+                "domains", patterns, \.domains, of: initial, effect: .reload,
+                "Domains that belong to the provider regardless of their MX hosts."),
+            Key(
+                "connections", .integerOrAuto(1...10_000), \.connections, of: initial,
+                effect: .reload, "Maximum concurrent connections."),
+            Key(
+                "messages_per_connection", .integerOrAuto(1...100_000), \.messagesPerConnection,
+                of: initial, effect: .reload, "Maximum messages per connection."),
+            Key(
+                "rate", .optional(.rate), \.rate, of: initial, effect: .reload,
+                "The maximum message rate, such as \"600/m\". The units are s, m, h and d. The "
+                    + "rate of the provider \"*\" applies to each provider that has no rate of "
+                    + "its own."),
+            Key(
+                "hide_extensions", .hiddenExtensions, \.hiddenExtensions, of: initial,
+                example: "[\"PIPELINING\"]", effect: .reload,
+                "EHLO keywords and AUTH mechanisms that are not used, even if the provider's "
+                    + "hosts offer them. The list of the provider \"*\" applies to all next "
+                    + "hops. STARTTLS is still used where TLS is required."),
+        ]
+    }
+
+    private static func providerRuleKeys(_ initial: Settings.ReplyRule) -> [Key<Settings.ReplyRule>]
+    {
+        let forms =
+            "\"slower\", \"fewer-connections\", \"fewer-messages\", \"pause 2h\", \"defer\", "
+            + "\"defer 15m\", \"alert\" or \"nothing\""
+        let reaction = Kind<Settings.Reaction>.text(
+            "reaction", like: "\(forms); times are 1s … 7d", rule: "a reaction",
+            { Settings.Reaction($0) }, print: { $0.description })
+        return [
+            Key(
+                "reply", .replyPattern, \.reply, of: initial, required: true,
+                example: "\"[TSS04]\"", effect: .reload,
+                "The text to find in the reply, which may include the codes. Case and line "
+                    + "breaks are ignored."),
+            Key(
+                "do", reaction, \.reaction, of: initial, required: true, example: "\"pause 2h\"",
+                effect: .reload,
+                "One of \(forms). \"alert\" raises an alert in addition to the built-in action. "
+                    + "With \"nothing\", a 4xx reply defers the mail and a 5xx reply bounces "
+                    + "it. The other actions defer the mail even after a 5xx reply."),
+            Key(
+                "class", .optional(.label("class", Settings.ReplyRule.classes)), \.replyClass,
+                of: initial, effect: .reload,
+                "The classification of the reply, such as \"rate_limited\". If empty, the "
+                    + "built-in rules classify the reply."),
+            Key(
+                "scope", .optional(.label("scope", Settings.ReplyRule.scopes)), \.scope,
+                of: initial, effect: .reload,
+                "What the reply applies to: recipient, organisation, message, sender_domain, "
+                    + "source or provider. If empty, the scope is derived from the reply and "
+                    + "the action."),
+        ]
+    }
+}
+
+extension Kind where Value == String {
+    /// The name of a provider, pool or account. It is converted to lower case.
+    static func throttleName(allowAll: Bool = false) -> Kind {
+        .text(
+            "name", like: "\"main\"", rule: "a name (1 … 63 of a-z, 0-9, \"-\", \"_\", \".\")",
+            { Syntax.isName($0) || allowAll && $0 == "*" ? $0.lowercased() : nil }, print: { $0 })
+    }
+
+    /// The scope "provider" is stored under its former name, like the table.
+    fileprivate static func label(_ name: String, _ labels: [String]) -> Kind {
+        Kind.text(
+            name, like: "\"\(labels[1])\"", rule: "a \(name)",
+            { text in
+                let label = text.lowercased().replacing("organization", with: "organisation")
+                    .split { " -_".contains($0) }.joined(separator: "_")
+                return labels.first { $0 == FormerNames.former(label) }
+            }, print: { $0 }
+        ).advising("choose from \(labels.map(FormerNames.current).joined(separator: ", "))")
+    }
+}

@@ -1,0 +1,266 @@
+// Explanation+Reasons.swift - the sentences of `posthouse why`, each with its next step.
+//
+// Order     what needs a person comes before what passes by itself.
+
+import API
+import Directories
+import MailPolicy
+import MailQueue
+import NodeAPI
+import Primitives
+import SMTP
+import Throttle
+
+extension Explanation {
+    /// How long a refusal explains waiting mail, if no pause has followed it.
+    private static let recentRefusal = Duration.seconds(10)
+
+    func reasons(_ document: WhyDocument, _ tuners: [ThrottleTuner]) -> [ReasonDocument] {
+        var notes =
+            Set(self.senders.map(\.pool)).sorted().filter {
+                SourceList.applies(to: document.provider) && self.throttle.lacks(pool: $0)
+            }.map(self.throttle.note(onPool:)) + self.sourceNotes(document)
+        notes += self.throttle.lostRecordNotes(at: document.provider)
+        notes += tuners.filter { !self.throttle.hasLostRecord($0) }.compactMap(
+            self.throttle.note(on:))
+        var reasons =
+            self.clusterReasons
+            + notes.map { Self.reason($0.label.rawValue, $0.sentence, $0.remedy) }
+            + self.queueReasons(document) + tuners.compactMap(self.pause(of:))
+            + self.limitReasons(document)
+        reasons += self.domainRateReasons(tuners)
+        reasons += document.rules.compactMap(self.steeringReason)
+        reasons += self.setAside.map {
+            Self.reason(
+                ProblemKind.setAside.rawValue, $0.sentence(since: self.throttle.text($0.since)),
+                $0.remedy)
+        }
+        if let provider = self.former.first?.provider {
+            reasons.append(
+                Self.reason(
+                    "other_route",
+                    "some of this domain's mail waits for \(provider), not for this route",
+                    "posthouse queue list \(self.filter); mail follows a new route once all nodes "
+                        + "have it and the upgrade is finalized"))
+        }
+        reasons += self.routedReasons
+        // A retry would not help mail that only waits for a limit or a record.
+        if document.nextAttempt != nil,
+            self.waiting.isEmpty || self.waiting.contains(where: { $0.cause == .retry })
+        {
+            reasons.append(
+                Self.reason(
+                    "deferred",
+                    "earlier attempts were deferred; that mail waits for its retry"
+                        + self.retrySources,
+                    "wait; to try now: posthouse queue retry \(self.filter)"))
+        }
+        let isBusy = document.queue != WhyDocument.Waiting()
+        if reasons.isEmpty, isBusy { reasons = tuners.compactMap(self.refusal(of:)) }
+        if reasons.isEmpty {
+            reasons = [
+                isBusy
+                    ? Self.reason("flowing", "mail is being sent within the limits", "nothing")
+                    : Self.reason("idle", "no mail is waiting for this destination", "nothing")
+            ]
+        }
+        if !self.throttle.isActive {
+            reasons.append(
+                Self.reason(
+                    "feature_level", "providers are not throttled until the upgrade is finalized",
+                    "upgrade all nodes, then run posthouse cluster finalize"))
+        }
+        return Array(reasons.prefix(StatusReason.listMax))
+    }
+
+    private static func reason(_ label: String, _ sentence: String, _ remedy: String)
+        -> ReasonDocument
+    {
+        var reason = ReasonDocument()
+        (reason.label, reason.sentence, reason.remedy) = (label, sentence, remedy)
+        return reason
+    }
+
+    /// Names each other next host for which some of the mail waits.
+    private var routedReasons: [ReasonDocument] {
+        let byHost = Dictionary(grouping: self.routed) { QueueGroup.host(of: $0.destination) }
+        return byHost.keys.sorted().map { host -> ReasonDocument in
+            let replies: [String] = byHost[host, default: []].compactMap(\.lastReplyText)
+            var sentence = "a route or a move sends some of this mail to \(host)"
+            if let reply = replies.first { sentence += "; last reply: \(reply)" }
+            let command =
+                QueueFilter.isHop(host) ? "why \(shellWord(host))" : "queue list \(self.filter)"
+            return Self.reason("other_route", sentence, "posthouse \(command)")
+        }
+    }
+
+    private func sourceNotes(_ document: WhyDocument) -> [StatusReason] {
+        guard SourceList.applies(to: document.provider) else { return [] }
+        return SourceStates(self.throttle).notes(at: document.provider)
+    }
+
+    /// Names the addresses to which deferred mail returns, if the cluster has several addresses.
+    private var retrySources: String {
+        guard Set(self.throttle.sourceMap.members.flatMap(\.sources)).count > 1 else { return "" }
+        var sources: Set<String> = []
+        for deferral in self.deferrals {
+            guard let facts = deferral.verdict?.facts, !facts.has(.nextNode), !facts.has(.leaves),
+                let source = facts[text: .deferredFrom]
+            else { continue }
+            sources.insert(source)
+        }
+        guard let first = sources.min() else { return "" }
+        let word = sources.count == 1 ? SourceStates.word(first) : "ADDRESS"
+        return " from \(SourceStates.list(sources.sorted())), in case the provider greylists "
+            + "(posthouse source pause \(word) moves it to another address of its pool)"
+    }
+
+    /// Selects the mail that was asked about, or a part of it.
+    private var filter: String {
+        if self.found.domain == nil, !self.routed.isEmpty {
+            return "--provider \(shellWord(self.found.provider.name))"
+        }
+        let name = self.found.domain ?? self.own.first.map { QueueGroup.host(of: $0.name) }
+        return "--domain \(shellWord(name ?? self.found.provider.name))"
+    }
+
+    private var clusterReasons: [ReasonDocument] {
+        guard self.hasQuorum else {
+            return [
+                Self.reason("no_quorum", "the cluster has no quorum", "posthouse cluster status")
+            ]
+        }
+        guard self.throttle.lists.isEmpty else { return [] }
+        return [
+            Self.reason(
+                "no_delivery", "no node delivers mail",
+                "posthouse cluster undrain NODE, or set delivery.enabled = true")
+        ]
+    }
+
+    private func queueReasons(_ document: WhyDocument) -> [ReasonDocument] {
+        // A hold of some sender's mail is no reason while it has caught none of this.
+        let rules = document.rules.filter {
+            $0.action != "hold" || document.queue.held > 0 || !$0.options.contains("--from")
+        }
+        var reasons = rules.filter { $0.steering.words == nil }.map { rule in
+            Self.reason(
+                "rule", "rule \(rule.id ?? "") applies to new mail: \(rule.action) \(rule.options)",
+                "to cancel the rule: \(rule.cancel ?? "")")
+        }
+        // Mail that was queued before the route is still in the group of its former next host.
+        if let reply = self.found.route?.refusal {
+            reasons.append(
+                Self.reason(
+                    "refused", "a [[route]] refuses this mail: \(reply.summary)",
+                    "change the route; mail that was queued before the route was added may be "
+                        + "missing from these counts: posthouse queue list \(self.filter)"))
+        }
+        for account in self.accounts {
+            guard let pause = account.pause else { continue }
+            let note = StatusReason.paused(account: account.name, reason: pause.reason)
+            reasons.append(Self.reason(note.label.rawValue, note.sentence, note.remedy))
+        }
+        if document.queue.held > 0 {
+            let pause = self.accounts.contains { $0.pause != nil } ? "an account's pause, " : ""
+            reasons.append(
+                Self.reason(
+                    "held", "\(pause)an operator, a rule or a filter has put mail on hold",
+                    "posthouse queue list --state held \(self.filter); then release or drop it"))
+        }
+        if document.suspendedUntil != nil {
+            reasons.append(
+                Self.reason(
+                    "suspended", "no host can be used: \(document.suspension ?? "no reply")",
+                    "if the cause is on your side, correct it, then run posthouse queue retry "
+                        + self.filter))
+        }
+        return reasons
+    }
+
+    private func steeringReason(_ rule: RuleDocument) -> ReasonDocument? {
+        guard let words = rule.steering.words else { return nil }
+        var sentence = "rule \(rule.id ?? "") \(rule.action)s mail \(words): \(rule.options)"
+        let end = "to cancel the rule: \(rule.cancel ?? "")"
+        guard rule.steering.rate == nil else {
+            return Self.reason("limited", sentence, "wait; \(end)")
+        }
+        for load in self.suspendedByMove[rule.id ?? "", default: []].prefix(2) {
+            sentence +=
+                "; some moved mail waits for \(load.name): \(load.suspension?.summary ?? "")"
+        }
+        var remedy = "posthouse queue list \(self.filter); \(end)"
+        let loads = self.suspendedByMove[rule.id ?? "", default: []]
+        if loads.contains(where: { $0.name.firstRange(of: TLSOverrides.mark) != nil }) {
+            sentence += "; moved mail keeps the TLS of its usual route or of a tls_override"
+            remedy += "; if a route's TLS is only for its host, give it moves_keep_tls = false"
+        }
+        return Self.reason("moved", sentence, remedy)
+    }
+
+    /// Blocks and alerts have their status note instead.
+    private func pause(of tuner: ThrottleTuner) -> ReasonDocument? {
+        guard self.throttle.note(on: tuner) == nil, let note = self.throttle.stopNote(on: tuner)
+        else {
+            return nil
+        }
+        let label = note.label == .providerPaused ? "paused" : note.label.rawValue
+        return Self.reason(label, note.sentence, note.remedy)
+    }
+
+    /// Before the first pause, and between two, no limit seems to bind although nothing goes.
+    private func refusal(of tuner: ThrottleTuner) -> ReasonDocument? {
+        guard let reply = tuner.state.replies.last,
+            tuner.state.isProbing || reply.at + Self.recentRefusal > self.throttle.now
+        else { return nil }
+        let source = tuner.record.key.source
+        return Self.reason(
+            "refused",
+            "the provider has refused mail from \(source.isEmpty ? "our address" : source): "
+                + reply.text,
+            "wait: Posthouse has slowed down, and speeds up when the provider accepts mail")
+    }
+
+    private func limitReasons(_ document: WhyDocument) -> [ReasonDocument] {
+        var reasons = self.senders.filter(\.hasRate).compactMap { sender in
+            self.throttle.settings.rates[sender.name].map {
+                Self.reason(
+                    "account_rate",
+                    "account \(sender.name) may send \($0), and has more mail queued",
+                    "wait, or raise the rate of its [[account]]")
+            }
+        }
+        for account in self.accounts where account.pause == nil {
+            guard let rate = account.rate else { continue }
+            reasons.append(
+                Self.reason(
+                    "account_rate",
+                    "account \(account.name) may send \(rate.text), and has more mail queued",
+                    "wait, or posthouse account update \(account.name) --rate RATE"))
+        }
+        let used = document.sources.reduce(0) { $0 + $1.connections.used }
+        // Neither of these kinds of mail waits for the provider's own limits.
+        let elsewhere: Int = self.routed.count { $0.state == .queued || $0.state == .leased }
+        let limited: Int = self.own.reduce(elsewhere) { $0 + $1.limited }
+        guard document.queue.due + document.queue.leased > limited,
+            document.providerQueue.due + document.providerQueue.leased > used + limited
+        else { return reasons }
+        for source in document.sources where source.until == nil {
+            let (who, rate) = (source.source ?? "our address", source.rate)
+            // A rate that binds is reached only on average.
+            let isAtRate = rate.allowed.map { rate.used * 10 >= $0 * 7 } ?? false
+            guard isAtRate || source.connections.used >= source.connections.allowed ?? .max else {
+                continue
+            }
+            let name = isAtRate ? "rate" : "connections"
+            reasons.append(
+                Self.reason(
+                    name, "\(who) is at its limit of \(isAtRate ? "messages per hour" : name)",
+                    (isAtRate ? rate : source.connections).isMax
+                        ? "wait; if the provider accepts more mail, raise \(name) in its "
+                            + "[[provider]]"
+                        : "wait: the limit rises automatically while the provider accepts mail"))
+        }
+        return reasons
+    }
+}

@@ -1,0 +1,203 @@
+// ProviderList.swift - the providers that get mail, with their states, limits and last hour.
+//
+// Cost      one copy of the groups' counts, the statistics of an hour, and a question to each node
+//           for each listed provider that is in use. All callers share one answer for a few
+//           seconds.
+// See       Explanation, which gives the same numbers for each address.
+
+package import API
+package import Cluster
+import MailQueue
+import Networking
+import Primitives
+import SMTP
+import Throttle
+
+/// `smtp:10.1.1.1:25;tls=none` is `10.1.1.1:25` for people.
+func providerTitle(_ provider: String) -> String {
+    guard provider.hasPrefix("smtp:") || provider.hasPrefix("smtps:") else { return provider }
+    return String(provider.drop { $0 != ":" }.dropFirst().prefix { $0 != ";" })
+}
+
+/// How mail flows now.
+struct ProviderOverview: Sendable {
+    var document = SitesDocument()
+    /// See `ProviderState.isKnown`.
+    var known: Set<String> = []
+}
+
+/// All that the state says about one provider.
+struct ProviderState {
+    var loads: [GroupLoad] = []
+    var hour: StatsRow?
+    var state = SitesDocument.State.open
+    var waiting = 0
+    /// Built in, in the settings, or a route's next host.
+    var isKnown = false
+
+    /// The worst first, then the largest. Only a survey can tell whether a provider is `limited`.
+    static func ranked(
+        _ throttle: ThrottleSnapshot, _ loads: [GroupLoad], hour: [StatsRow]
+    ) -> [(name: String, standing: Self)] {
+        var providers: [String: Self] = [:]
+        for load in loads {
+            let name = throttle.settings.provider(ofQueued: load.provider)
+            providers[name, default: Self()].loads.append(load)
+            providers[name]?.waiting += load.due + load.leased + load.deferred
+        }
+        for row in hour where row.name != StatsRow.noName && row.name != StatsRow.otherNames {
+            providers[row.name ?? "", default: Self()].hour = row
+        }
+        for record in throttle.table.records where record.isCurrent(at: throttle.now) {
+            guard let state = throttle.trouble(of: throttle.tuner(record.key)) else { continue }
+            providers[record.key.provider, default: Self()].worsen(to: state)
+        }
+        var all = providers.map { (name: $0.key, standing: $0.value) }
+        let known = Set(throttle.settings.directory.names)
+        for (index, provider) in all.enumerated() {
+            all[index].standing.judgeLoads()
+            all[index].standing.isKnown =
+                known.contains(provider.name) || QueueFilter.isHop(provider.name)
+        }
+        return all.sorted { ($0.standing.rank, $0.name) < ($1.standing.rank, $1.name) }
+    }
+
+    /// Mistyped domains are always suspended or deferring, and must not push providers down.
+    private var rank: Int {
+        let isUsual =
+            [.suspended, .deferring].contains(self.state) && !self.isKnown
+            && self.waiting < ProblemRanking.backlogMin
+        let size = min(self.waiting + Int(clamping: self.hour?.delivered ?? 0), 1 << 40)
+        return ((isUsual ? .open : self.state).rank << 41) - size
+    }
+
+    private mutating func worsen(to state: SitesDocument.State) {
+        if state.rank < self.state.rank { self.state = state }
+    }
+
+    /// One domain of a large provider that is down, or one full mailbox, says nothing about the
+    /// provider.
+    private mutating func judgeLoads() {
+        let deferred = self.loads.reduce(0) { $0 + $1.deferred }
+        guard deferred > 0 else { return }
+        let suspended = self.loads.filter { $0.suspendedUntil != nil }
+        if 2 * suspended.reduce(0, { $0 + $1.deferred }) > self.waiting {
+            self.worsen(to: .suspended)
+        }
+        if self.hour.map({ $0.deferred > $0.delivered }) ?? (2 * deferred > self.waiting) {
+            self.worsen(to: .deferring)
+        }
+    }
+}
+
+extension SitesDocument.State {
+    fileprivate var rank: Int { Self.allCases.firstIndex(of: self) ?? 0 }
+}
+
+extension ThrottleSnapshot {
+    fileprivate func trouble(of tuner: ThrottleTuner) -> SitesDocument.State? {
+        if tuner.isBlocked { return .blocked }
+        if self.isAlerting(tuner) { return .alert }
+        if tuner.record.pausedUntil > self.now { return .paused }
+        return tuner.stop == nil ? nil : .spent
+    }
+}
+
+extension SitesDocument.Site {
+    init(
+        _ name: String, _ standing: ProviderState, _ throttle: ThrottleSnapshot,
+        _ survey: ProviderSurvey
+    ) {
+        let found = FoundProvider(
+            provider: throttle.settings.directory.provider(named: name), how: "its name")
+        var explanation = Explanation(found, throttle, standing.loads)
+        explanation.survey = survey
+        let why = explanation.document
+        let open = why.sources.filter { $0.until == nil }
+        let isLimited = why.reasons.contains { $0.label == "rate" || $0.label == "connections" }
+        self.init()
+        (self.provider, self.title, self.queue) = (name, providerTitle(name), why.providerQueue)
+        self.state = (standing.state == .open && isLimited ? .limited : standing.state).rawValue
+        let suspendedUntil = standing.state == .suspended ? why.suspendedUntil : nil
+        self.until = suspendedUntil ?? why.sources.compactMap(\.until).min()
+        self.rate = Self.sum(open.map(\.rate))
+        self.connections = Self.sum(open.map(\.connections))
+        (self.addresses, self.addressesStopped) = (
+            why.sources.count, why.sources.count - open.count
+        )
+        self.isWarmingUp = why.sources.contains { $0.warmUp != nil }
+        self.lastReply = (why.sources + why.senderDomains).flatMap(\.replies)
+            .max { $0.at ?? "" < $1.at ?? "" }
+        if standing.state == .suspended {
+            self.lastReply = WhyDocument.Heard()
+            self.lastReply?.reply = why.suspension ?? "no reply"
+        }
+        guard let hour = standing.hour else { return }
+        var results = SitesDocument.Results()
+        (results.delivered, results.deferred) = (hour.delivered, hour.deferred)
+        results.failed = hour.returned + hour.expired
+        self.lastHour = results
+    }
+
+    private static func sum(_ limits: [WhyDocument.Limit]) -> WhyDocument.Limit {
+        var sum = WhyDocument.Limit()
+        sum.used = limits.reduce(0) { $0 + $1.used }
+        let allowed = limits.compactMap(\.allowed)
+        sum.allowed = allowed.count == limits.count ? allowed.reduce(0, +) : nil
+        sum.isMax = !limits.isEmpty && limits.allSatisfy(\.isMax)
+        return sum
+    }
+}
+
+extension ProviderService {
+    package func providers() async throws(NodeError) -> SitesDocument {
+        try await self.providerOverview().get().document
+    }
+
+    func providerOverview() async -> Result<ProviderOverview, NodeError> {
+        await self.recentProviders.value {
+            do throws(NodeError) {
+                let (overview, cost) = try await self.makeProviderOverview()
+                return (.success(overview), cost)
+            } catch {
+                return (.failure(error), .zero)
+            }
+        }
+    }
+
+    /// - Returns: also the time that it took, without the wait for peers.
+    private func makeProviderOverview() async throws(NodeError) -> (ProviderOverview, Duration) {
+        let start = SystemClock.bootTime()
+        let (throttle, loads) = try await self.throttleAndLoads()
+        var overview = ProviderOverview()
+        let hour = await self.counts(since: "1h", by: "site")
+        let ranked = ProviderState.ranked(throttle, loads, hour: hour?.rows ?? [])
+        let listed = ranked.prefix(SitesDocument.providersMax)
+        var cost = SystemClock.bootTime() - start
+        let surveys = listed.map { name, standing in
+            let isInUse = standing.waiting > 0 || standing.hour != nil
+            return Task { isInUse ? await self.node.survey(name) : ProviderSurvey() }
+        }
+        var silent: Set<String> = []
+        for (provider, task) in zip(listed, surveys) {
+            let survey = await task.value
+            let begun = SystemClock.bootTime()
+            var shown = SitesDocument.Site(provider.name, provider.standing, throttle, survey)
+            if hour != nil, shown.lastHour == nil { shown.lastHour = SitesDocument.Results() }
+            overview.document.providers.append(shown)
+            if provider.standing.isKnown { overview.known.insert(provider.name) }
+            silent.formUnion(survey.silent)
+            cost += SystemClock.bootTime() - begun + .microseconds(300)
+        }
+        overview.document.total = ranked.count + (hour.map { $0.names - $0.rows.count } ?? 0)
+        overview.document.silentNodes = silent.sorted()
+        return (overview, cost)
+    }
+
+    /// Nil if there are no statistics, as before an upgrade is finalized.
+    private func counts(since: String, by: String?) async -> StatsDocument? {
+        var query = StatsQuery()
+        (query.since, query.by, query.limit) = (since, by, StatsQuery.pageRows)
+        do { return try await self.statistics(query) } catch { return nil }
+    }
+}

@@ -1,0 +1,240 @@
+// ProviderService.swift - `posthouse why` and `provider resume`, on any node for the whole cluster.
+//
+// Takes     the applied state; the DNS and the peers as far as they answer in time
+//           (ProviderSurveys).
+// Cost      one copy of the groups' counts, and a sample of deferred mail within `Sample`.
+// See       Explanation (the document and its reasons);
+//           Docs/Guides/Troubleshooting.md#why-is-mail-slow-or-stuck.
+
+package import API
+package import Cluster
+package import Directories
+import MailPolicy
+import MailQueue
+import Networking
+import NodeAPI
+import Primitives
+package import Settings
+import Synchronization
+import Throttle
+
+/// Answers an operator's query for statistics, which Tenants keeps.
+package typealias StatisticsSource = @Sendable (StatsQuery) async throws -> StatsDocument
+
+package final class ProviderService: ProviderServing {
+    /// What the service needs of the settings. A reload replaces it.
+    private struct Configuration {
+        let throttle: ThrottleSettings
+        let routes: RouteTable
+        let pools: [String: String]
+
+        init(_ settings: Settings) {
+            self.throttle = ThrottleSettings(settings)
+            self.routes = RouteTable(settings)
+            self.pools = settings.accountPools
+        }
+    }
+
+    private enum Sample {
+        static let deliveries = 1000
+        static let sliceRows = 20_000
+        static let time = Duration.milliseconds(100)
+    }
+    /// A record may change between reading it and replacing it.
+    private static let resumeAttempts = 5
+
+    let node: NodeAccess
+    let accounts: ManagedAccounts
+    let statistics: StatisticsSource
+    let routeTrier = Mutex<(any RouteTrier)?>(nil)  // existential: Delivery is beside this target
+    let recentProviders = CachedAnswer<Result<ProviderOverview, NodeError>>()
+    private let configuration: Mutex<Configuration>
+
+    package init(
+        _ node: NodeAccess, _ settings: Settings, accounts: ManagedAccounts,
+        statistics: @escaping StatisticsSource
+    ) {
+        self.node = node
+        self.accounts = accounts
+        self.statistics = statistics
+        self.configuration = Mutex(Configuration(settings))
+    }
+
+    package func use(_ settings: Settings) {
+        let fresh = Configuration(settings)
+        self.configuration.withLock { $0 = fresh }
+    }
+
+    var throttle: ThrottleSettings { self.configuration.withLock { $0.throttle } }
+    var routes: RouteTable { self.configuration.withLock { $0.routes } }
+    var pools: [String: String] { self.configuration.withLock { $0.pools } }
+
+    /// - Parameters:
+    ///   - name: a domain, provider or next host, as `QueueFilter.domain` gives it.
+    ///   - address: the recipient, if the operator named one.
+    package func why(_ name: String, address: String?) async throws(NodeError) -> WhyDocument {
+        let (throttle, loads) = try await self.throttleAndLoads()
+        let found = try await self.findProvider(name, throttle, loads)
+        var explanation = Explanation(found, throttle, loads)
+        explanation.survey = await self.node.survey(found.provider.name)
+        explanation.deferrals = await self.sample(explanation.own.filter { $0.deferred > 0 })
+        let groups = explanation.own.map(\.name)
+        explanation.waiting = await WaitForecast(node: self.node, settings: throttle.settings)
+            .complete(self.sample(ofGroups: groups))
+        if !QueueFilter.isHop(name) {
+            let ways = explanation.otherWays
+            explanation.routed = await self.routedMail(of: found, in: ways, throttle.settings)
+        }
+        let routedRules: [UInt64] = explanation.routed.flatMap(\.rules).map(\.id)
+        explanation.setAside = await self.node.setAsideNodes(
+            for: groups + [found.group ?? found.provider.name])
+        explanation.hasQuorum = await self.node.state().hasQuorum
+        (explanation.senders, explanation.rules) = await self.node.peek { queue, now in
+            let steering = queue.steeringRules(in: groups).union(routedRules)
+            let rules = queue.standingRules(at: now).filter { row in
+                if steering.contains(row.id) { return true }
+                // Only a move to a route takes its mail out of these groups.
+                switch row.rule.order {
+                case .pool, .rate: return false
+                case .route, nil: break
+                }
+                if row.rule.action == .transcribe { return false }
+                guard row.rule.verb != nil,
+                    row.rule.filter.provider.map({ $0 == found.provider.name }) != false
+                else { return false }
+                guard let domain = found.domain, let group = found.group else {
+                    let filter = row.rule.filter
+                    return filter.to == nil && filter.domain == nil
+                        || groups.contains { filter.canMatch(domain: $0, address: nil, group: $0) }
+                }
+                return row.rule.filter.canMatch(domain: domain, address: address, group: group)
+            }
+            return (queue.dueSenders(in: groups), rules.map { RuleDocument($0, at: now) })
+        }
+        if explanation.rules.contains(where: { $0.steering.toRoute != nil }) {
+            let suspended = loads.filter { $0.suspension != nil }
+            explanation.suspendedByMove = await self.node.peek { queue, _ in
+                var found: [String: [GroupLoad]] = [:]
+                for load in suspended {
+                    for id in queue.steeringRules(in: [load.name]) {
+                        found[String(id), default: []].append(load)
+                    }
+                }
+                return found
+            }
+        }
+        explanation.accounts = explanation.senders.filter(\.isManaged)
+            .compactMap { self.accounts.row($0.name) }
+        return explanation.document
+    }
+
+    /// Ends the provider's pauses and alerts. Each paused source then sends one probe.
+    package func resume(_ name: String) async throws(NodeError) -> ResumeDocument {
+        try await self.node.awaitQuorum()
+        try await self.node.readBarrier()
+        let (throttle, loads) = try await self.throttleAndLoads()
+        // The status names a provider as its records do, even if that looks like another's domain.
+        let recorded = throttle.table.records.first { $0.key.provider.lowercased() == name }
+        var providers = QueueFilter.isHop(name) ? self.providers(ofHop: name, throttle, loads) : []
+        if providers.isEmpty, let recorded {
+            providers = [throttle.settings.directory.provider(named: recorded.key.provider)]
+        } else if providers.isEmpty {
+            providers = [try await self.findProvider(name, throttle, loads).provider]
+        }
+        var document = ResumeDocument()
+        document.provider = providers[0].name
+        for provider in providers {
+            for record in throttle.table[provider: provider.name] {
+                guard try await self.resume(record.key, provider) else { continue }
+                if document.resumed == 0 { document.provider = provider.name }
+                document.resumed += 1
+            }
+            document.resumed += try await self.endWaitingCharges(at: provider.name)
+        }
+        await self.recentProviders.forget()
+        return document
+    }
+
+    /// - Returns: false if there was nothing to end.
+    private func resume(_ key: ThrottleKey, _ provider: Provider) async throws(NodeError) -> Bool {
+        try await self.change(key) { ThrottleTuner(provider, key, $0[key], now: $1).resuming() }
+    }
+
+    /// Replaces a throttle record by what `next` makes of the present table.
+    ///
+    /// - Returns: false if `next` has returned nil.
+    func change(
+        _ key: ThrottleKey,
+        to next: @escaping @Sendable (ThrottleTable, QueueTime) -> ThrottleRecord?
+    ) async throws(NodeError) -> Bool {
+        for _ in 0..<Self.resumeAttempts {
+            let record = await self.node.peek { queue, now in next(queue.throttle, now) }
+            guard let record else { return false }
+            let answer = try await self.node.propose(.setThrottle(record))
+            if answer == .done { return true }
+            guard answer == .refused(.unknown) else { throw await self.node.error(for: answer) }
+        }
+        let place = key.provider == Charge.provider ? "a provider" : key.provider
+        throw .conflict("\(place) keeps refusing the address; try again")
+    }
+
+    func throttleAndLoads() async throws(NodeError) -> (ThrottleSnapshot, [GroupLoad]) {
+        let settings = self.throttle
+        return try await self.node.read { queue, now in
+            (ThrottleSnapshot(settings, queue, at: now), queue.groupLoads(at: now))
+        }
+    }
+
+    private func sample(_ loads: [GroupLoad]) async -> [Deferral] {
+        let groups = loads.map(\.name)
+        guard !groups.isEmpty else { return [] }
+        return await self.sample { queue, start, limit in
+            queue.deferrals(in: groups, from: start, steps: Sample.sliceRows, limit: limit)
+        }
+    }
+
+    private func sample(ofGroups groups: [String]) async -> [DeliveryView] {
+        guard !groups.isEmpty else { return [] }
+        return await self.sample { queue, start, limit in
+            queue.waiting(in: groups, from: start, steps: Sample.sliceRows, limit: limit)
+        }
+    }
+
+    /// Samples the mail for the domain or the provider that waits in these other groups.
+    private func routedMail(
+        of found: FoundProvider, in groups: [String], _ settings: ThrottleSettings
+    )
+        async -> [DeliveryView]
+    {
+        guard !groups.isEmpty else { return [] }
+        var wanted = QueueFilter(domain: found.domain)
+        if found.domain == nil {
+            let known = await ProviderLookup(node: self.node, throttle: settings)
+                .groups(of: found.provider.name, within: ProviderLookup.briefTimeMax)
+            wanted.provider = found.provider.name
+            wanted.providerGroups = known.groups
+        }
+        let filter = wanted
+        let views: [DeliveryView] = await self.sample { queue, start, limit in
+            queue.routedMail(filter, in: groups, from: start, limit: limit)
+        }
+        return await WaitForecast(node: self.node, settings: settings).complete(views)
+    }
+
+    /// - Parameter read: gets the first row and the number of items that are still wanted.
+    private func sample<Item: Sendable>(
+        _ read: @escaping @Sendable (MailQueue, Int, Int) -> (found: [Item], next: Int?)
+    ) async -> [Item] {
+        let end = SystemClock.bootTime() + Sample.time
+        var found: [Item] = []
+        var next: Int? = 0
+        while let start = next, found.count < Sample.deliveries {
+            let slice = await self.node.peek { [limit = Sample.deliveries - found.count] queue, _ in
+                read(queue, start, limit)
+            }
+            found += slice.found
+            next = SystemClock.bootTime() < end ? slice.next : nil
+        }
+        return found
+    }
+}

@@ -1,0 +1,299 @@
+// ThrottleSnapshot.swift - a copy of the throttling state and settings, for use off the loop.
+//
+// Gives     the tuners of a provider; the status notes about pauses, blocks, alerts and pools.
+
+import API
+import MailQueue
+import Networking
+import NodeAPI
+import Primitives
+import SMTP
+import Settings
+import Throttle
+
+struct ThrottleSnapshot: Sendable {
+    /// An alert is shown for this long after its last reply or pause.
+    private static let alertTime = Duration.seconds(3600)
+
+    /// Paused providers that the status names.
+    private static let pausesMax = 5
+
+    var settings: ThrottleSettings
+    var table = ThrottleTable()
+    var now = QueueTime.zero
+    var wall = WallTime(milliseconds: 0)
+    var isActive = true
+    /// The source addresses of each node that takes deliveries.
+    var lists: [SourceList] = []
+    var sourceMap = SourceMap()
+
+    func text(_ time: QueueTime) -> String { (self.wall + (time - self.now)).rfc3339 }
+
+    /// One for each address that a node may send from, for `others`, and for each record in force.
+    func tuners(of provider: Provider, others: [String] = []) -> [ThrottleTuner] {
+        let pooled = SourceList.applies(to: provider.name) ? self.lists : []
+        let own = pooled.flatMap { $0.pools.isEmpty ? [""] : $0.pools.flatMap(\.addresses) }
+        let known = self.table[provider: provider.name]
+            .filter { $0.isCurrent(at: self.now) }.map(\.key.source)
+        return Set(own + known + others + (pooled.isEmpty ? [""] : [])).sorted().map { source in
+            let key = ThrottleKey(provider: provider.name, source: source)
+            return ThrottleTuner(provider, key, self.table[key], now: self.now)
+        }
+    }
+
+    func isAlerting(_ tuner: ThrottleTuner) -> Bool {
+        let last = max(tuner.record.pausedUntil, tuner.state.replies.last?.at ?? .zero)
+        return tuner.state.alerts && self.now < last + Self.alertTime
+    }
+
+    /// Whether nodes deliver, but none has an address of the pool.
+    ///
+    /// - Parameter pool: empty: the default one.
+    func lacks(pool: String) -> Bool {
+        !self.lists.isEmpty && self.lists.allSatisfy { $0.sources(of: pool).isEmpty }
+    }
+
+    func tuner(_ key: ThrottleKey) -> ThrottleTuner {
+        ThrottleTuner(
+            self.settings.directory.provider(named: key.provider), key, self.table[key],
+            now: self.now)
+    }
+
+    /// - Parameters:
+    ///   - waiting: deliveries, by the queue's names of providers.
+    ///   - managedPools: the pools of the managed accounts that have mail.
+    func notes(waiting: [String: Int], managedPools: Set<String> = []) -> [StatusReason] {
+        let pools = managedPools.union(self.settings.pools.values)
+            .union([self.settings.defaultPool])
+        let tuners = self.table.records.map { self.tuner($0.key) }
+        let states = SourceStates(self)
+        // A listed address has one warning, which stands for the blocks of all providers.
+        let listed = states.listedSources
+        let alerts: [StatusReason] = tuners.compactMap { tuner in
+            if tuner.isBlocked, listed.contains(tuner.record.key.source) { return nil }
+            if self.hasLostRecord(tuner) { return nil }
+            var note = self.note(on: tuner)?.about(.provider, tuner.record.key.provider)
+            note?.cause = states.causeOfRefusal(tuner)
+            return note
+        }
+        return pools.sorted().filter(self.lacks(pool:)).map(self.note(onPool:))
+            + states.notes() + alerts
+            + self.lostRecordNotes() + self.pauseNotes(tuners, waiting)
+    }
+
+    /// The note on a lost DKIM record replaces the alert about its domain, whose remedy differs.
+    func hasLostRecord(_ tuner: ThrottleTuner) -> Bool {
+        let key = tuner.record.key
+        guard let domain = key.senderDomain.map(String.init) else { return false }
+        return self.table.charges.all(at: self.now).contains { charge in
+            charge.attributes[.provider] == key.provider
+                && LostKeyRecord(charge)?.identity.domain == domain
+        }
+    }
+
+    /// One for each paused provider that has mail, the largest backlog first.
+    private func pauseNotes(_ tuners: [ThrottleTuner], _ waiting: [String: Int]) -> [StatusReason] {
+        var providers: Set<String> = []
+        let paused = tuners.filter { tuner in
+            let provider = tuner.record.key.provider
+            return tuner.record.pausedUntil > self.now && waiting[provider, default: 0] > 0
+                && self.note(on: tuner) == nil && providers.insert(provider).inserted
+        }
+        .map { (tuner: $0, count: waiting[$0.record.key.provider, default: 0]) }
+        .sorted { $0.count > $1.count }
+        let notes = paused.prefix(Self.pausesMax).compactMap { tuner, count in
+            self.stopNote(on: tuner)?.counting(deliveries: count).about(
+                .provider, tuner.record.key.provider)
+        }
+        guard paused.count > Self.pausesMax else { return notes }
+        return notes + [
+            StatusReason(
+                .providerPaused, "other paused providers: \(paused.count - Self.pausesMax)",
+                remedy: "posthouse queue summary")
+        ]
+    }
+
+    /// Why nothing goes from this source to this provider; nil if mail may go.
+    func stopNote(on tuner: ThrottleTuner) -> StatusReason? {
+        guard let until = tuner.stop else { return nil }
+        if let block = self.note(on: tuner) { return block }
+        let key = tuner.record.key
+        let who = key.senderDomain.map(String.init) ?? key.sourceText
+        guard tuner.record.pausedUntil > self.now else {
+            return StatusReason(
+                .warmUp,
+                "\(who) has used today's warm-up allowance for \(providerTitle(key.provider))",
+                remedy: self.overflow(of: key.source).map {
+                    "no action is needed: when all addresses of the pool have used their "
+                        + "allowance, the pool \($0) sends the remaining mail"
+                })
+        }
+        let said = (tuner.record.reason?.summary ?? "-").prefix(StatusReason.errorCharactersMax)
+        return StatusReason(
+            .providerPaused,
+            "mail from \(who) to \(providerTitle(key.provider)) is paused until "
+                + "\(self.text(until).prefix(19))Z after: \(said)",
+            remedy: "wait: sending resumes automatically after the pause; if the cause is fixed: "
+                + "posthouse provider resume \(shellWord(key.provider))")
+    }
+
+    private func overflow(of address: String) -> String? {
+        self.lists.flatMap(\.pools).first { $0.addresses.contains(address) }?.overflow
+    }
+
+    /// Nil if nothing stops these deliveries now.
+    func note(on stop: DeliveryStop, deliveries count: Int) -> StatusReason? {
+        switch stop {
+        case .throttle(let key):
+            return self.stopNote(on: self.tuner(key))?.counting(deliveries: count)
+        case .noAddress(let pool): return self.note(onPool: pool).counting(deliveries: count)
+        case .account(let name):
+            return StatusReason.paused(account: name).counting(deliveries: count)
+        case .unsure(let provider):
+            guard
+                let record = self.table[provider: provider].first(where: {
+                    $0.pausedUntil > self.now
+                }),
+                var note = self.stopNote(on: self.tuner(record.key))
+            else { return nil }
+            note.sentence = "some of this mail may still wait: " + note.sentence
+            return note
+        }
+    }
+
+    func note(onPool pool: String) -> StatusReason {
+        let name = pool.isEmpty ? self.settings.defaultPool : pool
+        let accounts = self.settings.pools.filter { $0.value == name }.keys.sorted()
+        let named = accounts.prefix(5).joined(separator: ", ") + (accounts.count > 5 ? ", …" : "")
+        let whose =
+            name == self.settings.defaultPool
+            ? "all mail without another pool"
+            : named.isEmpty ? "the mail of its accounts" : "the mail of account \(named)"
+        return StatusReason(
+            .poolMissing, "no delivering node has an address of pool \(name), so \(whose) waits",
+            remedy: self.settings.proxiedPools.contains(name)
+                ? "restore one of the pool's proxies; posthouse cluster status shows why they fail"
+                : nil
+        ).about(.pool, name)
+    }
+
+    /// Nil unless the provider blocks the source, or has refused it in a way that needs a person.
+    func note(on tuner: ThrottleTuner) -> StatusReason? {
+        guard tuner.isBlocked || self.isAlerting(tuner) else { return nil }
+        let key = tuner.record.key
+        let reply = tuner.record.reason?.summary ?? tuner.state.replies.last?.text ?? ""
+        let said = reply.prefix(StatusReason.errorCharactersMax)
+        let resume = "then run posthouse provider resume \(shellWord(key.provider))"
+        if let domain = key.senderDomain {
+            return StatusReason(
+                .providerAlert,
+                "\(providerTitle(key.provider)) refuses mail from \(domain): \(said)",
+                remedy: "posthouse check sender \(shellWord(String(domain))); fix the errors, "
+                    + "\(resume)"
+            )
+        }
+        guard tuner.isBlocked else {
+            return StatusReason(
+                .providerAlert,
+                "\(providerTitle(key.provider)) has refused mail from \(key.sourceText): \(said)",
+                remedy: "fix the problem that the reply describes, \(resume)")
+        }
+        let stop = "stop the mail that caused the block"
+        let remedy =
+            switch tuner.state.replies.last?.replyClass {
+            case .rateLimited: "\(stop), wait for the pause to end"
+            case .policyAuth:
+                "fix the problem that the reply describes, such as the address's reverse name "
+                    + "(PTR), \(resume)"
+            case _: "\(stop), ask to be delisted as the reply says, \(resume)"
+            }
+        let block = StatusReason(
+            .sourceBlocked, "\(providerTitle(key.provider)) blocks \(key.sourceText): \(said)",
+            remedy: remedy)
+        // Anybody can run a host that answers like a block list, and have mail sent to that host.
+        let isChosenByOperator =
+            self.settings.directory.provider(named: key.provider).isNamed
+            || QueueFilter.isHop(key.provider)
+        return isChosenByOperator ? block : block.unconfirmed
+    }
+}
+
+/// What explanations need of the settings.
+struct ThrottleSettings: Sendable {
+    let directory: ProviderDirectory
+    /// Each account's pool, and its rate as text.
+    let pools: [String: String]
+    let rates: [String: String]
+    let accountRates: [String: AccountRate]
+    /// The steps of each address that has a warm-up. An empty list means the default steps.
+    let warmUpSteps: [String: [Int]]
+    /// The accounts that routes name, and that are no `[[account]]`.
+    let routedAccounts: [String]
+    let defaultPool: String
+    let proxiedPools: Set<String>
+    let messagesPerConnection: Int
+    /// Of one node, to all providers.
+    let connections: Int
+
+    init(_ settings: Settings) {
+        let usual = settings.defaultPool
+        self.directory = ProviderDirectory(settings)
+        self.pools = settings.accounts.reduce(into: [:]) {
+            $0[$1.name] = $1.pool.isEmpty ? usual : $1.pool
+        }
+        self.rates = settings.accounts.reduce(into: [:]) { $0[$1.name] = $1.rate?.description }
+        self.accountRates = settings.accounts.reduce(into: [:]) { rates, account in
+            rates[account.name] = account.rate.map { AccountRate(count: $0.count, per: $0.per) }
+        }
+        self.warmUpSteps = settings.warmUps.mapValues(\.steps)
+        self.routedAccounts =
+            Set(settings.routes.flatMap(\.accounts)).subtracting(self.pools.keys).sorted()
+        self.defaultPool = usual
+        self.connections = settings.delivery.connections
+        self.proxiedPools = Set(settings.pools.filter { !$0.proxies.isEmpty }.map(\.name))
+        self.messagesPerConnection = settings.delivery.messagesPerConnection
+    }
+
+    /// Nodes assign a provider only to groups with a backlog. For others, the name may tell it.
+    ///
+    /// - Parameter name: a group's provider as the queue knows it.
+    func provider(ofQueued name: String) -> String {
+        let name = QueueGroup.host(of: name)
+        // The search for a substring is slow, and most names have no mark.
+        if name.utf8.contains(UInt8(ascii: ";")), let mark = name.firstRange(of: ";site=") {
+            return String(name[mark.upperBound...])
+        }
+        return self.directory.provider(ofDomain: name)?.name ?? name
+    }
+}
+
+extension StatusReason {
+    fileprivate func counting(deliveries count: Int) -> StatusReason {
+        var note = self
+        note.sentence =
+            "\(count) \(count == 1 ? "delivery waits" : "deliveries wait"): " + self.sentence
+        return note
+    }
+}
+
+extension ThrottleKey {
+    var sourceText: String { self.source.isEmpty ? "our address" : self.source }
+}
+
+extension Settings.Rate {
+    var perSecond: Double { Double(self.count) / self.per.inSeconds }
+}
+
+extension ThrottleSnapshot {
+    init(_ settings: ThrottleSettings, _ queue: MailQueue, at now: QueueTime) {
+        var lists: [SourceList] = []
+        for session in queue.sessionViews
+        where session.isOpen && session.delivers && !session.draining {
+            lists.append(queue.sources(of: session.node))
+        }
+        self.init(
+            settings: settings, table: queue.throttle, now: now, wall: SystemClock.wallTime(),
+            isActive: queue.level >= FeatureLevel.throttling, lists: lists,
+            sourceMap: queue.sourceMap)
+    }
+}

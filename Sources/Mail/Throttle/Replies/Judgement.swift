@@ -1,0 +1,61 @@
+// Judgement.swift - what a refusal means, and what to do about it.
+
+package import SMTP
+import Settings
+
+package struct Judgement: Equatable, Sendable {
+    /// Every action but `nothing` turns a 5xx into a deferral.
+    package enum Action: Equatable, Sendable, CustomStringConvertible {
+        /// As the reply's first digit says.
+        case nothing
+        /// Nil: by the retry schedule.
+        case `defer`(Duration?)
+        case slower
+        case fewerConnections
+        /// On each connection.
+        case fewerMessages
+        case pause(Duration)
+
+        /// As `do` of a rule in the settings.
+        package var description: String {
+            let reaction: Settings.Reaction =
+                switch self {
+                case .nothing: .nothing
+                case .defer(let wait): .defer(wait)
+                case .slower: .slower
+                case .fewerConnections: .fewerConnections
+                case .fewerMessages: .fewerMessages
+                case .pause(let wait): .pause(wait)
+                }
+            return reaction.description
+        }
+    }
+
+    package static let unmatched = Judgement(replyClass: .unknown, scope: .message, rule: "none")
+
+    package var replyClass: ReplyClass
+    package var scope: ReplyScope
+    /// The name of a built-in rule, or the provider and pattern of one in the settings.
+    package var rule: String
+    package var action: Action
+    /// A person should look at it.
+    package var alerts: Bool
+
+    package init(
+        replyClass: ReplyClass, scope: ReplyScope, rule: String, action: Action = .nothing,
+        alerts: Bool = false
+    ) {
+        self.replyClass = replyClass
+        self.scope = scope
+        self.rule = rule
+        self.action = action
+        self.alerts = alerts
+    }
+}
+
+/// The command that a reply answers.
+package enum ReplyStage: String, Equatable, Sendable, CaseIterable {
+    /// The greeting, and EHLO.
+    case connect
+    case mail, recipient, data, unknown
+}

@@ -1,0 +1,49 @@
+// ClusterThrottle.swift - Delivery's access to the replicated throttle of providers.
+//
+// Takes     records, provider assignments and this node's pool addresses, to be proposed.
+// Gives     the records and queue time as of the node's last turn.
+// See       ThrottleSource, which documents the functions.
+
+package import MailQueue
+import Networking
+import NodeAPI
+package import Primitives
+import Synchronization
+
+package final class ClusterThrottle: ThrottleSource {
+    private let node: Node
+
+    init(node: Node) { self.node = node }
+
+    package var isActive: Bool { self.node.throttle.board.withLock { $0.isActive } }
+
+    package var nodes: Int { self.node.throttle.board.withLock { $0.nodes } }
+
+    package var owners: [String: Int] { self.node.throttle.board.withLock { $0.owners } }
+
+    package var now: QueueTime {
+        self.node.throttle.board.withLock { $0.time + (SystemClock.bootTime() - $0.readAt) }
+    }
+
+    package func records(of provider: String) -> [ThrottleRecord] {
+        self.node.throttle.board.withLock { $0.table[provider: provider] }
+    }
+
+    package var charges: ChargeBook? {
+        self.node.throttle.board.withLock { $0.hasCharges ? $0.table.charges : nil }
+    }
+
+    package var sourceMap: SourceMap { self.node.throttle.board.withLock { $0.sourceMap } }
+
+    package func propose(_ record: ThrottleRecord) {
+        self.node.onLoop { $0.throttle.propose(record) }
+    }
+
+    package func assign(_ assignment: ProviderAssignment) {
+        self.node.onLoop { $0.throttle.propose(.assignProvider(assignment)) }
+    }
+
+    package func announce(_ sources: SourceList) {
+        self.node.onLoop { $0.throttle.sources = sources }
+    }
+}

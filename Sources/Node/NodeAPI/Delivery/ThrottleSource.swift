@@ -1,0 +1,34 @@
+// ThrottleSource.swift - the protocol through which Delivery uses providers' replicated limits.
+
+package import MailQueue
+package import Primitives
+
+/// Callable from any thread. A proposal may be lost, so the caller repeats it while the state
+/// lacks it.
+package protocol ThrottleSource: AnyObject, Sendable {
+    /// False until an upgrade from the first release is finalized.
+    var isActive: Bool { get }
+
+    /// Nodes that may deliver.
+    var nodes: Int { get }
+    /// For each address of any node's pools, how many members have it.
+    var owners: [String: Int] { get }
+    var now: QueueTime { get }
+    /// Ascending by source.
+    func records(of provider: String) -> [ThrottleRecord]
+    /// Nil below `FeatureLevel.charges`.
+    var charges: ChargeBook? { get }
+    var sourceMap: SourceMap { get }
+    func propose(_ record: ThrottleRecord)
+    func assign(_ assignment: ProviderAssignment)
+
+    /// The node keeps this list in the log.
+    func announce(_ sources: SourceList)
+}
+
+extension ThrottleSource {
+    /// The nodes that share the limits of a `ThrottleKey.source`.
+    package func nodes(sharing source: String) -> Int {
+        min(self.nodes, self.owners[source] ?? .max)
+    }
+}

@@ -1,0 +1,326 @@
+// Destination+Provider.swift - a destination's provider, source addresses and stopped mail.
+//
+// Takes     the hosts; the state of the provider's egresses.
+// Gives     to the queue: the provider of waiting or deferred mail; leases that this node cannot
+//           use.
+// Order     the provider is proposed BEFORE leases are given back. Otherwise the leader would not
+//           know that they must wait, and would grant them again.
+
+import DequeModule
+import MailQueue
+import NIOCore
+import NodeAPI
+import Primitives
+import SMTP
+import Throttle
+
+extension Destination {
+    private enum WaitLimit {
+        /// No address may send.
+        static let stopped = TimeAmount.milliseconds(50)
+        /// Other nodes hold the few connections.
+        static let scarce = TimeAmount.milliseconds(500)
+        /// A pause that ends this soon is waited for.
+        static let pause = TimeAmount.seconds(1)
+    }
+
+    var nextTurn: UInt64 { self.moved.isEmpty ? self.fresh.first?.turn ?? .max : 0 }
+
+    /// Differs for each sender and stream.
+    var nextSender: UInt64? {
+        self.fresh.first?.lease.map {
+            UInt64($0.delivery.throttling.sender) << 1 | ($0.delivery.throttling.isBulk ? 1 : 0)
+        }
+    }
+
+    /// Joins the provider of the best of these hosts.
+    ///
+    /// - Returns: false if that provider is on another loop, which has got the waiting mail.
+    func joinProvider(of hosts: [PlannedHost]) -> Bool {
+        guard case .domain(let domain, _) = self.target, self.owner.activeThrottle != nil else {
+            return true
+        }
+        let directory = self.owner.routing.providers
+        let provider = directory.provider(
+            domain: domain, exchangers: hosts.map { ($0.preference, $0.name) })
+        let names = Set(hosts.map(\.name))
+        // A single host has determined the provider, so it is not foreign.
+        self.foreignHosts = names.filter {
+            names.count > 1 && provider.name != domain
+                && directory.provider(domain: domain, exchangers: [(0, $0)]).name != provider.name
+        }
+        guard provider.name != self.provider.name || !self.owner.isHome(of: provider.name) else {
+            return true
+        }
+        self.owner.service?.learn(provider: provider.name, of: self.host)
+        self.retireConnections(outside: [])
+        let pieces = self.takeAll()
+        guard self.owner.isHome(of: provider.name) else {
+            self.owner.pass(pieces, from: self) { $0.provider = provider.name }
+            return false
+        }
+        self.owner.move(self, to: provider)
+        for piece in pieces { self.add(piece, for: self.host) }
+        return true
+    }
+
+    /// Call when the hosts, the provider or the settings have changed.
+    func chooseEgresses() {
+        var addresses: [IPAddress?] = [nil]
+        if let pool = self.pool {
+            addresses = self.boundAddresses(in: pool) ?? self.usableAddresses(in: pool)
+        }
+        self.hasBothFamilies = self.findBothFamilies()
+        self.egresses = addresses.map { self.provider.egress($0) }.filter { egress in
+            self.hosts.hosts.contains { egress.reaches($0.planned.address) }
+        }
+        guard !self.hosts.hosts.isEmpty else { return }
+        for connection in self.connections where !self.uses(connection.egress) {
+            connection.isStopping = true
+            connection.quit()
+        }
+    }
+
+    /// If only excluded addresses reach the hosts, they are used after all. The judge then decides
+    /// for each message whether it is sent or waits.
+    private func usableAddresses(in pool: Pools.Pool) -> [IPAddress] {
+        let window = self.provider.addresses(of: pool)
+        guard !self.key.excluded.isEmpty else { return window }
+        let families = Set(self.hosts.hosts.map(\.planned.family))
+        let isUsable = { (address: IPAddress) in
+            !self.key.excluded.contains(address) && families.contains(AddressFamily(of: address))
+        }
+        var usable = window.filter(isUsable)
+        if usable.isEmpty {
+            usable = Array(pool.own.filter(isUsable).prefix(PoolWindow.leastWidth))
+        }
+        return usable.isEmpty ? window : usable
+    }
+
+    /// Nil if any address of the pool may carry its mail.
+    private func boundAddresses(in pool: Pools.Pool) -> [IPAddress]? {
+        guard let source = self.key.source else { return nil }
+        if pool.isOwn(source) { return [source] }
+        let isPooled =
+            pool.contains(source)
+            || self.owner.throttle?.owners[source.description] != nil
+                && !self.owner.routing.pools.all.contains { $0.contains(source) }
+        return isPooled && self.provider.isBlocked(source.description) ? [] : nil
+    }
+
+    /// Whether the egress may carry its mail. A connection outlasts its place in a `PoolWindow`.
+    func uses(_ egress: Egress) -> Bool {
+        guard self.egresses.count >= PoolWindow.leastWidth, let pool = self.pool,
+            let address = egress.address, !self.key.excluded.contains(address)
+        else { return self.egresses.contains { $0 === egress } }
+        return pool.isOwn(address) && egress.key.provider == self.provider.name
+            && self.hosts.hosts.contains { egress.reaches($0.planned.address) }
+    }
+
+    var pool: Pools.Pool? {
+        self.hostOptions.dialect == .lmtp ? nil : self.owner.routing.pools[self.key.pool]
+    }
+
+    /// Whether another destination's connection is as good as one that this would open.
+    func canUse(_ connection: ClientConnection) -> Bool {
+        let other = connection.destination
+        guard self.hostOptions == other.hostOptions, !self.isFinding, !connection.isForeign,
+            !self.key.isProbe,
+            !self.hostOptions.isRouted || self.target == other.target,
+            let best = self.hosts.hosts.first?.planned.preference
+        else { return false }
+        return self.hosts.hosts.contains {
+            $0.planned.preference == best && $0.planned.isEquivalent(to: connection.host)
+        } && self.wouldChooseFamily(of: connection.host)
+    }
+
+    // MARK: The queue.
+
+    /// Whether the queue should count the lease under another provider or with a larger window.
+    private func isMisfiled(_ lease: Lease) -> Bool {
+        let throttling = lease.delivery.throttling
+        return
+            (throttling.provider != self.provider.name || throttling.window < self.provider.window)
+            && self.isOwnGroup(lease)
+    }
+
+    /// Rerouted mail is in a group that may have other providers' mail, too.
+    private func isOwnGroup(_ lease: Lease) -> Bool {
+        !lease.isShared && QueueGroup.host(of: lease.delivery.destination) == self.name
+    }
+
+    private func assignProvider(of lease: Lease) {
+        self.owner.activeThrottle?.assign(
+            ProviderAssignment(
+                destination: lease.delivery.destination, provider: self.provider.name,
+                window: self.provider.window))
+    }
+
+    /// With each tick: tells the queue the provider of mail that waits or is busy.
+    func fileLeases() {
+        guard self.owner.activeThrottle != nil, !self.egresses.isEmpty,
+            let lease = self.fresh.last?.lease ?? self.busyLease, self.isMisfiled(lease)
+        else { return }
+        self.assignProvider(of: lease)
+    }
+
+    /// Call before a deferral. The mail may never have waited here, but it will wait in the queue,
+    /// where it belongs to the provider's backlog.
+    func fileDeferred(_ piece: Piece) {
+        guard let lease = piece.lease, lease.delivery.throttling.provider != self.provider.name,
+            self.isOwnGroup(lease)
+        else { return }
+        self.assignProvider(of: lease)
+    }
+
+    /// A lease under way, if the provider's window may be what keeps connections unused.
+    private var busyLease: Lease? {
+        let lease = self.connections.first?.current?.lease
+        return lease.flatMap {
+            self.connections.count * 8 > $0.delivery.throttling.window ? $0 : nil
+        }
+    }
+
+    /// Gives back leases beyond the provider's window that the leader took for another provider's.
+    /// Many domains of one slow provider must not use up the node's credit.
+    func shedMisfiled() {
+        guard let lease = self.fresh.last?.lease,
+            lease.delivery.throttling.provider != self.provider.name,
+            self.provider.waiting > max(lease.delivery.throttling.window, self.provider.window),
+            self.owner.activeThrottle != nil, self.isOwnGroup(lease)
+        else { return }
+        self.assignProvider(of: lease)
+        let (group, provider) = (lease.delivery.destination, self.provider.name)
+        self.owner.giveBack(
+            self.take {
+                $0.lease?.delivery.destination == group
+                    && $0.lease?.delivery.throttling.provider != provider
+            })
+    }
+
+    /// Removes those of these leases of which all pieces wait for their first host.
+    func take(untried deliveries: Set<DeliveryID>) -> [Piece] {
+        guard !self.hosts.hosts.isEmpty else { return [] }
+        var untried: [DeliveryID: Int] = [:]
+        for piece in self.fresh {
+            guard let lease = piece.lease, !lease.isShared, deliveries.contains(lease.delivery.id)
+            else { continue }
+            untried[lease.delivery.id, default: 0] += 1
+        }
+        guard !untried.isEmpty else { return [] }
+        return self.take { $0.lease.map { untried[$0.delivery.id] == $0.pieces } ?? false }
+    }
+
+    /// Gives back or defers mail that has waited too long without an address or a share.
+    func giveUpIfStuck(_ now: NIODeadline) {
+        guard self.waiting > 0, self.connections.isEmpty, !self.hosts.hosts.isEmpty,
+            case let open = self.openEgresses(now), open.allSatisfy({ $0.share == 0 }),
+            !open.contains(where: { self.yieldsToMail(at: $0) })
+        else {
+            self.sharelessSince = nil
+            return
+        }
+        let isStopped = open.isEmpty
+        if isStopped, let pool = self.pool, self.boundAddresses(in: pool) == nil,
+            self.provider.widen(pool)
+        {
+            return
+        }
+        var waitLimit = TimeAmount.nanoseconds(self.owner.leaseSource.sessionTimeout.inNanoseconds)
+        if self.egresses.contains(where: \.isScarce) { waitLimit = WaitLimit.scarce }
+        if isStopped, self.owner.activeThrottle != nil { waitLimit = WaitLimit.stopped }
+        let since = self.sharelessSince ?? now
+        self.sharelessSince = since
+        guard now - since >= waitLimit else { return self.provider.wake(at: since + waitLimit) }
+        self.sharelessSince = nil
+        self.giveUp(self.takeAll(), isStopped: isStopped, now)
+        self.owner.forgetIfUnused(self)
+    }
+
+    /// Those that are not paused for long, and reach a host that the waiting mail may go to.
+    private func openEgresses(_ now: NIODeadline) -> [Egress] {
+        let hosts = self.unblockedHosts(now, at: now + WaitLimit.pause).map(\.planned).filter {
+            host in
+            self.admits(host, now) || self.moved.contains { self.may($0, goTo: host, now) }
+        }
+        return self.egresses.filter { egress in
+            !egress.isStopped(at: now + WaitLimit.pause)
+                && hosts.contains { egress.reaches($0.address) }
+        }
+    }
+
+    /// The leader holds back mail only if it can see that none of the node's addresses may send.
+    private func giveUp(_ pieces: [Piece], isStopped: Bool, _ now: NIODeadline) {
+        let own = self.pool?.own.count ?? 1
+        let leaderSees = self.egresses.count { $0.isStopped(at: now) } == own
+        let isBlockedAlone = AddressFamily.allCases.compactMap(self.gate).contains {
+            $0.isOfOwnSource && $0.isStopped(at: now)
+        }
+        var given: [Piece] = []
+        var assigned: String?
+        for piece in pieces {
+            guard let lease = piece.lease else {
+                self.owner.giveBack(piece)
+                continue
+            }
+            // Mail that is bound to this node would come back at once.
+            let isBound =
+                (lease.keepsAddress || lease.opinion.isBound) && !lease.opinion.isAlone
+                && (isBlockedAlone || self.pool != nil)
+                || lease.isConfined
+            let hasOther = lease.opinion.hasOtherAddress || lease.opinion.mayHaveOtherAddress
+            let mayReturn = !isBound && (leaderSees || isBlockedAlone && hasOther)
+            if isStopped, own > 0, !mayReturn || !self.isOwnGroup(lease) {
+                self.fileDeferred(piece)
+                self.owner.conclude(piece, self.stopVerdict(lease, now))
+                continue
+            }
+            if assigned != lease.delivery.destination, self.isMisfiled(lease) {
+                assigned = lease.delivery.destination
+                self.assignProvider(of: lease)
+            }
+            given.append(piece)
+        }
+        self.owner.giveBack(given)
+    }
+
+    private func stopVerdict(_ lease: Lease, _ now: NIODeadline) -> Verdict {
+        let gates = AddressFamily.allCases.compactMap(self.gate)
+        let stops = (self.egresses + gates).filter { egress in
+            egress.isStopped(at: now)
+                && self.hosts.hosts.contains {
+                    egress.reaches($0.planned.address) && self.admits($0.planned, now)
+                }
+        }
+        let stopped = stops.min { $0.tuner.stop ?? .zero < $1.tuner.stop ?? .zero }
+        guard let source = stopped?.key.source ?? self.key.source?.description,
+            let record = self.provider.records[source: source],
+            !self.egresses.isEmpty || self.provider.isBlocked(record.key.source)
+        else {
+            let why =
+                "pool \(self.pool?.name ?? "") has no local address that reaches \(self.name)"
+            return Verdict(.deferred, Reply(451, EnhancedCode(4, 4, 4), why))
+        }
+        if let waiting = self.waitingVerdict(for: lease, stoppedBy: record) { return waiting }
+        var verdict = record.verdict
+        if self.key.source != nil || self.key.family != nil || lease.keepsAddress
+            || lease.opinion.isBound
+        {
+            verdict.facts = lease.delivery.throttling.earlier
+            verdict.facts[number: .nextNode] = nil
+        }
+        return verdict
+    }
+}
+
+extension ThrottleRecord {
+    /// For mail that is not attempted because of this record.
+    var verdict: Verdict {
+        let who = self.key.senderDomain.map(String.init) ?? self.key.source
+        let why =
+            self.reason.map { "is paused after: \($0.summary)" }
+            ?? "has used today's warm-up allowance"
+        let text = "mail \(who.isEmpty ? "" : "from \(who) ")to \(self.key.provider) \(why)"
+        return Verdict(.deferred, Reply(451, EnhancedCode(4, 7, 0), text))
+    }
+}

@@ -1,0 +1,386 @@
+// Egress.swift - one source address at one provider, on this node: its connections and its turn.
+//
+// Takes     the node's shares, the replicated record; refusals and successes; the loop's tick.
+// Gives     whether a connection may open or a message begin; records to propose.
+// Order     after a refusal nothing begins here until the record answers it, whoever changed it.
+// Families  without a pool, IPv4 and IPv6 share one egress and its limits. A block of one family
+//           has a record of its own, and an egress without connections or limits: its gate.
+//           So has a block of one node, or of a `delivery.source` that others do not share.
+// Threads   confined to the provider's loop.
+// See       ThrottleTuner (decisions), Throttler (spacing), ProviderQueue (whose message is next).
+
+import MailQueue
+import NIOCore
+import Networking
+import NodeAPI
+import Primitives
+import SMTP
+import Settings
+import Throttle
+
+final class Egress {
+    private enum Limit {
+        /// A connection opens this long before its first message is due.
+        static let lead = Duration.seconds(1)
+        /// Under a rate, unused connections are opened for the messages of this time.
+        static let spare = Duration.milliseconds(250)
+        /// Between requests for a share: without one, and for a larger one.
+        static let firstRequests = TimeAmount.milliseconds(200)
+        static let requests = TimeAmount.seconds(1)
+        /// Ticks in a row with waiting mail: for a backlog, and for more connections.
+        static let backlogTicks = 2
+        static let lackingTicks = 5
+        /// Until an outcome has surely been counted in the record.
+        static let counting = TimeAmount.seconds(3)
+        /// After a pause, mail has this long to get a lease and to take the only connection.
+        static let reservation = Duration.seconds(5)
+    }
+
+    let key: ThrottleKey
+    /// Nil: no pool is used.
+    let address: IPAddress?
+    /// Set for a gate.
+    private let family: AddressFamily?
+    private weak var whole: Egress?
+    private var gates: [Egress] = []
+    private unowned let owner: DeliveryLoop
+    private var provider: Provider
+    var connections: [ClientConnection] = []
+    var times = ConnectionTimes()
+    /// As of the last `refresh`.
+    private(set) var tuner: ThrottleTuner
+    /// Under this name connections count against the node's share.
+    private(set) var quota = ""
+    private(set) var share = 0
+    /// Nil while it is looked up.
+    private(set) var helo: String?
+    private var throttler = Throttler()
+    private var stoppedUntil = NIODeadline.uptimeNanoseconds(0)
+    var opensFrom = NIODeadline.uptimeNanoseconds(0)
+    private var requestsFrom = NIODeadline.uptimeNanoseconds(0)
+
+    /// Events that the record does not answer yet.
+    private var refusal: ThrottleTuner.Refusal?
+    private var probeBegunAt: QueueTime?
+    private var awaitsAllowance = false
+    /// The record's `sent`, with this node's messages that it does not count yet.
+    private var sent: (count: UInt64, at: NIODeadline) = (0, .uptimeNanoseconds(0))
+    private var allowanceShare: AllowanceShare = AllowanceShare()
+    private var ticks = (waiting: 0, lacking: 0)
+    private var lacksConnection = false
+
+    init(
+        _ address: IPAddress?, family: AddressFamily? = nil, source: String = "",
+        at provider: Provider,
+        owner: DeliveryLoop
+    ) {
+        self.key = ThrottleKey(provider: provider.name, source: address?.description ?? source)
+        self.address = address
+        self.family = family
+        self.owner = owner
+        self.provider = provider
+        self.tuner = ThrottleTuner(provider, self.key, nil, now: .zero)
+        self.refresh(provider, .now())
+    }
+
+    // MARK: The limits.
+
+    /// Reads shares and record again, and proposes what the record still lacks.
+    func refresh(_ provider: Provider, _ now: NIODeadline) {
+        self.provider = provider
+        self.helo = self.address.map { self.owner.helo(of: $0, now) } ?? self.owner.routing.helo
+        self.quota = self.address.map { "\(provider.name)|\($0)" } ?? provider.name
+        if let throttle = self.owner.activeThrottle {
+            let time = throttle.now
+            self.tuner = self.owner.tuner(provider, self.key, throttle, now: time)
+            self.stoppedUntil =
+                self.tuner.stop.map { now + .milliseconds(($0 - time).inMilliseconds + 1) }
+                ?? min(self.stoppedUntil, now)
+            if provider.isNamed || provider.rate != nil || self.tuner.isKnown {
+                self.quota = ThrottleShare.connections(self.key)
+            }
+            let rate = self.family == nil ? self.tuner.rate : nil
+            let parts =
+                rate == nil ? 0 : self.owner.leaseSource.share(of: ThrottleShare.rate(self.key))
+            self.throttler.use(
+                rate, stated: self.family == nil ? self.tuner.statedRate : nil, parts: parts,
+                nodes: throttle.nodes(sharing: self.key.source),
+                at: Instant(now))
+            let counted = self.tuner.record.sent
+            self.sent.count =
+                now - self.sent.at > Limit.counting ? counted : max(counted, self.sent.count)
+            self.allowanceShare.recordWasRead(at: Instant(now))
+            self.proposeWhatIsDue(throttle)
+            self.refreshGates(throttle, now)
+        }
+        self.readShare()
+    }
+
+    private func readShare() {
+        self.share = self.owner.leaseSource.share(of: self.quota)
+        if ThrottleShare.isOwn(self.quota) { self.share = min(self.share, self.tuner.connections) }
+    }
+
+    private func proposeWhatIsDue(_ throttle: any ThrottleSource) {
+        let reaction = self.refusal.flatMap { self.tuner.reacting(to: $0) }
+        let resumed = self.probeBegunAt.flatMap { self.tuner.afterProbe(begunAt: $0) }
+        let allowance = self.tuner.warmingUp(self.warmUpPlan(throttle))
+        if reaction == nil { self.refusal = nil }
+        if resumed == nil { self.probeBegunAt = nil }
+        self.awaitsAllowance = allowance != nil
+        if let record = reaction ?? resumed ?? allowance { throttle.propose(record) }
+    }
+
+    private func warmUpPlan(_ throttle: any ThrottleSource) -> WarmUp.Plan? {
+        guard let address, let schedule = self.owner.routing.pools.warmUps[address] else {
+            return nil
+        }
+        var plan = WarmUp.Plan(age: SystemClock.wallTime() - schedule.start, steps: schedule.steps)
+        // `FeatureLevel.earnedWarmUp` is the level of the charges.
+        plan.followsCalendar = throttle.charges == nil
+        if self.provider.isNamed, self.tuner.state.warmUp.daily == 0 {
+            plan.hasEndedElsewhere = self.owner.routing.providers.names.contains {
+                ThrottleState(throttle.records(of: $0)[source: self.key.source]).warmUp
+                    .hasEndedByCalendar
+            }
+        }
+        return plan
+    }
+
+    /// The messages per second that this node may send, or nil if there is no rate.
+    var allowedPerSecond: Double? {
+        if let interval = self.throttler.interval, interval > .zero {
+            return 1 / interval.inSeconds
+        }
+        return self.tuner.rate.map { Double($0.count) / $0.per.inSeconds }
+    }
+
+    /// Messages per hour that the provider has lately accepted.
+    var reachedRate: UInt32 { UInt32(min(4e9, self.throttler.reached(at: Instant(.now())))) }
+
+    func reaches(_ host: IPAddress) -> Bool { self.carries(AddressFamily(of: host)) }
+
+    func carries(_ family: AddressFamily) -> Bool {
+        (self.address.map(AddressFamily.init(of:)) ?? self.family ?? family) == family
+    }
+
+    /// A pause, or a spent allowance, lasts beyond `time`.
+    func isStopped(at time: NIODeadline) -> Bool { time < self.stoppedUntil }
+
+    /// When the pause ends, once the record has answered the last refusal.
+    var expectedStop: QueueTime? {
+        guard let record = self.refusal.flatMap({ self.tuner.reacting(to: $0) }),
+            record.pausedUntil > self.tuner.record.pausedUntil
+        else { return self.tuner.stop }
+        return record.pausedUntil
+    }
+
+    /// Whether the only connection after a pause is kept for a message. A connection without mail
+    /// cannot show that the provider accepts mail again.
+    var isReservedForMail: Bool {
+        guard self.tuner.state.isProbing, let throttle = self.owner.activeThrottle else {
+            return false
+        }
+        return throttle.now < self.tuner.record.pausedUntil + Limit.reservation
+    }
+
+    var isFull: Bool { self.connections.count >= self.share }
+
+    /// Connections that have sent QUIT do not count.
+    func isOverShare(_ now: NIODeadline) -> Bool {
+        let share = self.isStopped(at: now) ? 0 : self.share
+        return self.connections.count > share && self.connections.count { !$0.isLeaving } > share
+    }
+
+    /// Nothing would be lost with this object.
+    func isUnused(_ now: NIODeadline) -> Bool {
+        self.connections.isEmpty && self.refusal == nil && self.probeBegunAt == nil
+            && self.throttler.mayForget(at: Instant(now))
+            && self.gates.allSatisfy { $0.isUnused(now) }
+            && !self.allowanceShare.hasRecentMessages
+    }
+
+    // MARK: Beginning.
+
+    /// When the next message may begin; nil: not before something else has happened.
+    var due: NIODeadline? {
+        guard self.refusal == nil, self.probeBegunAt == nil, !self.awaitsAllowance,
+            self.helo != nil, let due = self.throttler.due
+        else { return nil }
+        let isWarming = self.tuner.record.allowanceUntil != .zero && self.tuner.stop == nil
+        if self.tuner.state.isProbing || isWarming {
+            let running = UInt64(self.carriedConnections.count { $0.current != nil })
+            if self.tuner.state.isProbing, running > 0 { return nil }
+            if isWarming, self.lacksAllowance(running: running) { return nil }
+        }
+        return max(NIODeadline(due), self.stoppedUntil)
+    }
+
+    /// Returns whether the warm-up's allowance, or this node's share of the allowance, is used up.
+    private func lacksAllowance(running: UInt64) -> Bool {
+        let allowance: UInt64 = self.tuner.record.allowance
+        guard self.sent.count + running < allowance else { return true }
+        return self.allowanceShare.isUsedUp(
+            rest: allowance - min(allowance, self.tuner.record.sent),
+            nodes: self.owner.throttle?.nodes(sharing: self.key.source) ?? 1, running: running)
+    }
+
+    func begin(_ now: NIODeadline) { self.throttler.begin(at: Instant(now)) }
+
+    func cancelBeginning() { self.throttler.cancel() }
+
+    /// When another connection may open; nil: not before something else has happened.
+    ///
+    func nextOpening(for destination: Destination, _ now: NIODeadline) -> NIODeadline? {
+        let isFirst = destination.connections.isEmpty
+        self.readShare()
+        guard let due = self.due else { return nil }
+        guard !self.isFull else {
+            if due <= now { self.lacksConnection = true }
+            return nil
+        }
+        let earliest = max(self.opensFrom, self.stoppedUntil)
+        guard let interval = self.throttler.interval, interval > .zero else { return earliest }
+        let unused = self.connections.count {
+            $0.isOpening || $0.isIdle && $0.destination.waiting > 0
+        }
+        guard
+            unused < max(1, Int(Limit.spare / interval))
+                || isFirst && destination.provider.isNext(destination)
+        else { return nil }
+        let lead = Instant(due) - (isFirst ? Limit.lead : .zero)
+        return max(earliest, NIODeadline(lead))
+    }
+
+    /// Asks the leader for a share that it cannot foresee from the leases.
+    ///
+    /// - Parameter counted: the name under which the leader counts the waiting lease; nil for a
+    ///   probe.
+    func requestShare(counted: String?, _ now: NIODeadline) {
+        guard now >= self.requestsFrom, !self.isStopped(at: now) else { return }
+        if ThrottleShare.isOwn(self.quota) {
+            guard self.share == 0 || self.throttler.interval == nil else { return }
+            self.requestsFrom = now + Limit.firstRequests
+            self.requestOwnShares()
+        } else if self.isFull, counted != self.quota, counted != nil || self.share == 0 {
+            self.requestsFrom = now + Limit.requests
+            self.owner.leaseSource.requestConnections(to: self.quota)
+        }
+    }
+
+    /// There are fewer connections than nodes.
+    var isScarce: Bool {
+        ThrottleShare.isOwn(self.quota)
+            && self.tuner.connections < self.owner.throttle?.nodes(sharing: self.key.source) ?? 1
+    }
+
+    private func requestOwnShares() {
+        self.owner.leaseSource.requestConnections(to: self.quota)
+        // A part of the rate is wasted on a node that gets no connection.
+        guard self.tuner.rate != nil, self.share > 0 || !self.isScarce else { return }
+        self.owner.leaseSource.requestConnections(to: ThrottleShare.rate(self.key))
+    }
+
+    /// Call after `refresh`.
+    ///
+    /// - Parameter mayRise: no other address is blocked at this provider.
+    func tick(hasWaitingMail: Bool, mayRise: Bool) {
+        self.ticks.waiting = hasWaitingMail ? self.ticks.waiting + 1 : 0
+        self.ticks.lacking = hasWaitingMail && self.lacksConnection ? self.ticks.lacking + 1 : 0
+        self.lacksConnection = false
+        guard self.ticks.waiting >= Limit.backlogTicks, ThrottleShare.isOwn(self.quota),
+            self.tuner.stop == nil
+        else { return }
+        self.requestOwnShares()
+        let lacks = self.ticks.lacking >= Limit.lackingTicks
+        if mayRise, let record = self.tuner.stepping(lacksConnections: lacks) {
+            self.owner.throttle?.propose(record)
+        }
+    }
+
+    // MARK: Replies.
+
+    /// The provider has answered a transaction, and has not refused this address.
+    func answered(isAccepted: Bool, seconds: Double, _ now: NIODeadline) {
+        self.throttler.answered(isAccepted: isAccepted, at: Instant(now))
+        if isAccepted { self.sent = (self.sent.count + 1, now) }
+        if isAccepted, self.tuner.record.allowanceUntil != .zero {
+            self.allowanceShare.countAcceptedMessage(at: Instant(now))
+        }
+        guard self.tuner.state.isProbing, let throttle = self.owner.activeThrottle else { return }
+        self.probeBegunAt = throttle.now + .milliseconds(1)
+        if self.isStopped(at: now - .nanoseconds(Int64(seconds * 1e9))) { self.probeBegunAt = nil }
+        self.refresh(self.provider, now)
+    }
+
+    /// - Returns: whether the record must change for it.
+    func react(to heard: ThrottleTuner.Refusal, nodes: Int, _ now: NIODeadline) -> Bool {
+        var refusal = heard
+        refusal.connections = max(1, self.connections.count) * nodes
+        refusal.rate = UInt32(min(4e9, self.throttler.used(at: Instant(now)) * Double(nodes)))
+        let isFirst = self.refusal == nil
+        if case .pause = refusal.judgement.action { self.refusal = nil }
+        self.refusal = self.refusal ?? refusal
+        self.refresh(self.provider, now)
+        return isFirst && self.refusal != nil
+    }
+}
+
+// MARK: - Gates
+
+extension Egress {
+    /// If the family and its stated address both have one, that with the later pause.
+    func gate(_ family: AddressFamily) -> Egress? {
+        self.gates.lazy.filter { $0.family == family }.max { $0.stoppedUntil < $1.stoppedUntil }
+    }
+
+    var isOfOwnSource: Bool { self.family.map { $0.rawValue != self.key.source } ?? false }
+
+    @discardableResult
+    func makeGate(_ family: AddressFamily, source: String? = nil) -> Egress {
+        let source = source ?? family.rawValue
+        if let known = self.gates.first(where: { $0.key.source == source }) { return known }
+        let gate = Egress(nil, family: family, source: source, at: self.provider, owner: self.owner)
+        gate.whole = self
+        self.gates.append(gate)
+        return gate
+    }
+
+    private func refreshGates(_ throttle: any ThrottleSource, _ now: NIODeadline) {
+        guard self.address == nil, self.family == nil else { return }
+        self.gates.removeAll { [owner] in
+            if $0.key.isOfNode { return !owner.routing.source.isEmpty }
+            return $0.isOfOwnSource && !owner.routing.statedSources.contains($0.key.source)
+        }
+        for gate in self.gates { gate.refresh(self.provider, now) }
+        let records = throttle.records(of: self.provider.name)
+        for family in AddressFamily.allCases where records[source: family.rawValue] != nil {
+            self.makeGate(family)
+        }
+        guard !records.isEmpty else { return }
+        let node = self.owner.routing.nodeSource
+        if self.owner.routing.source.isEmpty, records[source: node] != nil {
+            self.makeGate(.v4, source: node)
+        }
+        for address in self.owner.routing.source where records[source: address.description] != nil {
+            self.makeGate(AddressFamily(of: address), source: address.description)
+        }
+    }
+
+    /// A gate's are those of its family.
+    private var carriedConnections: [ClientConnection] {
+        self.whole?.connections.filter { self.carries($0.host.family) } ?? self.connections
+    }
+
+    /// Whether a gate lets a connection open. A probe has only one.
+    func isPassable(_ now: NIODeadline) -> Bool {
+        self.due.map { $0 <= now } == true
+            && (!self.tuner.state.isProbing || self.carriedConnections.isEmpty)
+    }
+
+    /// That is why it was last paused.
+    var lacksReverseName: Bool {
+        self.tuner.state.replies.last.map { ConnectionSource.isAboutReverseName(rule: $0.rule) }
+            ?? false
+    }
+}

@@ -1,0 +1,300 @@
+// ProviderQueue.swift - this node's mail for one provider: whose message goes next, and where.
+//
+// Takes     the provider's destinations; connections that have become idle; the loop's tick.
+// Gives     a turn for each piece, by start-time fair queueing between senders; to an idle
+//           connection the destination with the earliest turn, if its host will do for it.
+// Cost      a provider may have thousands of destinations, and all are pumped in a row. So the pump
+//           of one must not visit all the others.
+// Threads   confined to the loop that the provider's name selects.
+
+import MailQueue
+import NIOCore
+import NodeAPI
+import Primitives
+import Throttle
+
+final class ProviderQueue {
+    private static let leasesPerConnection = 8
+
+    var provider: Provider
+    private unowned let owner: DeliveryLoop
+    var destinations: [Destination] = []
+    /// The waiting pieces of all destinations, which keep this sum.
+    var waiting = 0
+    private(set) var egresses: [Egress] = []
+    private var egressesByAddress: [IPAddress?: Egress] = [:]
+    /// By pool, for the large ones. They are independent, so their order does not matter.
+    var windows: [String: PoolWindow] = [:]
+    private(set) var turns = ProviderTurns()
+    /// As of the last `refresh`.
+    private(set) var records: [ThrottleRecord] = []
+    /// Whether one of the records has a pause or a rate of a sender's domain.
+    private(set) var limitsDomains = false
+    private var timer: (task: Scheduled<Void>, at: NIODeadline)?
+    private var isPumping = false
+
+    init(_ provider: Provider, owner: DeliveryLoop) {
+        self.provider = provider
+        self.owner = owner
+        self.readRecords()
+    }
+
+    private func readRecords() {
+        self.records = self.owner.activeThrottle?.records(of: self.name) ?? []
+        guard self.records.hasSenderDomains, let now = self.owner.throttle?.now else {
+            self.limitsDomains = false
+            return
+        }
+        self.limitsDomains = self.records.contains {
+            $0.pausedUntil != .zero && $0.forgetAt > now && $0.key.senderDomain != nil
+        }
+    }
+
+    var name: String { self.provider.name }
+    /// Without those that have sent QUIT.
+    var connectionCount: Int {
+        self.egresses.reduce(0) { sum, egress in sum + egress.connections.count { !$0.isLeaving } }
+    }
+
+    func isUnused(_ now: NIODeadline) -> Bool {
+        self.destinations.isEmpty && self.egresses.allSatisfy { $0.isUnused(now) }
+    }
+
+    func egress(_ address: IPAddress?) -> Egress {
+        if let known = self.egressesByAddress[address] { return known }
+        let egress = Egress(address, at: self.provider, owner: self.owner)
+        self.egresses.append(egress)
+        self.egressesByAddress[address] = egress
+        return egress
+    }
+
+    /// The leases that keep the provider's connections busy on all nodes.
+    var window: UInt32 {
+        let listed = self.owner.routing.pools.all.reduce(0) { $0 + $1.addresses.count }
+        let addresses = listed == 0 ? 0 : max(listed, self.owner.throttle?.owners.count ?? 0)
+        let connections = self.egresses.map(\.tuner.connections).max() ?? 0
+        return UInt32(clamping: Self.leasesPerConnection * connections * max(1, addresses))
+    }
+
+    // MARK: Turns.
+
+    func takeTurn(for piece: Piece) -> UInt64 {
+        guard let lease = piece.lease else { return self.turns.current }
+        return self.turns.take(
+            for: lease.delivery.throttling, wasRefused: lease.earlierRefusal != nil)
+    }
+
+    func serves(_ piece: Piece) { self.turns.serve(piece.turn) }
+
+    func isNext(_ destination: Destination) -> Bool {
+        self.destinations.allSatisfy { $0 === destination || destination.nextTurn < $0.nextTurn }
+    }
+
+    /// Gives an idle connection to the destination whose turn it is.
+    ///
+    /// - Returns: false if the connection must close, so that this destination can open one.
+    func redirect(_ connection: ClientConnection) -> Bool {
+        let own = connection.destination
+        guard self.destinations.count > 1, own.moved.isEmpty else { return true }
+        var (usable, starved) = (own.fresh.isEmpty ? nil : own, Destination?.none)
+        for other in self.destinations where other.nextTurn < usable?.nextTurn ?? .max {
+            guard other.uses(connection.egress) else { continue }
+            if !other.fresh.isEmpty, other.canUse(connection) {
+                usable = other
+            } else if other.connections.isEmpty, other.nextTurn < starved?.nextTurn ?? .max {
+                starved = other
+            }
+        }
+        if let starved, self.mustYield(connection.egress, to: starved, insteadOf: usable) {
+            return false
+        }
+        if let usable, usable !== own { usable.adopt(connection) }
+        return true
+    }
+
+    /// One sender's mail waits for the connection's end; reconnecting for each message is slow.
+    private func mustYield(_ egress: Egress, to starved: Destination, insteadOf next: Destination?)
+        -> Bool
+    {
+        guard egress.isFull, !egress.connections.contains(where: \.isLeaving) else { return false }
+        guard let next else { return true }
+        // The first connection after a pause carries its message, however long it took to open.
+        if starved.key.isProbe, egress.tuner.state.isProbing { return false }
+        return starved.nextTurn < next.nextTurn && starved.nextSender != next.nextSender
+    }
+
+    /// Offers the idle connections of other destinations.
+    func offerIdle(to destination: Destination) {
+        guard self.destinations.count > 1 else { return }
+        for egress in destination.egresses {
+            for connection in egress.connections
+            where destination.waiting > 0 && connection.isIdle
+                && connection.destination !== destination && self.mayClaim(destination, connection)
+            {
+                connection.pull()
+            }
+        }
+    }
+
+    /// Whether `redirect` could move or close the connection for this destination.
+    private func mayClaim(_ destination: Destination, _ connection: ClientConnection) -> Bool {
+        let own = connection.destination
+        guard destination.nextTurn < own.nextTurn else { return false }
+        if !destination.fresh.isEmpty, destination.canUse(connection) { return true }
+        let next = own.fresh.isEmpty ? nil : own
+        return destination.connections.isEmpty
+            && self.mustYield(connection.egress, to: destination, insteadOf: next)
+    }
+
+    // MARK: Events.
+
+    /// Serves the destinations with waiting mail, earliest turn first.
+    ///
+    /// - Parameter ended: has just had a connection, so its sender's other destinations go first.
+    func pump(after ended: Destination? = nil) {
+        guard !self.isPumping else { return self.wake(at: .now()) }
+        self.isPumping = true
+        defer { self.isPumping = false }
+        if self.destinations.count == 1 { return self.destinations[0].pump() }
+        var waiting = self.destinations.filter { $0.waiting > 0 }.sorted {
+            $0.nextTurn < $1.nextTurn
+        }
+        if let ended, waiting.first === ended,
+            let other = waiting.dropFirst().firstIndex(where: {
+                $0.connections.isEmpty && $0.nextSender == ended.nextSender
+            })
+        {
+            waiting.swapAt(0, other)
+        }
+        for destination in waiting { destination.pump() }
+    }
+
+    func wake(at time: NIODeadline) {
+        guard time < self.timer?.at ?? .distantFuture, !self.owner.isStopping else { return }
+        self.timer?.task.cancel()
+        let task = self.owner.loop.assumeIsolated().scheduleTask(deadline: time) {
+            [weak self, weak owner = self.owner] in
+            // A provider and its destinations keep each other, so they may outlast the service.
+            guard let self, let owner else { return }
+            self.timer = nil
+            withExtendedLifetime(owner) { self.pump() }
+        }
+        self.timer = (task, time)
+    }
+
+    /// Shares, records or settings have changed. Closes idle and opening connections above the
+    /// share; busy ones close after their transaction.
+    func refresh(_ now: NIODeadline) {
+        self.readRecords()
+        for egress in self.egresses {
+            egress.refresh(self.provider, now)
+            for connection in egress.connections
+            where connection.isIdle && connection.isSurplus(now) {
+                connection.quit()
+            }
+            for connection in egress.connections
+            where connection.isOpening && connection.isSurplus(now) {
+                connection.cut()
+            }
+        }
+        for destination in self.destinations where destination.key.source != nil {
+            destination.chooseEgresses()
+        }
+    }
+
+    func tick(_ now: NIODeadline) {
+        self.turns.forget(all: self.waiting == 0)
+        guard self.owner.activeThrottle != nil || !self.owner.routing.pools.all.isEmpty else {
+            return
+        }
+        self.moveWindows(now)
+        self.refresh(now)
+        // More from the other addresses would move a blocked address's mail to them.
+        let mayRise = !self.records.contains { self.isBlocked($0.key.source) }
+        let waiting = self.destinations.filter { $0.waiting > 0 }
+        for egress in self.egresses {
+            let waits = waiting.contains { $0.uses(egress) && !$0.yieldsToMail(at: egress) }
+            egress.tick(hasWaitingMail: waits, mayRise: mayRise)
+        }
+    }
+
+    /// Whether the provider refuses this address of any node.
+    func isBlocked(_ source: String) -> Bool {
+        guard let record = self.records[source: source],
+            let now = self.owner.throttle?.now
+        else { return false }
+        return ThrottleTuner(self.provider, record.key, record, now: now).isBlocked
+    }
+
+    /// The record that pauses this sender's domain here, below `FeatureLevel.charges`.
+    func pause(ofSender sender: String) -> ThrottleRecord? {
+        guard self.records.hasSenderDomains,
+            let now = self.owner.throttle?.now,
+            let key = ThrottleKey(provider: self.name, sender: sender)
+        else { return nil }
+        return self.records[source: key.source].flatMap { $0.stop(at: now) == nil ? nil : $0 }
+    }
+}
+
+// MARK: - Pools
+
+extension ProviderQueue {
+    /// The addresses of the pool from which connections may open now.
+    func addresses(of pool: Pools.Pool) -> [IPAddress] {
+        guard pool.own.count > PoolWindow.leastWidth else { return pool.own }
+        let window =
+            self.windows[pool.name]
+            ?? PoolWindow(start: UInt16(truncatingIfNeeded: self.owner.draw()))
+        self.windows[pool.name] = window
+        return window.addresses(of: pool)
+    }
+
+    /// - Returns: false if the pool has no further addresses.
+    func widen(_ pool: Pools.Pool) -> Bool {
+        guard self.windows[pool.name]?.widen(in: pool) == true else { return false }
+        self.chooseEgresses(in: pool)
+        self.wake(at: .now())
+        return true
+    }
+
+    private func chooseEgresses(in pool: Pools.Pool) {
+        for destination in self.destinations where destination.pool?.name == pool.name {
+            destination.chooseEgresses()
+        }
+    }
+
+    private func moveWindows(_ now: NIODeadline) {
+        guard !self.windows.isEmpty else { return }
+        let hasWaitingMail = self.waiting > 0
+        for pool in self.owner.routing.pools.all
+        where self.windows[pool.name]?.tick(in: pool, hasWaitingMail: hasWaitingMail) == true {
+            self.chooseEgresses(in: pool)
+        }
+        guard self.destinations.allSatisfy({ $0.egresses.count < self.egresses.count }) else {
+            return
+        }
+        let chosen = Set(self.destinations.lazy.flatMap(\.egresses).map { ObjectIdentifier($0) })
+        self.egresses.removeAll { egress in
+            guard !chosen.contains(ObjectIdentifier(egress)), egress.isUnused(now) else {
+                return false
+            }
+            self.egressesByAddress[egress.address] = nil
+            return true
+        }
+    }
+
+    func heloChanged(of address: IPAddress, _ now: NIODeadline) {
+        guard let egress = self.egressesByAddress[address] else { return }
+        egress.refresh(self.provider, now)
+        // The answers for many addresses arrive together, and one pump serves them all.
+        self.wake(at: now + .milliseconds(1))
+    }
+}
+
+extension ThrottleKey {
+    /// Nil for the null sender.
+    init?(provider: String, sender: String) {
+        guard let at = sender.lastIndex(of: "@") else { return nil }
+        self.init(provider: provider, senderDomain: sender[at...].dropFirst().lowercased())
+    }
+}

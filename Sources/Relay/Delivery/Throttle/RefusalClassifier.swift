@@ -1,0 +1,131 @@
+// RefusalClassifier.swift - classifies a transaction's refusals, and tells the throttle the result.
+//
+// Takes     the result for each recipient, in order.
+// Gives     judgements in which the sender's text has no say; equal replies are judged once.
+// See       MaskedReply; Reactions.swift.
+
+import NIOCore
+import NodeAPI
+import Primitives
+import SMTP
+import Throttle
+
+/// A smart host's 5yz for one recipient.
+struct SmartHostRefusal {
+    var cause: RefusalCause
+    var wording: RouteJudge.Wording
+    /// The host has accepted the message for other recipients.
+    var isPartial: Bool
+}
+
+struct RefusalClassifier {
+    private let connection: ClientConnection
+    private let piece: Piece
+    /// The reply that holds for all recipients without one of their own.
+    private var shared: MaskedReply?
+    private var last: (reply: MaskedReply, judgement: Judgement?)?
+    private var (isAnswered, isAccepted, isRefused) = (false, false, false)
+    /// A refusal has a cause that does not lie with the host, so the host stays in use.
+    private(set) var excusesHost = false
+
+    init(_ connection: ClientConnection, _ piece: Piece) {
+        self.connection = connection
+        self.piece = piece
+    }
+
+    /// - Parameter index: of the recipient in the transaction.
+    mutating func judge(_ ending: RecipientEnding, of index: Int) -> Judgement? {
+        self.isAnswered = self.isAnswered || ending.isAnswer
+        self.isAccepted = self.isAccepted || ending.isTaken
+        guard let refusal = ending.refusal, let lease = self.piece.lease else { return nil }
+        let reply = self.masked(refusal, of: index)
+        if self.last?.reply != reply {
+            let recipient = lease.delivery.recipients[self.piece.positions[index]].recipient
+            let heard = self.connection.handleRefusal(
+                reply, at: self.stage(of: index), of: (lease, recipient.address))
+            self.last = (reply, heard)
+        }
+        guard var judgement = self.last?.judgement else { return nil }
+        // One reply for several recipients does not say which of them it means.
+        if judgement.scope == .recipient || judgement.blamesAddress, self.piece.positions.count > 1,
+            !self.isOwn(index)
+        {
+            judgement.scope = .message
+        }
+        self.isRefused = self.isRefused || judgement.concernsSource
+        self.excusesHost = self.excusesHost || judgement.blamesMail || judgement.endsAttempt
+        return judgement
+    }
+
+    /// Nil for other replies and hosts, and if the provider is slowed or paused for the refusal.
+    mutating func smartHostRefusal(
+        in result: ClientResult, of index: Int, _ judgement: Judgement?
+    ) -> SmartHostRefusal? {
+        guard let refusal = result[index].refusal, refusal.isPermanent,
+            self.connection.hostRole == .smartHost, judgement?.concernsSource != true
+        else { return nil }
+        let reply = self.masked(refusal, of: index)
+        let stage = self.stage(of: index)
+        return SmartHostRefusal(
+            cause: RefusalCause(of: reply, judgement ?? Judgement(of: reply, at: stage), at: stage),
+            wording: RouteJudge.Wording(reply.lenient), isPartial: result.isTaken)
+    }
+
+    func end(seconds: Double) {
+        guard self.isAnswered, !self.isRefused, !self.connection.isForeign else { return }
+        if self.isAccepted, let lease = self.piece.lease { self.connection.noteAccepted(lease) }
+        self.connection.egress.answered(isAccepted: self.isAccepted, seconds: seconds, .now())
+        self.connection.gate?.answered(isAccepted: self.isAccepted, seconds: seconds, .now())
+    }
+
+    mutating func masked(_ reply: Reply, of index: Int) -> MaskedReply {
+        let isOwn = self.isOwn(index)
+        if !isOwn, let shared, shared.whole == reply { return shared }
+        let masked = MaskedReply(reply, hiding: self.senderText(of: index))
+        if !isOwn { self.shared = masked }
+        return masked
+    }
+
+    private func senderText(of index: Int) -> SenderText {
+        guard let lease = self.piece.lease else { return SenderText(sender: "", recipients: []) }
+        let (routing, stage) = (
+            self.connection.owner.routing, self.connection.session.refusals[index]
+        )
+        let count = stage == .mail ? 0 : self.piece.positions.count
+        let indexes = self.isOwn(index) ? index..<index + 1 : 0..<count
+        var text = SenderText(
+            sender: self.connection.copy?.returnAddress ?? self.piece.sender(routing),
+            envid: lease.delivery.envid,
+            recipients: indexes.map { self.piece.recipient($0, of: lease, routing) })
+        text.keepDomainsToMask()
+        text.ownNames = [self.connection.session.options.helo]
+        if let address = self.connection.context?.channel.localAddress?.ipAddress {
+            text.ownNames.append(address)
+        }
+        if stage == .body || stage == .finalDot {
+            let parts = lease.body?.parts.lazy.flatMap(\.readableBytesView)
+            text.add(
+                message: parts.map { Array($0.prefix(SenderText.Limit.headerBytes)) } ?? lease.start
+            )
+        }
+        return text
+    }
+
+    /// Whether the host has answered for this recipient alone.
+    private func isOwn(_ index: Int) -> Bool {
+        let refusals = self.connection.session.refusals
+        // RFC 2033 §4.2.
+        let isLMTP = self.connection.session.options.dialect == .lmtp
+        return refusals.isOwn(index) || isLMTP && refusals[index] == .finalDot
+    }
+
+    private func stage(of index: Int) -> ReplyStage {
+        switch self.connection.session.refusals[index] {
+        case .mail: .mail
+        case .recipient: .recipient
+        case .data, .body, .finalDot: self.isOwn(index) ? .recipient : .data
+        case .connect, .greeting, .hello, .startTLS, .handshake, .authentication, .idle, .quit:
+            .unknown
+        }
+    }
+}

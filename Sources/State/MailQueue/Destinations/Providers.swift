@@ -1,0 +1,97 @@
+// Providers.swift - records which destinations belong to the same mailbox provider.
+//
+// A provider applies its limits to all domains that it hosts, so the queue must schedule
+// those domains together. Only the DNS shows a domain's provider, and the replicated queue cannot
+// query the DNS. The queue therefore treats each destination as its own provider, until a
+// delivering node reports the real provider with the command `assignProvider`.
+//
+// For example, Google hosts a.example and b.example. Once both domains are assigned, their mail
+// shares one "window", the number of leases that the provider may have at once, and obeys Google's
+// pauses.
+//
+// A node sends the command only when mail waits or is deferred. If the command is lost, the mail
+// stays under its domain until its next attempt. The queue forgets an assignment when the
+// destination's last delivery ends.
+
+import Primitives
+
+package struct ProviderAssignment: Hashable, Sendable {
+    package var destination: String
+    package var provider: String
+    /// The provider needs this many leases to keep its connections busy. 0 means the usual number.
+    package var window: UInt32
+
+    package init(destination: String, provider: String, window: UInt32) {
+        self.destination = destination
+        self.provider = provider
+        self.window = window
+    }
+
+    func encode(into writer: inout ByteWriter) {
+        writer.string(self.destination)
+        writer.string(self.provider)
+        writer.varint(UInt64(self.window))
+    }
+
+    init(from reader: inout ByteReader) throws(CodecError) {
+        self.destination = try reader.string()
+        self.provider = try reader.string()
+        self.window = UInt32(try reader.count(atMost: Int(UInt32.max)))
+    }
+}
+
+extension MailQueue {
+    /// Returns the provider of a destination that has mail in the queue.
+    package func provider(of destination: String) -> String? {
+        let slot = self.destinations.find(destination)
+        return slot == Slot.none ? nil : self.destinations[self.destinations[slot].provider].name
+    }
+
+    mutating func assign(_ assignment: ProviderAssignment) -> CommandResult {
+        guard !assignment.provider.isEmpty else { return .refused(.malformed) }
+        let slot = self.destinations.find(assignment.destination)
+        guard slot != Slot.none, self.destinations[slot].live > 0 else { return .refused(.unknown) }
+        let provider = self.destinations.slot(assignment.provider)
+        self.destinations[provider].window = max(
+            self.destinations[provider].window, assignment.window)
+        let lanes = self.turns.destinationLanes.slots(from: self.destinations[slot].firstLane)
+        if provider != self.destinations[slot].provider {
+            for lane in lanes { self.detach(lane) }
+            self.turns.providerLeases.move(
+                slot, from: self.destinations[slot].provider, to: provider, nodes: self.nodes.count)
+            self.destinations.move(slot, to: provider)
+            for lane in lanes { self.attach(lane) }
+        }
+        for lane in lanes { self.updateRings(lane) }
+        return .done
+    }
+
+    /// Writes the assignments in the order of their destinations, without a count. Each assignment
+    /// has the window of its destination.
+    func encodeProviders(into writer: inout ByteWriter) {
+        let slots = self.destinations.slots.filter {
+            !self.destinations[$0].name.isEmpty
+                && (self.destinations[$0].provider != $0 || self.destinations[$0].window > 0)
+        }
+        for slot in slots.sorted(by: { self.destinations[$0].name < self.destinations[$1].name }) {
+            let row = self.destinations[slot]
+            ProviderAssignment(
+                destination: row.name, provider: self.destinations[row.provider].name,
+                window: row.window
+            ).encode(into: &writer)
+        }
+    }
+
+    /// Call this before any row is restored.
+    mutating func restoreProviders(from reader: inout ByteReader) throws(CodecError) {
+        while reader.remaining > 0 {
+            let found = try ProviderAssignment(from: &reader)
+            guard !found.destination.isEmpty, !found.provider.isEmpty else {
+                throw .outOfRange("site")
+            }
+            let slot = self.destinations.slot(found.destination)
+            self.destinations[slot].window = found.window
+            self.destinations.move(slot, to: self.destinations.slot(found.provider))
+        }
+    }
+}

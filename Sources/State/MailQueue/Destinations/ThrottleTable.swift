@@ -1,0 +1,302 @@
+// ThrottleTable.swift - the limits, pauses and warm-ups that all nodes obey at each provider.
+//
+// When a mailbox provider tells one node to slow down, all nodes with that source
+// address must slow down. This replicated table therefore has a record for a provider and a source
+// address or sender domain. The table tells whether mail may be sent, and counts the transactions.
+// It never interprets a record's `state`, whose format and rules are in
+// `Throttle/Tuning/ThrottleState.swift`.
+//
+// Any node may propose a whole record, but the record replaces only the version from which it was
+// computed. For example, three nodes get the same refusal, and each proposes half the rate of
+// version 70. The table accepts the first proposal and refuses the others, so the rate halves once.
+//
+// Three kinds of record have separate room, so that no kind can push another out: ordinary records,
+// lasting records (warm-ups and an operator's pauses), and charges, which pause the mail that
+// shares the cause of a failure. If one kind is full, the table drops the record of that kind that
+// would expire first.
+
+package import Primitives
+package import SMTP
+
+/// A key identifies one provider together with one source address or one sender domain.
+package struct ThrottleKey: Hashable, Sendable {
+    fileprivate static let senderMark = "from:"
+    fileprivate static let nodeMark = "node "
+
+    package var provider: String
+    /// The source is usually a pool's address, and is empty for all mail that uses no pool. A block
+    /// of only a part of that mail has the source "IPv4", "IPv6", a node, or the node's
+    /// `delivery.source`.
+    package var source: String
+
+    package init(provider: String, source: String) {
+        self.provider = provider
+        self.source = source
+    }
+
+    /// - Parameters:
+    ///   - isSigner: the key covers the mail that the domain signs, whatever its envelope.
+    ///   - client: the key covers only the mail of this `Attribute.client`.
+    package init(
+        provider: String, senderDomain: String, isSigner: Bool = false, client: String? = nil
+    ) {
+        let qualifiers = (isSigner ? " dkim" : "") + (client.map { " client \($0)" } ?? "")
+        self.init(provider: provider, source: Self.senderMark + senderDomain + qualifiers)
+    }
+
+    /// Returns the source that stands for the IPv4 address of a node without a configured address.
+    package static func source(ofNode name: String) -> String { Self.nodeMark + name }
+
+    package var isOfNode: Bool { self.source.hasPrefix(Self.nodeMark) }
+
+    package var senderDomain: Substring? {
+        guard self.source.hasPrefix(Self.senderMark) else { return nil }
+        return self.source.dropFirst(Self.senderMark.count).prefix { $0 != " " }
+    }
+}
+
+package struct ThrottleRecord: Hashable, Sendable {
+    package static let stateBytesMax = 2048
+    /// A warm-up's record is kept this much longer than the limits in it are valid.
+    package static let lastingMemory = Duration.seconds(10 * 365 * 86_400)
+
+    package var key: ThrottleKey
+    /// The version is the log index of the last change, or 0 if the table has no such record.
+    package var version: UInt64 = 0
+    package var pausedUntil = QueueTime.zero
+    /// Pauses have followed each other without a success since this time, unless it is zero.
+    package var stoppedSince = QueueTime.zero
+    /// During a warm-up, sending stops until `allowanceUntil` once `sent` reaches this number.
+    package var allowance: UInt64 = 0
+    package var allowanceUntil = QueueTime.zero
+    package var forgetAt = QueueTime.zero
+    /// This reply has caused the pause.
+    package var reason: Reply?
+    package var state: [UInt8] = []
+    /// The table has counted these transactions since it first stored the record.
+    package var sent: UInt64 = 0
+    package var deferred: UInt64 = 0
+
+    package init(_ key: ThrottleKey) { self.key = key }
+
+    /// No record is lasting below feature level 6.
+    func isLasting(at now: QueueTime) -> Bool { self.forgetAt > now + Self.lastingMemory / 2 }
+
+    /// Returns whether the record's limits and refusals are recent enough to be valid.
+    package func isCurrent(at now: QueueTime) -> Bool {
+        self.forgetAt > now + (self.isLasting(at: now) ? Self.lastingMemory : .zero)
+    }
+
+    /// Returns the time until which no message may be sent, or nil if a message may be sent now.
+    package func stop(at now: QueueTime) -> QueueTime? {
+        let until = max(self.pausedUntil, self.sent >= self.allowance ? self.allowanceUntil : .zero)
+        return until > now ? until : nil
+    }
+
+    func encode(into writer: inout ByteWriter) {
+        writer.string(self.key.provider)
+        writer.string(self.key.source)
+        for number in [self.version, self.allowance, self.sent, self.deferred] {
+            writer.varint(number)
+        }
+        for time in [self.pausedUntil, self.stoppedSince, self.allowanceUntil, self.forgetAt] {
+            writer.varint(time.milliseconds)
+        }
+        writer.optional(self.reason) { $1.encode(into: &$0) }
+        writer.blob(self.state)
+    }
+
+    init(from reader: inout ByteReader) throws(CodecError) {
+        let provider = try reader.string()
+        self.key = ThrottleKey(provider: provider, source: try reader.string())
+        self.version = try reader.varint()
+        self.allowance = try reader.varint()
+        self.sent = try reader.varint()
+        self.deferred = try reader.varint()
+        self.pausedUntil = QueueTime(milliseconds: try reader.varint())
+        self.stoppedSince = QueueTime(milliseconds: try reader.varint())
+        self.allowanceUntil = QueueTime(milliseconds: try reader.varint())
+        self.forgetAt = QueueTime(milliseconds: try reader.varint())
+        self.reason = try reader.optional { r throws(CodecError) in try Reply(from: &r) }
+        self.state = try reader.blob(atMost: Self.stateBytesMax)
+    }
+}
+
+/// The records of one provider are sorted by source. With a pool, a provider may have a thousand
+/// records.
+extension [ThrottleRecord] {
+    package subscript(source source: String) -> ThrottleRecord? {
+        self.position(of: source).map { self[$0] }
+    }
+
+    package var hasSenderDomains: Bool {
+        self.dropFirst(self.rowIndex(for: ThrottleKey.senderMark)).first?.key.senderDomain != nil
+    }
+
+    var hasNodes: Bool {
+        self.dropFirst(self.rowIndex(for: ThrottleKey.nodeMark)).first?.key.isOfNode == true
+    }
+
+    fileprivate func position(of source: String) -> Int? {
+        let index = self.rowIndex(for: source)
+        return index < self.count && self[index].key.source == source ? index : nil
+    }
+
+    /// Returns the index of the first record whose source is not below this one.
+    fileprivate func rowIndex(for source: String) -> Int {
+        var (low, high) = (0, self.count)
+        while low < high {
+            let middle = (low + high) / 2
+            if self[middle].key.source < source { low = middle + 1 } else { high = middle }
+        }
+        return low
+    }
+}
+
+package struct ThrottleTable: Sendable {
+    /// A full table drops the record that would expire first.
+    package static let recordsMax = 4096
+    /// This many lasting records, such as those of warm-ups, are kept besides the others.
+    package static let lastingRecordsMax = 16_384
+    /// This many charges are kept besides the others. Nodes propose fewer; see `hasRoom`.
+    package static let chargesMax = 2048
+
+    /// The key is the provider, and each list is sorted by source.
+    private var providers: [String: [ThrottleRecord]] = [:]
+    private var count = 0
+    /// This many records have a node as their source.
+    private(set) var nodeCount = 0
+    /// These are the decoded records of `Charge.provider`. `apply` must not read them.
+    package private(set) var charges = ChargeBook()
+    /// The revision changes whenever the records allow something else. It is not replicated.
+    package private(set) var revision: UInt64 = 0
+
+    package init() {}
+
+    package var isEmpty: Bool { self.count == 0 }
+
+    package subscript(provider provider: String) -> [ThrottleRecord] {
+        self.providers[provider] ?? []
+    }
+
+    package subscript(key: ThrottleKey) -> ThrottleRecord? {
+        self.providers[key.provider]?[source: key.source]
+    }
+
+    /// The records are sorted by provider, and then by source.
+    var allRecords: [ThrottleRecord] { self.providers.keys.sorted().flatMap { self[provider: $0] } }
+
+    /// These are the records of real providers, without the charges.
+    package var records: [ThrottleRecord] {
+        self.allRecords.filter { $0.key.provider != Charge.provider }
+    }
+
+    /// Returns the providers that have a stopped source, in no particular order.
+    func stoppedProviders(at now: QueueTime) -> [String] {
+        self.providers.compactMap { $1.contains { $0.stop(at: now) != nil } ? $0 : nil }
+    }
+
+    mutating func set(_ new: ThrottleRecord, index: UInt64, now: QueueTime) -> CommandResult {
+        let old = self[new.key]
+        guard new.version == old?.version ?? 0 else { return .refused(.unknown) }
+        var record = new
+        record.version = index
+        (record.sent, record.deferred) = (old?.sent ?? 0, old?.deferred ?? 0)
+        if old == nil { self.makeRoom(now) } else { self.remove(new.key) }
+        self.insert(record)
+        return .done
+    }
+
+    /// Adds a record of a backup with its counts. The log of the new cluster begins far above the
+    /// version that the record gets here.
+    mutating func adopt(_ saved: ThrottleRecord) {
+        var record = saved
+        record.version = self.revision + 1
+        self.remove(record.key)
+        self.insert(record)
+    }
+
+    private mutating func insert(_ record: ThrottleRecord) {
+        let position = self[provider: record.key.provider].rowIndex(for: record.key.source)
+        self.providers[record.key.provider, default: []].insert(record, at: position)
+        self.charges.read(record)
+        if record.key.isOfNode { self.nodeCount += 1 }
+        self.count += 1
+        self.revision += 1
+    }
+
+    /// Versions are unique, so the order of the dictionary does not matter.
+    private mutating func makeRoom(_ now: QueueTime) {
+        let all = self.providers.values.joined()
+        var gone = Array(all.lazy.filter { $0.forgetAt <= now }.map(\.key))
+        if gone.isEmpty, self.count >= Self.recordsMax {
+            // Each kind makes its own room. Otherwise the warm-ups of a mailing to many domains
+            // would push out every pause, and the pauses every charge.
+            let limits = [Self.recordsMax, Self.lastingRecordsMax, Self.chargesMax]
+            for (number, most) in limits.enumerated() {
+                let kind = all.lazy.filter { Self.kind(of: $0, at: now) == number }
+                guard kind.count >= most,
+                    let first = kind.min(by: {
+                        ($0.forgetAt, $0.version) < ($1.forgetAt, $1.version)
+                    })
+                else { continue }
+                gone.append(first.key)
+            }
+        }
+        for key in gone { self.remove(key) }
+    }
+
+    /// Returns 0 for an ordinary record, 1 for a lasting one, and 2 for any other charge.
+    private static func kind(of record: ThrottleRecord, at now: QueueTime) -> Int {
+        if record.isLasting(at: now) { return 1 }
+        return record.key.provider == Charge.provider ? 2 : 0
+    }
+
+    private mutating func remove(_ key: ThrottleKey) {
+        guard let index = self[provider: key.provider].position(of: key.source) else { return }
+        self.providers[key.provider]?.remove(at: index)
+        if self[provider: key.provider].isEmpty { self.providers[key.provider] = nil }
+        self.charges.remove(key)
+        if key.isOfNode { self.nodeCount -= 1 }
+        self.count -= 1
+    }
+
+    /// Counts a transaction, if its provider and source have a record.
+    mutating func count(_ outcome: Outcome) {
+        guard self.count > 0, let provider = outcome.facts[text: .provider] else { return }
+        let source = outcome.facts[text: .source] ?? ""
+        guard let at = self.providers.index(forKey: provider),
+            let index = self.providers.values[at].position(of: source)
+        else { return }
+        let kinds = outcome.lines.lazy.map(\.verdict.kind)
+        if kinds.contains(where: { $0 != .deferred && $0 != .failed }) {
+            self.providers.values[at][index].sent &+= 1
+            let record = self.providers.values[at][index]
+            if record.sent == record.allowance { self.revision += 1 }
+        } else if kinds.contains(.deferred) {
+            self.providers.values[at][index].deferred &+= 1
+        }
+    }
+
+    /// Writes the records one after the other, without a count.
+    func encode(into writer: inout ByteWriter) {
+        for record in self.allRecords { record.encode(into: &writer) }
+    }
+
+    mutating func restore(from reader: inout ByteReader) throws(CodecError) {
+        while reader.remaining > 0 {
+            let record = try ThrottleRecord(from: &reader)
+            self.providers[record.key.provider, default: []].append(record)
+            self.charges.read(record)
+            if record.key.isOfNode { self.nodeCount += 1 }
+            self.count += 1
+        }
+    }
+}
+
+extension MailQueue {
+    mutating func setThrottle(_ record: ThrottleRecord) -> CommandResult {
+        self.unpark(upTo: .max)
+        return self.throttle.set(record, index: self.applied, now: self.time)
+    }
+}

@@ -1,0 +1,290 @@
+import MailQueue
+import Primitives
+import SMTP
+import Settings
+import Testing
+
+@testable import Throttle
+
+/// One source at one provider, with its record as the queue would keep it.
+struct TunedProvider {
+    var provider = Provider(
+        name: "big", isNamed: true, connections: .init(start: 8, most: 100),
+        rate: .init(start: Settings.Rate(count: 600, per: .seconds(60)), isCeiling: false))
+    var record: ThrottleRecord?
+    var now = QueueTime(milliseconds: 1_000_000)
+
+    var tuner: ThrottleTuner {
+        ThrottleTuner(
+            self.provider, ThrottleKey(provider: "big", source: ""), self.record, now: self.now)
+    }
+
+    var perSecond: Double? { self.tuner.rate.map { Double($0.count) / $0.per.inSeconds } }
+
+    @discardableResult
+    mutating func set(_ record: ThrottleRecord?) -> Bool {
+        if let record { self.record = record }
+        return record != nil
+    }
+
+    @discardableResult
+    mutating func refuse(
+        _ action: Judgement.Action, begunAt: QueueTime? = nil, perSecond: Double? = nil
+    ) -> Bool {
+        let judgement = Judgement(
+            replyClass: .rateLimited, scope: .source, rule: "test", action: action, alerts: false)
+        var refusal = ThrottleTuner.Refusal(
+            Reply(421, nil, "no"), judgement, begunAt: begunAt ?? self.now)
+        refusal.rate = UInt32((perSecond ?? self.perSecond ?? 0) * 3600)
+        (refusal.connections, refusal.messages) = (self.tuner.connections, 7)
+        return self.set(self.tuner.reacting(to: refusal))
+    }
+
+    mutating func wait(_ seconds: Int) { self.now = self.now + .seconds(seconds) }
+}
+
+@Suite("The tuner")
+struct ThrottleTunerTests {
+    /// Allows 40 messages a second, counted over `window` seconds. Above 60 it refuses all for
+    /// two minutes.
+    private struct Receiver {
+        let window: Int
+        var taken: [Double] = []
+        var punishedUntil = 0
+        var punishments = 0
+
+        mutating func take(_ offered: Double, at second: Int) -> Double {
+            if offered > 60, second >= self.punishedUntil {
+                self.punishedUntil = second + 120
+                self.punishments += 1
+            }
+            let room = Double(40 * self.window) - self.taken.suffix(self.window - 1).reduce(0, +)
+            self.taken.append(second < self.punishedUntil ? 0 : min(offered, room))
+            return self.taken[self.taken.count - 1]
+        }
+    }
+
+    /// - Returns: the refusals of each second. Five transactions are under way at a refusal.
+    private func run(_ provider: inout TunedProvider, against receiver: inout Receiver) -> [Double]
+    {
+        (0..<3600).map { second in
+            defer { provider.wait(1) }
+            let tuner = provider.tuner
+            let offered =
+                tuner.stop != nil ? 0 : tuner.state.isProbing ? 1 : provider.perSecond ?? 55
+            let taken = receiver.take(offered, at: second)
+            provider.record?.sent += UInt64(taken.rounded())
+            guard taken == offered else {
+                provider.refuse(.slower, perSecond: max(taken, provider.perSecond ?? 0))
+                return min(5, offered)
+            }
+            if offered > 0, !provider.set(provider.tuner.afterProbe(begunAt: provider.now)) {
+                provider.set(provider.tuner.stepping(lacksConnections: false))
+            }
+            return 0
+        }
+    }
+
+    @Test(arguments: [1, 10, 60], [600, 1000, 3000, 0])
+    func `it finds 90 % of what a provider allows within ten minutes, and stays`(
+        window: Int, startPerMinute: Int
+    ) throws {
+        var provider = TunedProvider()
+        provider.provider.rate?.start.count = startPerMinute
+        if startPerMinute == 0 { provider.provider.rate = nil }
+        var receiver = Receiver(window: window)
+        let refused = self.run(&provider, against: &receiver)
+        let reached = (60..<3600).first { receiver.taken[($0 - 60)..<$0].reduce(0, +) >= 36 * 60 }
+        #expect(try #require(reached) < 600)
+        let later = receiver.taken[600...].reduce(0, +)
+        #expect(refused[600...].reduce(0, +) < later / 100)
+        #expect(later >= 0.85 * 40 * 3000)
+        #expect(receiver.punishments == 0)
+    }
+
+    @Test func `a stated rate is halved, found again, and never exceeded`() {
+        var provider = TunedProvider()
+        let ceiling = provider.provider.rate?.start
+        provider.provider.rate?.ceiling = ceiling
+        #expect(provider.tuner.stepping(lacksConnections: false) == nil)
+        provider.refuse(.slower)
+        #expect(provider.perSecond == 5)
+        var receiver = Receiver(window: 1)
+        _ = self.run(&provider, against: &receiver)
+        #expect(receiver.taken.max() == 10 && provider.perSecond == 10)
+    }
+
+    @Test func `refusals of transactions that were under way halve once`() {
+        var provider = TunedProvider()
+        let begunAt = provider.now
+        provider.wait(1)
+        #expect(provider.refuse(.slower, begunAt: begunAt) == true)
+        provider.wait(10)
+        #expect(provider.refuse(.slower, begunAt: begunAt) == false)
+        #expect(provider.perSecond == 5)
+    }
+
+    @Test func `a refusal in the millisecond of its own reaction is no news after the pause`() {
+        var provider = TunedProvider()
+        let begunAt = provider.now
+        #expect(provider.refuse(.slower, begunAt: begunAt) == true)
+        provider.wait(5)
+        #expect(provider.refuse(.slower, begunAt: begunAt) == false)
+    }
+
+    @Test func `a failed probe doubles the pause and leaves the rate`() {
+        var provider = TunedProvider()
+        for pause in [5, 10, 20] {
+            provider.refuse(.slower)
+            #expect(provider.tuner.stop == provider.now + .seconds(pause))
+            #expect(provider.tuner.connections == 1 && provider.perSecond == 5)
+            #expect(provider.tuner.afterProbe(begunAt: provider.now) == nil)
+            provider.wait(pause)
+        }
+        provider.set(provider.tuner.afterProbe(begunAt: provider.now))
+        #expect(provider.tuner.connections == 8 && provider.record?.stoppedSince == .zero)
+    }
+
+    @Test func `a block outlasts a short pause, and an operator can end it`() {
+        var provider = TunedProvider()
+        provider.refuse(.slower)
+        #expect(provider.refuse(.pause(.seconds(7200))) == true)
+        #expect(provider.refuse(.pause(.seconds(7200))) == false)
+        #expect(provider.tuner.stop == provider.now + .seconds(7200))
+        provider.set(provider.tuner.resuming())
+        #expect(provider.tuner.stop == nil && provider.tuner.connections == 1)
+    }
+
+    @Test func `a limit that is not used does not rise`() {
+        var provider = TunedProvider()
+        for _ in 0..<600 {
+            provider.record?.sent += 5
+            provider.set(provider.tuner.stepping(lacksConnections: false))
+            provider.wait(1)
+        }
+        #expect(provider.perSecond == 10 && provider.tuner.connections == 8)
+    }
+
+    @Test func `connections rise to their most, and halve until one carries more messages`() {
+        var provider = TunedProvider()
+        for _ in 0..<600 {
+            provider.set(provider.tuner.stepping(lacksConnections: true))
+            provider.wait(1)
+        }
+        #expect(provider.tuner.connections == 100)
+        for expected in [50, 25, 12, 6, 3, 1, 1] {
+            provider.refuse(.fewerConnections)
+            #expect(provider.tuner.connections == expected)
+            provider.wait(3)
+        }
+        #expect(provider.tuner.messagesPerConnection(usual: 10) == 20)
+        provider.refuse(.fewerMessages)
+        #expect(provider.tuner.messagesPerConnection(usual: 10) == 7)
+    }
+
+    @Test func `messages per connection grow again although other refusals go on`() {
+        var provider = TunedProvider()
+        provider.refuse(.fewerMessages)
+        provider.wait(3599)
+        let other = Judgement(
+            replyClass: .rateLimited, scope: .source, rule: "rate", action: .slower)
+        provider.set(
+            provider.tuner.reacting(
+                to: .init(Reply(421, nil, "slow"), other, begunAt: provider.now)))
+        #expect(provider.tuner.messagesPerConnection(usual: 10) == 7)
+        provider.wait(1)
+        #expect(provider.tuner.messagesPerConnection(usual: 10) == 10)
+    }
+
+    @Test func `one connection below a refusal tries two again within minutes`() {
+        var provider = TunedProvider()
+        provider.provider.connections.start = 2
+        provider.refuse(.fewerConnections)
+        provider.wait(179)
+        #expect(provider.tuner.stepping(lacksConnections: true) == nil)
+        provider.wait(1)
+        provider.set(provider.tuner.stepping(lacksConnections: true))
+        #expect(provider.tuner.connections == 2)
+    }
+
+    @Test func `what was learnt is forgotten after a week`() {
+        var provider = TunedProvider()
+        provider.refuse(.slower)
+        provider.wait(8 * 86_400)
+        #expect(provider.perSecond == 10 && provider.tuner.connections == 8)
+    }
+
+    @Test func `the lowest rates can be halved`() {
+        for count in 1...100 {
+            var provider = TunedProvider()
+            provider.provider.rate = .init(
+                start: .init(count: count, per: .seconds(86_400)), isCeiling: true)
+            #expect(provider.refuse(.slower, perSecond: 0) == true)
+        }
+    }
+
+    @Test(arguments: [3, 10, 60, 600, 6000], [7000, 37_000])
+    func `three throttlers keep a stated rate in every minute while their parts move`(
+        count: Int, moveEvery: Int
+    ) {
+        var dice = Generator(seed: UInt64(count))
+        var throttlers = [Throttler(), Throttler(), Throttler()]
+        var arrivals: [Int] = []
+        let rate = Settings.Rate(count: count, per: .seconds(60))
+        for millisecond in stride(from: 0, to: 600_000, by: 5) {
+            let now = Instant.zero + .milliseconds(1_000_000 + millisecond)
+            if millisecond % moveEvery == 0 {
+                let parts = [[334, 333, 333], [500, 0, 500], [0, 1000, 0], [1000, 0, 0]][
+                    dice.below(4)]
+                for node in 0..<3 {
+                    if throttlers[node].mayForget(at: now) { throttlers[node] = Throttler() }
+                    throttlers[node].use(rate, stated: rate, parts: parts[node], nodes: 3, at: now)
+                }
+            }
+            for node in 0..<3 where throttlers[node].due.map({ $0 <= now }) == true {
+                throttlers[node].begin(at: now)
+                arrivals.append(millisecond + dice.below(800))
+            }
+        }
+        arrivals.sort()
+        #expect(zip(arrivals, arrivals.dropFirst(count)).allSatisfy { $1 - $0 >= 60_000 })
+        #expect(arrivals.count >= (count < 60 ? (count - 2) * 9 : count * 10 * 95 / 100))
+    }
+
+    @Test func `a refusal only halves a rate that greylisted mail has used`() {
+        var throttler = Throttler()
+        for tenth in 0..<200 {
+            throttler.answered(isAccepted: false, at: Instant.zero + .milliseconds(100 * tenth))
+        }
+        let now = Instant.zero + .seconds(20)
+        #expect(throttler.reached(at: now) == 0)
+        var provider = TunedProvider()
+        provider.refuse(.slower, perSecond: throttler.used(at: now) / 3600)
+        #expect(provider.perSecond == 5)
+    }
+
+    @Test func `the quiet time before a rate was reduced does not make the rate seem idle`() {
+        var throttler = Throttler()
+        throttler.answered(isAccepted: true, at: .zero)
+        let rate = Settings.Rate(count: 3600, per: .seconds(3600))
+        for second in 20..<25 {
+            let now = Instant.zero + .seconds(second)
+            throttler.use(rate, stated: nil, parts: Throttler.parts, nodes: 1, at: now)
+            throttler.begin(at: now)
+            throttler.answered(isAccepted: true, at: now)
+        }
+        #expect(throttler.used(at: Instant.zero + .seconds(25)) == 3600)
+    }
+
+    @Test func `an answer that arrives during a pause does not make the rate seem idle`() {
+        var throttler = Throttler()
+        throttler.begin(at: .zero)
+        let rate = Settings.Rate(count: 3600, per: .seconds(3600))
+        throttler.use(rate, stated: nil, parts: Throttler.parts, nodes: 1, at: .zero)
+        throttler.answered(isAccepted: true, at: .zero)
+        let endOfPause = Instant.zero + .seconds(20)
+        throttler.begin(at: endOfPause)
+        throttler.answered(isAccepted: true, at: endOfPause)
+        #expect(throttler.used(at: endOfPause + .seconds(1)) == 3600)
+    }
+}
