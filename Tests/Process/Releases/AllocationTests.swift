@@ -1,7 +1,7 @@
 // AllocationTests.swift - allocations per message stay within what a file says.
 //
 // Takes     Thresholds/VERSION.json, by the compiler that built these tests; debug or release, by
-//           the program's path; Tests/Process/Preloads/count.c, compiled here.
+//           the program's version; Tests/Process/Preloads/count.c, compiled here.
 // Method    One kept connection sends one message at a time, so that every message is a batch of
 //           its own, which is the most expensive case. The counter is read after each message.
 //           Timers allocate too, up to thousands of times for one status, but many messages meet
@@ -30,8 +30,8 @@ extension ProcessTests {
         func `allocations per message are within the thresholds`(_ path: Path) throws {
             let folder = try Folder()
             let thresholds = try Thresholds.read()
-            let program = try Relay.binary()
-            let configuration = program.contains("/release/") ? "release" : "debug"
+            let version = try run(Relay.binary(), ["version"]).outputText
+            let configuration = version.contains("unoptimized") ? "debug" : "release"
             let cost = try Self.measure(path, folder)
             print("\(path.rawValue), \(configuration): \(cost)")
             let limits = thresholds.limits[configuration]
@@ -168,7 +168,7 @@ private final class Counter {
 
     init(_ folder: Folder) throws {
         let library = try compiledLibrary("count.c", in: folder)
-        let path = try folder.write("calls", String(repeating: "\0", count: 8))
+        let path = try folder.write("calls", String(repeating: "\0", count: 16))
         let file = open(path, O_RDONLY | O_CLOEXEC)
         defer { close(file) }
         guard file >= 0, let page = mmap(nil, 8, PROT_READ, MAP_SHARED, file, 0),

@@ -57,11 +57,11 @@ package final class OfflineNode {
             try Self.configuration(log, at: $0)
         }
         self.disk = disk
-        self.queue = state.intoQueue()
+        self.queue = state.queue
     }
 
     /// When the state was current. A checkpoint may be written much later, so it comes last.
-    private static func wall(of state: borrowing Restored) -> WallTime? {
+    private static func wall(of state: Restored) -> WallTime? {
         state.known.last?.wall ?? state.queue.wallTimeByNewestMessage ?? state.newest?.wall
     }
 
