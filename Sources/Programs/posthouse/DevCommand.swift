@@ -27,6 +27,7 @@ struct DevCommand: AsyncParsableCommand {
     @OptionGroup var options: DevOptions
 
     func run() async throws {
+        Serve.warnIfUnoptimized()
         signal(SIGPIPE, SIG_IGN)
         // A low limit is enough for a few clients.
         _ = FileQuota.raise()

@@ -64,6 +64,7 @@ struct Serve: AsyncParsableCommand {
             let lines = try self.relay.folders(config: self.config).map { $0 + "\n" }
             return Terminal.system.writeBytes(Array(lines.joined().utf8))
         }
+        Self.warnIfUnoptimized()
         let path = try self.settingsFile()
         var (loaded, unused) = try self.load(path)
         try Self.refuseDevData(loaded.settings)
@@ -102,6 +103,12 @@ struct Serve: AsyncParsableCommand {
         StandardError.limitLastWrites(exitingWith: status.rawValue)
         sink.stop()
         if status != .ok { throw ExitCode(status.rawValue) }
+    }
+
+    static func warnIfUnoptimized() {
+        guard !Version.isOptimized else { return }
+        let (what, remedy) = Version.unoptimizedWarning
+        say("posthouse: \(what); \(remedy)", .warning)
     }
 
     private func settingsFile() throws -> String {

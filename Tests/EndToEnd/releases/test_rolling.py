@@ -46,9 +46,10 @@ class Sender:
         return reply.code == 250
 
 
-@pytest.mark.release("0.4.0")
-def test_upgrade_under_load(rig: Rig) -> None:
-    last = releases.program("0.4.0")
+@pytest.mark.parametrize("version", [
+    pytest.param(version, marks=pytest.mark.release(version)) for version in ("0.4.0", "0.5.0")])
+def test_upgrade_under_load(rig: Rig, version: str) -> None:
+    last = releases.program(version)
     rig.cluster()
     for node in rig.relays:
         node.program = last

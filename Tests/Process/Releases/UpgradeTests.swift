@@ -93,8 +93,8 @@ private final class Upgrade {
 extension ProcessTests {
     @Suite("Upgrades", .timeLimit(.minutes(15))) struct UpgradeTests {
         @Test(
-            .enabled(if: Release.all.allSatisfy(\.isBuilt), Release.absence), .serialized,
-            arguments: Release.all)
+            .enabled(if: Release.running.allSatisfy(\.isBuilt), Release.absence), .serialized,
+            arguments: Release.running)
         func `a cluster goes to this release and back under load, then for good`(
             from release: Release
         ) throws {
@@ -104,8 +104,9 @@ extension ProcessTests {
             // Each program leads the other, in both mixtures.
             try upgrade.restart(0, nil)
             try upgrade.lead(0)
-            #expect(try upgrade.finalize(0).status == 75)
-            #expect(try upgrade.hasNote(0))
+            let raisesLevel = release.level < Release.newestLevel
+            #expect(try upgrade.finalize(0).status == (raisesLevel ? 75 : 0))
+            #expect(try upgrade.hasNote(0) == raisesLevel)
             if release.level >= 3 { try self.keepsFacts(upgrade) }
             try upgrade.lead(1)
             try upgrade.restart(1, nil)
@@ -123,7 +124,7 @@ extension ProcessTests {
             let after: [Int?] = Array(repeating: Release.newestLevel, count: 3)
             #expect(try eventually(within: 10) { try upgrade.levels() == after })
             try upgrade.expectMail("at the new level")
-            try self.refusesReleased(upgrade)
+            if raisesLevel { try self.refusesReleased(upgrade) }
             try self.judge(upgrade)
         }
 

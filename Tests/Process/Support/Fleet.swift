@@ -120,7 +120,8 @@ final class Fleet: @unchecked Sendable {
     /// Ports below the ephemeral ones: what a dead node leaves is not given to a connection.
     static func freePorts(_ count: Int) throws -> [Int] {
         var found: [Int] = []
-        var port = 10_000 + Int(getpid()) % 1000 * 20
+        let given = ProcessInfo.processInfo.environment["POSTHOUSE_FIRST_PORT"]
+        var port = given.flatMap { Int($0) } ?? 10_000 + Int(getpid()) % 1000 * 20
         while found.count < count {
             port += 1
             guard port < 32_000 else { throw Failure("no free ports below 32000") }

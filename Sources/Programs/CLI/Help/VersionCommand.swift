@@ -7,7 +7,8 @@ import Primitives
 package struct VersionCommand: CLICommand {
     package static let configuration = CommandConfiguration(
         commandName: "version", abstract: "Print the version.")
-    package static let text = "posthouse \(Version.text)"
+    package static let text: String =
+        "posthouse \(Version.text)" + (Version.isOptimized ? "" : " (unoptimized)")
     package init() {}
 
     package func perform(_ terminal: Terminal) throws(CommandFailure) {

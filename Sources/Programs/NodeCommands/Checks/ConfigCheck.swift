@@ -63,7 +63,10 @@ struct ConfigCheck {
                 settings.withPaths($0.what), remedy: $0.remedy)
         }
         let fine = Check(.ok, "certificate", "no certificate has a fault or expires soon")
+        let (what, remedy) = Version.unoptimizedWarning
+        let build: [Check] =
+            Version.isOptimized ? [] : [Check(.warning, "program", what, remedy: remedy)]
         return (general.isEmpty ? [Check(.ok, "settings", "no faults")] : general)
-            + (certificates.isEmpty ? [fine] : certificates)
+            + (certificates.isEmpty ? [fine] : certificates) + build
     }
 }
