@@ -477,6 +477,11 @@ if Context.environment["POSTHOUSE_BENCHMARKS"] == "1" {
     ]
 }
 
+// SwiftPM links all test targets into one program. Deploy/swift names those that a run needs.
+if let wanted = Context.environment["POSTHOUSE_TEST_TARGETS"]?.split(separator: " ") {
+    package.targets.removeAll { $0.isTest && !wanted.contains($0.name[...]) }
+}
+
 /// The packages that others bring into the program. The program names a product of each, since
 /// SwiftPM warns of a package that no target uses.
 let indirect: [(name: String, version: Version, product: String)] = [

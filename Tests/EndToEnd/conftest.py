@@ -10,8 +10,9 @@ from unittest import mock
 import pytest
 
 from kit import libraries, network
+from kit.builds import measurable
 
-pytest_plugins = ["kit.plugin", "kit.swift_tests"]
+pytest_plugins = ["kit.plugin", "kit.swift_tests", "kit.basic_tests"]
 
 LOG_LINES_AFTER_FAILURE = 30
 # A test finds these in `rig.options`. The `defaults` of its rig have the usual values.
@@ -34,7 +35,7 @@ SIZES = {
 }
 CHOICES = {
     "seed": (int, "repeats the random choices of a test, but not its timing"),
-    "against": (os.path.abspath, "feedback: another program, for test_cost"),
+    "against": (measurable, "feedback: another program, for test_cost"),
     "logs": (Path, "crashes: a folder for the nodes' logs and the events"),
     "pictures": (Path, "console: a folder for screenshots"),
 }

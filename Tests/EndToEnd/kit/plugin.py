@@ -11,10 +11,12 @@ from pathlib import Path
 import pytest
 
 from kit import releases
+from kit.builds import is_optimized
 from kit.network import SKIP_REASON, can_isolate, own_network
 from kit.system import ROOT
 
-BUILDS = (ROOT / ".build/debug/posthouse", ROOT / ".build/release/posthouse")
+BUILDS = [ROOT / ".build" / folder / "posthouse"
+          for folder in ("debug", "unoptimized/release", "release")]
 # It only ends a test that hangs: none needs a fifth of it.
 TIME_LIMIT_SECONDS = 1200
 
@@ -23,7 +25,9 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     group = parser.getgroup("posthouse")
     group.addoption("--program", metavar="PATH", default=os.environ.get("POSTHOUSE_BINARY"),
                     help="the program to test; write --program=PATH. Default: POSTHOUSE_BINARY, "
-                         "or the newer of the debug and the release build")
+                         "or the newest of the debug, unoptimized and release builds")
+    group.addoption("--without-program", action="store_true",
+                    help="do not look for the program, since only unit tests run")
     group.addoption("--long", action="store_true", help="also run the long tests")
     group.addoption("--measure", action="store_true",
                     help="run only the measurements of cost and speed, one at a time")
@@ -109,7 +113,7 @@ def program(config: pytest.Config) -> str:
     if built := [path for path in BUILDS if path.exists()]:
         return str(max(built, key=os.path.getmtime))
     raise pytest.UsageError("There is no program to test. Build one with "
-                            "`Deploy/swift build --product posthouse`, or give --program=PATH.")
+                            "`Deploy/swift unoptimized`, or give --program=PATH.")
 
 
 @pytest.hookimpl(tryfirst=True)
@@ -117,12 +121,14 @@ def pytest_sessionstart(session: pytest.Session) -> None:
     options = session.config.option
     if options.measure and getattr(options, "numprocesses", None):
         raise pytest.UsageError("Measurements run alone: leave out -n.")
-    if not options.collectonly:
+    if not options.collectonly and not options.without_program:
         options.program = program(session.config)
+        if options.measure and not is_optimized(options.program):
+            raise pytest.UsageError(f"{options.program} is unoptimized, so it cannot be measured.")
 
 
 def pytest_report_header(config: pytest.Config) -> list[str]:
-    return [] if config.option.collectonly else [f"program: {program(config)}"]
+    return [f"program: {config.option.program}"] if config.option.program else []
 
 
 def is_named(item: pytest.Item) -> bool:
@@ -143,6 +149,9 @@ def is_wanted(item: pytest.Item) -> bool:
 
 @pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    for item in items:
+        if any(marker.args[0] in releases.LONG_ONLY for marker in item.iter_markers("release")):
+            item.add_marker("long")
     config.hook.pytest_deselected(items=[item for item in items if not is_wanted(item)])
     items[:] = sorted(filter(is_wanted, items), key=lambda item: (
         not item.get_closest_marker("long"), not item.get_closest_marker("slow")))
@@ -197,7 +206,7 @@ def pytest_terminal_summary(terminalreporter, exitstatus: int) -> None:
     stats = terminalreporter.stats
     if exitstatus == pytest.ExitCode.NO_TESTS_COLLECTED:
         write("No test was selected. With -n, pytest does not report a wrong path or name.")
-        write("Swift tests need Tests/run, long tests --long, and measurements --measure.")
+        write("Swift tests need Tests/run --all, long tests --long, and measurements --measure.")
     for report in stats.get("skipped", []):
         write(f"skipped: {report.nodeid}: {report.longrepr[2].removeprefix('Skipped: ')}")
     checks = 0

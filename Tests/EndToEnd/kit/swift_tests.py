@@ -16,15 +16,15 @@ from pathlib import Path
 
 import pytest
 
-from kit.system import ROOT
+from kit.system import PORTS, ROOT
 
 # A start of the program costs half a second of CPU. The suites of these targets wait for nothing,
 # so each target shares one process, unless -k may select among its suites.
 COMPUTING_TARGETS = {
-    "DKIMTests", "FeedbackTests", "MailPolicyTests", "MailQueueTests", "MilterTests", "ThrottleTests",
+    "DKIMTests", "FeedbackTests", "MailPolicyTests", "MailQueueTests", "MilterTests",
     "PeerProtocolTests", "PrimitivesTests", "RaftSimulatorTests", "RaftTests", "ReplicationTests",
     "ReportReaderTests", "SESTests", "SMTPTests", "SettingsTests", "SpoolTests", "TablesTests",
-    "TidyTests",
+    "ThrottleTests", "TidyTests",
 }
 # Each of these targets also shares one process. Some of their tests wait with a time limit, so
 # the tests run one after another. In all other targets, each suite has its own process.
@@ -79,7 +79,8 @@ class SwiftSuite(pytest.Item):
 
     def run_program(self, event_path: str) -> int:
         """Its output goes where pytest captures it. Nothing that it starts outlives it."""
-        environment = os.environ | {"POSTHOUSE_BINARY": self.config.option.program}
+        environment = os.environ | {"POSTHOUSE_BINARY": self.config.option.program or "",
+                                    "POSTHOUSE_FIRST_PORT": str(PORTS.start)}
         if self.config.option.long:
             environment["POSTHOUSE_LONG"] = "1"
         arguments = ["--filter", "^" + re.escape(self.prefix),

@@ -24,7 +24,11 @@ LOOPBACK = "127.0.0.1"
 # The longest wait: a policy fetch may take 60 s, and the machine may be busy.
 PATIENCE_SECONDS = 120
 # Below the ephemeral range, so that no connection takes a port before its server binds it.
-PORTS = range(10_000, 32_000)
+ALL_PORTS = range(10_000, 32_000)
+# Without root, the workers of a parallel run share one network, so each has its own ports.
+_WORKERS = int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", "1"))
+_WORKER = int(os.environ.get("PYTEST_XDIST_WORKER", "gw0").removeprefix("gw")) % _WORKERS
+PORTS = ALL_PORTS[len(ALL_PORTS) * _WORKER // _WORKERS:len(ALL_PORTS) * (_WORKER + 1) // _WORKERS]
 _SHUFFLED_PORTS = itertools.cycle(random.sample(PORTS, len(PORTS)))
 # Of the CPU times in /proc, in a second.
 TICKS = os.sysconf("SC_CLK_TCK")
