@@ -1,4 +1,4 @@
-// RepositoryTests.swift - the rules for folders and generated files. Tests/run applies them.
+// RepositoryTests.swift - the rules for folders and generated files. `tidy` applies them.
 
 import Foundation
 import Testing
