@@ -14,7 +14,7 @@ import Testing
 @testable import MailQueue
 
 @Suite("Frozen feature levels") struct FrozenLevelTests {
-    @Test(arguments: [UInt8(4), 5])
+    @Test(arguments: [UInt8(4), 5, 6])
     func `the log of a release gives its states, byte for byte`(level: UInt8) throws {
         let file = Repository.url("Tests/Unit/MailQueueTests/Frozen/\(level).bin")
         if ProcessInfo.processInfo.environment["POSTHOUSE_FREEZE"] == "\(level)" {
