@@ -5,6 +5,7 @@ import CLI
 import CommandIO
 import Demo
 import Glibc
+import Primitives
 import UnixSignals
 
 struct DemoCommand: AsyncParsableCommand {
@@ -26,14 +27,18 @@ struct DemoCommand: AsyncParsableCommand {
         help: "The directory for settings, certificates and queues. Defaults to a temporary one.")
     var dir: String?
     @Option(help: "Stop after this many seconds of traffic.") var seconds: Int?
-    @Option(help: "The number of test messages per second. With 0, no mail is sent at all.")
-    var load = 100
+    @Option(
+        help: """
+            The number of test messages per second. With 0, no mail is sent at all. Defaults to \
+            100, or to 20 in an unoptimized program.
+            """)
+    var load: Int?
 
     func validate() throws {
         guard DemoOptions.nodesRange.contains(self.nodes) else {
             throw ValidationError("--nodes takes 1 to 9")
         }
-        guard DemoOptions.loadRange.contains(self.load) else {
+        guard self.load.map(DemoOptions.loadRange.contains) ?? true else {
             throw ValidationError("--load takes 0 to 10000 messages per second")
         }
         guard self.seconds.map({ $0 >= 0 }) ?? true else {
@@ -52,7 +57,7 @@ struct DemoCommand: AsyncParsableCommand {
         options.nodes = self.nodes
         options.directory = self.dir
         options.seconds = self.seconds
-        options.load = self.load
+        options.load = self.load ?? (Version.isOptimized ? 100 : 20)
         let code = await Demo.run(options, requests: requests, terminal: .system)
         listening.cancel()
         if code != ExitStatus.ok.rawValue { throw ExitCode(code) }

@@ -1,8 +1,11 @@
 """What Deploy/quickstart shows after the build, and how it ends."""
 
 import os
+import pty
 import signal
 import socket
+import subprocess
+from pathlib import Path
 
 from kit.rig import Rig
 from kit.system import LOOPBACK, PATIENCE_SECONDS, ROOT, Daemon, free_port, is_listening, run
@@ -11,10 +14,10 @@ from kit.system import wait_for
 SCREEN_LINES = 24
 
 
-def launch(rig: Rig, smtp_port: int, admin_port: int) -> Daemon:
+def launch(rig: Rig, smtp_port: int | str, admin_port: int | str, *options: str) -> Daemon:
     # A shell cannot trap a signal that its parent has ignored.
-    script = Daemon("env", "--default-signal", str(ROOT / "Deploy/quickstart"),
-                    str(rig.folder / "my relay"), POSTHOUSE_BINARY=rig.program,
+    script = Daemon("env", "--default-signal", "-C", "/usr", str(ROOT / "Deploy/quickstart"),
+                    str(rig.folder / "my relay"), *options, POSTHOUSE_BINARY=rig.program,
                     SMTP_PORT=str(smtp_port), ADMIN_PORT=str(admin_port))
     rig.callback(script.kill)
     return script
@@ -26,18 +29,25 @@ def test_first_message_and_second_run(rig: Rig) -> None:
     for ending, messages in (signal.SIGINT, 2), (signal.SIGTERM, 4):
         script = launch(rig, smtp_port, admin_port)
         script.wait_for_line(" demo")
-        run(ROOT, "bash", "-c", script.find(" send ")[0])
+        run(Path("/usr"), "bash", "-c", script.find(" send ")[0])
         wait_for("both messages", lambda messages=messages: len(os.listdir(inbox)) == messages)
+        script.process.send_signal(signal.SIGHUP)
+        wait_for("the reload", lambda messages=messages: (
+            rig.folder / "my relay/log").read_text().count("settings reloaded") == messages // 2)
+        lines = script.lines
         script.process.send_signal(ending)
         rig.equal("the exit code", script.process.wait(PATIENCE_SECONDS), 0)
         rig.check("a stopped relay", not is_listening(smtp_port))
-        lines = script.lines
         rig.check("one screen", len(lines) < SCREEN_LINES, lines)
         rig.check("the message", "  Subject: Posthouse works" in lines, lines)
         rig.check("the demo at the end", lines[-1].endswith(" demo"), lines)
         rig.equal("log lines", [line for line in lines if "warning" in line or "{" in line], [])
         # The second run must use the ports of the stored settings.
-        admin_port = free_port()
+        admin_port = ""
+    for name, script in (("SMTP_PORT", launch(rig, free_port(), "")),
+                         ("--via", launch(rig, "", "", "--via", f"smtp://{LOOPBACK}:1"))):
+        rig.equal(f"the exit code with another {name}", script.process.wait(PATIENCE_SECONDS), 78)
+        rig.check("the option", name in script.lines[0], script.lines)
 
 
 def test_a_port_in_use_is_named(rig: Rig) -> None:
@@ -54,3 +64,17 @@ def test_the_relay_ends_with_a_killed_script(rig: Rig) -> None:
     rig.check("a running relay", is_listening(port))
     script.kill()
     wait_for("the relay's end", lambda: not is_listening(port))
+
+
+def test_the_relay_ends_with_its_terminal(rig: Rig) -> None:
+    ours, theirs = pty.openpty()
+    script = subprocess.Popen(
+        ["setsid", "--ctty", "env", "--default-signal", f"POSTHOUSE_BINARY={rig.program}",
+         f"SMTP_PORT={(port := free_port())}", f"ADMIN_PORT={free_port()}",
+         ROOT / "Deploy/quickstart", rig.folder], stdin=theirs, stdout=theirs, stderr=theirs)
+    rig.callback(script.kill)
+    os.close(theirs)
+    with open(ours) as terminal:
+        rig.check("the last line", any(line.endswith(" demo\n") for line in terminal))
+    script.wait(PATIENCE_SECONDS)
+    rig.check("a stopped relay", not is_listening(port))
