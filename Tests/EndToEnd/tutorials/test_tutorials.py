@@ -5,9 +5,13 @@ import pytest
 from kit.system import run_isolated
 from tutorials.reader import PAGES
 
+# JoinTests and the tests of enrollment form clusters with the same commands.
+LONG = {"Cluster"}
+
 
 @pytest.mark.slow
 @pytest.mark.own_network
-@pytest.mark.parametrize("page", sorted(PAGES))
+@pytest.mark.parametrize("page", [
+    pytest.param(page, marks=[pytest.mark.long] if page in LONG else []) for page in sorted(PAGES)])
 def test_page(program: str, page: str) -> None:
     print(run_isolated("tutorials.reader", program, page))

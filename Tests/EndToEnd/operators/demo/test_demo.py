@@ -156,7 +156,7 @@ def faults(rig: Rig, demo: Demo, prometheus: Prometheus) -> None:
     watch.shows("HEALTHY")
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_tour(rig: Rig) -> None:
     need({"prometheus": "prometheus"})
     demo = Demo(rig)

@@ -279,7 +279,7 @@ def test_reading(rig: FuzzRig) -> None:
     fuzz(rig, "--include-method-regex", "GET|HEAD")
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_changing(rig: FuzzRig) -> None:
     fuzz(rig, "--exclude-method-regex", "GET|HEAD", "--exclude-tag", "Cluster")
 
