@@ -14,11 +14,18 @@ from kit.system import wait_for
 SCREEN_LINES = 24
 
 
+def wait_for_exit(lock: Path) -> None:
+    """The relay of a killed script still writes its checkpoint, and holds this lock meanwhile."""
+    if lock.exists():
+        run(ROOT, "flock", str(lock), "true")
+
+
 def launch(rig: Rig, smtp_port: int | str, admin_port: int | str, *options: str) -> Daemon:
     # A shell cannot trap a signal that its parent has ignored.
     script = Daemon("env", "--default-signal", "-C", "/usr", str(ROOT / "Deploy/quickstart"),
                     str(rig.folder / "my relay"), *options, POSTHOUSE_BINARY=rig.program,
                     SMTP_PORT=str(smtp_port), ADMIN_PORT=str(admin_port))
+    rig.callback(wait_for_exit, rig.folder / "my relay/data/lock")
     rig.callback(script.kill)
     return script
 
