@@ -1,4 +1,4 @@
-# Alerts for Posthouse. Docs/Reference/Alerts.md says how to install them, and what to do for each.
+# Alerts for Posthouse. Docs/Reference/Alerts.md says what to do for each alert.
 # Each cluster is one Prometheus job, whose name begins with "posthouse". Where clusters share
 # a job, as releases of the Helm chart do, the labels namespace and service keep them apart.
 groups:

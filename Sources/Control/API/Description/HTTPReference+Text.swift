@@ -39,7 +39,7 @@ extension HTTPReference {
         member or parameter is an error; only a parameter that is a list may be repeated. Answers \
         name their form in `schema`, and may gain members in later versions. Ids are strings, \
         times are RFC 3339 in UTC, sizes are bytes, and members that end in `_ms` are \
-        milliseconds. [Limits](Limits.md) has the greatest sizes and counts.
+        milliseconds. [Limits](APILimits.md) has the greatest sizes and counts.
 
         `since` and `until` take an age such as `2h`, a date, or a time such as \
         `2026-03-02 22:00` or `2026-03-02T22:00:00+0100`, as the commands do. A time without a \
@@ -92,7 +92,7 @@ extension HTTPReference {
 
         The port always keeps room for health checks and operators:
 
-        - When all its [connections](Limits.md) are in use, a new one replaces the connection \
+        - When all its [connections](APILimits.md) are in use, a new one replaces the connection \
         that has been silent longest, from the address that has the most. A connection is never \
         closed while the node works on its request.
         - While more than nine tenths of the connections wait for the node, new mail and \

@@ -57,12 +57,8 @@ extension Routing {
     /// Returns the path's next host, or nil if no route has this name any more.
     func nextHost(of path: MailPath) -> NextHost? {
         let group = QueueGroup(path.destination)
-        let name = group.host
         guard !path.isRoute else {
-            let provider = name.lastIndex(of: ";").flatMap {
-                name[$0...].hasPrefix(";site=") ? $0 : nil
-            }
-            let host = name[..<(provider ?? name.endIndex)]
+            let host = group.hostWithoutProvider
             let mark = host.firstRange(of: TLSOverrides.mark)?.lowerBound
             let domain = mark.flatMap { self.table.tlsOverrides.domain(withSuffix: host[$0...]) }
             let hop =

@@ -117,9 +117,16 @@ package struct QueueGroup: Equatable, Sendable {
 
     /// The `[[provider]]` that divides the mail of this next host.
     package var hostProvider: String? {
+        self.hostProviderMark.map { String(self.host[$0.upperBound...]) }
+    }
+
+    package var hostWithoutProvider: Substring {
+        self.host[..<(self.hostProviderMark?.lowerBound ?? self.host.endIndex)]
+    }
+
+    private var hostProviderMark: Range<String.Index>? {
         // The search for a substring is slow, and most hosts have no option.
-        guard self.hasHostOptions, let mark = self.host.firstRange(of: ";site=") else { return nil }
-        return String(self.host[mark.upperBound...])
+        self.hasHostOptions ? self.host.firstRange(of: ";site=") : nil
     }
 
     /// A next hop contains a colon. Among domains, only an address literal can.

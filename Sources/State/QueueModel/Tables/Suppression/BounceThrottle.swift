@@ -15,7 +15,7 @@ package struct BounceThrottle: TableRow {
         id: 130, name: "pace of bounces for suppressed mail", level: FeatureLevel.narrowComplaints,
         rowsMax: 20_000, kind: .resident(bytesMax: 8 << 20), expires: true, backup: .omitted)
     package static let shortestWait = Duration.seconds(5)
-    static let longestWait = Duration.seconds(300)
+    private static let backoff = Backoff(from: Self.shortestWait, to: .seconds(300))
     /// So many bounces have the shortest wait. Each further one waits twice as long as the last.
     static let quickBounces = 4
     /// A sender without such mail for this long begins again with the shortest wait.
@@ -45,9 +45,8 @@ package struct BounceThrottle: TableRow {
     var expiry: QueueTime? { self.dueAt + Self.memory }
 
     package mutating func beginBounce(at now: QueueTime) {
-        let doublings = max(0, self.bounces + 1 - Self.quickBounces)
-        let wait = min(Self.shortestWait * (1 << min(doublings, 16)), Self.longestWait)
-        if wait < Self.longestWait { self.bounces += 1 }
+        let wait = Self.backoff.wait(doubled: self.bounces + 1 - Self.quickBounces)
+        if wait < Self.backoff.longest { self.bounces += 1 }
         self.dueAt = now + wait
     }
 
