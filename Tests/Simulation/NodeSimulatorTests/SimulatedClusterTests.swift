@@ -53,6 +53,13 @@ struct SimulatedClusterTests {
         #expect(line.contains(drill == "backlog" ? "backlogs 1" : "sickNodes 1"))
     }
 
+    @Test func `a node stays set aside only if it alone cannot connect`() throws {
+        let seeds = ["--seeds", "1..\(Campaign.size(short: 6, long: 100))", "--jobs", "1"]
+        let calm = ["--seconds", "1", "--faults", "none", "--drill", "outage"]
+        let line = try #require(try self.tool.lines(seeds + calm).last)
+        #expect(line.contains("broken 0:") && line.contains("briefBlames "))
+    }
+
     @Test func `a permitted stop costs neither the quorum nor a last copy`() throws {
         let seeds = ["--seeds", "1..\(Campaign.size(short: 3, long: 100))", "--jobs", "1"]
         let calm = ["--seconds", "1", "--faults", "none", "--drill", "stops"]

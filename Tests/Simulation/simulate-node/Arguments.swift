@@ -11,7 +11,7 @@ struct Arguments {
           --trace            print what happens, with the nodes' logs
           --seconds N        time with faults (60)
           --faults A,B       only these, or "none": \(Fault.allCases.map(\.rawValue))
-          --drill NAME       after the faults of every seed: "backlog", "stops", or a sick node:
+          --drill NAME       after every seed's faults: backlog, stops, outage, or a sick node:
                              \(Sickness.allCases.map(\.rawValue))
           --unfinalized      stay at feature level 4, which cannot pass all drills
           --tls              real TLS in every seed

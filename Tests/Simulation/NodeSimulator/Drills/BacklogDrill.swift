@@ -3,7 +3,6 @@
 // Checked   Docs/Internals/Architecture.md, invariant 18.
 
 import Primitives
-import SMTP
 
 extension SimulationRun {
     /// Enough to move a lease and a share of connections, and less than a transaction takes.
@@ -20,12 +19,7 @@ extension SimulationRun {
         let entry = world.pick(truth.nodes)
         world.note("\(count) messages for \(entry.name)")
         for number in 0..<count {
-            let bytes = world.mail.next(mayBeLarge: false)
-            let address = "r@\(MailServers.destination(number % servers.count))"
-            let message = ClientMessage(
-                bytes: bytes, content: MailLedger.key(of: bytes),
-                envelope: Envelope(sender: "", recipients: [Recipient(address: address)]))
-            _ = entry.send(message) { _ in }
+            entry.sendOnce(to: MailServers.destination(number % servers.count))
         }
         var excusedAt = truth.nodes.map { _ in world.timeline.now }
         _ = self.run(world, for: Self.transactionTime * 2) {

@@ -8,7 +8,7 @@ import Replication
 
 package enum Drill: Equatable, Sendable {
     case sickness(Sickness)
-    case backlog, stops
+    case backlog, stops, outage
 
     /// Three seeds in four have a drill.
     init?(seed: UInt64) {
@@ -22,7 +22,7 @@ package enum Drill: Equatable, Sendable {
     }
 
     package init?(name: String) {
-        let named: [String: Self] = ["backlog": .backlog, "stops": .stops]
+        let named: [String: Self] = ["backlog": .backlog, "stops": .stops, "outage": .outage]
         guard let drill = named[name] ?? Sickness(rawValue: name).map(Self.sickness) else {
             return nil
         }
@@ -47,6 +47,7 @@ extension SimulationRun {
         case .sickness(let sickness): self.drillSickness(sickness, truth, servers)
         case .backlog: self.drillBacklog(truth, servers)
         case .stops: self.drillStops(truth, servers)
+        case .outage: self.drillOutage(truth, servers)
         }
     }
 }

@@ -27,11 +27,18 @@ final class MailServers {
     var contentTime: Duration?
     /// If set, these providers answer for the recipients that they know.
     var providers: Providers?
+    /// The host of `route` refuses every node's connections.
+    var isRouteDown = false {
+        didSet { self.world.note("\(Self.route) is \(self.isRouteDown ? "down" : "up")") }
+    }
 
     init(_ world: World, count: Int) {
         self.world = world
         self.modes = [Mode](repeating: .accepts, count: count)
     }
+
+    /// The colon makes this destination the next host of a route.
+    static let route = "smtp:hub:25"
 
     static func destination(_ place: Int) -> String { "d\(place)" }
     var count: Int { self.modes.count }
@@ -53,6 +60,7 @@ final class MailServers {
     }
 
     private func mode(_ destination: String) -> Mode {
+        if destination == Self.route { return self.isRouteDown ? .refuses : .accepts }
         let place = Int(destination.dropFirst()) ?? 0
         return self.modes.indices.contains(place) ? self.modes[place] : .accepts
     }

@@ -10,6 +10,7 @@ import NIOCore
 import Primitives
 import Raft
 import Replication
+import SMTP
 package import Settings
 import Spool
 import Storage
@@ -151,6 +152,15 @@ package final class SimulatedNode: @unchecked Sendable {
         let wait = self.world.draw(.milliseconds(1), .milliseconds(20))
         self.world.timeline.plan(in: wait, of: self.process) { transaction.begin() }
         return true
+    }
+
+    /// A client sends one small message, and ignores the answer.
+    func sendOnce(to destination: String) {
+        let bytes = self.world.mail.next(mayBeLarge: false)
+        let message = ClientMessage(
+            bytes: bytes, content: MailLedger.key(of: bytes),
+            envelope: Envelope(sender: "", recipients: [Recipient(address: "r@\(destination)")]))
+        _ = self.send(message) { _ in }
     }
 
     // MARK: End.

@@ -66,6 +66,8 @@ package enum Count: String, CaseIterable, Sendable {
     case pausedMail, overQuota
     case kept, erased, erasedInFlight
     case sickNodes, backlogs, allowedStops
+    /// A node was set aside for an outage that all nodes share, until the other nodes probed too.
+    case briefBlames
     case refusals, concerned, unconcerned
     case batches, pages, rowsExpired, rowsEvicted, rowsMigrated
     /// With `--scale`: bytes that a node sends for each message that it takes. The leader's are for
