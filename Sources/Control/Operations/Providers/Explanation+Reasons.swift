@@ -79,7 +79,7 @@ extension Explanation {
         if reasons.isEmpty {
             reasons = [
                 isBusy
-                    ? ReasonDocument("flowing", "mail is being sent within the limits", "nothing")
+                    ? self.sendingReason
                     : ReasonDocument("idle", "no mail is waiting for this destination", "nothing")
             ]
         }
@@ -90,6 +90,18 @@ extension Explanation {
                     "upgrade all nodes, then run posthouse cluster finalize"))
         }
         return Array(reasons.prefix(StatusReason.listMax))
+    }
+
+    /// A silent host causes no failure for minutes, so only the lack of deliveries shows it.
+    private var sendingReason: ReasonDocument {
+        let count = self.waiting.count { $0.cause == .sending }
+        guard count > 0, !self.hasDelivered else {
+            return ReasonDocument("flowing", "mail is being sent within the limits", "nothing")
+        }
+        let advice: Advice = self.isRoute ? .connection : .port25
+        return ReasonDocument(
+            "flowing", "attempts are in progress, but have no result yet (deliveries: \(count))",
+            "wait; if this lasts: \(advice.repair)")
     }
 
     /// A retry would not help mail that only waits for a limit or a record.
@@ -113,8 +125,10 @@ extension Explanation {
     }
 
     private func advice(for reply: String, _ replyClass: ReplyClass? = nil) -> Advice {
-        Advice(reply, replyClass, isRoute: self.own.contains { QueueGroup.isHop($0.name) })
+        Advice(reply, replyClass, isRoute: self.isRoute)
     }
+
+    private var isRoute: Bool { self.own.contains { QueueGroup.isHop($0.name) } }
 
     /// Names each other next host for which some of the mail waits.
     private var routedReasons: [ReasonDocument] {

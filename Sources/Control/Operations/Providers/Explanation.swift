@@ -39,6 +39,8 @@ struct Explanation {
     /// By the id of a move to a route: the suspended groups that have some of its mail.
     var suspendedByMove: [String: [GroupLoad]] = [:]
     var hasQuorum = true
+    /// A group in `own` has delivered mail recently.
+    var hasDelivered = true
     var setAside: [SetAsideNode] = []
 
     init(_ found: FoundProvider, _ throttle: ThrottleSnapshot, _ loads: [GroupLoad]) {

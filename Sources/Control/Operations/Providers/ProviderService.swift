@@ -93,6 +93,9 @@ package final class ProviderService: ProviderServing {
         explanation.setAside = await self.node.setAsideNodes(
             for: groups + [found.group ?? found.provider.name])
         explanation.hasQuorum = await self.node.state().hasQuorum
+        explanation.hasDelivered = await self.node.peek {
+            GroupLoad.hasDelivered(in: groups, at: $1, $0)
+        }
         (explanation.senders, explanation.rules) = await self.node.peek { queue, now in
             let steering = queue.core.steeringRules(in: groups).union(routedRules)
             let rules = queue.records.standingRules(at: now).filter { row in

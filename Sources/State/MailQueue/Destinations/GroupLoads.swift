@@ -19,6 +19,15 @@ package struct GroupLoad: Equatable, Sendable {
     package var suspendedUntil: QueueTime?
     package var suspension: Reply?
 
+    /// Whether this node has seen a recent delivery of clients' mail to one of the groups.
+    package static func hasDelivered(in groups: [String], at now: QueueTime, _ queue: MailQueue)
+        -> Bool
+    {
+        groups.compactMap(queue.statistics.recent.lastDelivery).contains {
+            now - $0 < FlowSurvey.patience
+        }
+    }
+
     /// The destinations that are suspended, or have mail whose time has come. Visits them all.
     package static func all(at now: QueueTime, in queue: MailQueue) -> [GroupLoad] {
         queue.core.destinations.slots.compactMap { slot in

@@ -1,15 +1,17 @@
 """A problem reaches every node and every command, with advice that fits its reply."""
 
 import socket
+import threading
 
 import pytest
 
 from kit import releases
 from kit.messages import STRANGER
+from kit.next_host import Session
 from kit.node import Node
 from kit.rig import Rig
 from kit.smtp_client import Client
-from kit.system import LOOPBACK, free_port, wait_for
+from kit.system import LOOPBACK, PATIENCE_SECONDS, free_port, wait_for
 
 LOGIN = "relay@client.test"
 NOT_OWNED = "553 5.7.1 Sender address rejected: not owned by user"
@@ -94,6 +96,41 @@ def test_host_that_waits_for_tls(rig: Rig) -> None:
         rig.relay.send(rig.recipient("far.test"))
     status_with(rig.relay, "smtps://")
     silent.close()
+
+
+def test_why_while_attempts_hang(rig: Rig) -> None:
+    """The host accepts connections, and never greets."""
+    silent = rig.enter_context(socket.create_server((LOOPBACK, 0)))
+    rig.relay.settings["route"][0]["via"] = f"smtp://{LOOPBACK}:{silent.getsockname()[1]}"
+    rig.leaves_mail_queued = True
+    rig.start()
+    for _ in range(3):
+        rig.relay.send(rig.recipient("far.test"))
+    [reason] = wait_for("three attempts without a result", lambda: [
+        one for one in rig.relay.ask("why far.test")["reasons"]
+        if "no result yet (deliveries: 3)" in one["sentence"]])
+    rig.equal("the label", reason["label"], "flowing")
+    rig.check("advice on the host", "check that the host is running" in reason["remedy"], reason)
+    silent.close()
+
+
+def test_why_while_other_attempts_succeed(rig: Rig) -> None:
+    may_answer = threading.Event()
+
+    def script(stage: str, _: Session) -> None:
+        if stage == "dot":
+            may_answer.wait(PATIENCE_SECONDS)
+
+    rig.start()
+    rig.relay.send(first := rig.recipient("far.test"))
+    rig.arrived(first)
+    rig.host.script = script
+    rig.relay.send(second := rig.recipient("far.test"))
+    wait_for("no advice", lambda: [
+        (one["label"], one["remedy"]) for one in rig.relay.ask("why far.test")["reasons"]
+    ] == [("flowing", "nothing")])
+    may_answer.set()
+    rig.arrived(second)
 
 
 def test_why_leaves_out_other_mail(rig: Rig) -> None:
