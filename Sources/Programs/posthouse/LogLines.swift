@@ -120,7 +120,7 @@ struct LogLines: FieldLogHandler {
 private struct LogWriter {
     var lines: [UInt8] = []
     private let isJournal: Bool
-    /// The last line's time without its milliseconds: most lines share it.
+    /// This is the start of the last line, up to the milliseconds. Most lines share it.
     private var second: (number: Int64, text: [UInt8]) = (.min, [])
     /// Cached by name. The names come from the source code, so the cache is bounded.
     private var fields: [String: LogField] = [:]
@@ -134,9 +134,8 @@ private struct LogWriter {
         _ level: Logger.Level, _ message: String, _ fill: (inout LogWriter) -> Void
     ) {
         if self.isJournal { self.lines.append(contentsOf: "<\(level.severity)>".utf8) }
-        self.lines.append(contentsOf: "{\"time\":\"".utf8)
-        self.append(SystemClock.wallTime())
-        self.lines.append(contentsOf: "\",\"level\":\"".utf8)
+        self.begin(at: SystemClock.wallTime())
+        self.lines.append(contentsOf: "Z\",\"level\":\"".utf8)
         self.lines.append(contentsOf: level.rawValue.utf8)
         self.lines.append(contentsOf: "\",\"msg\":".utf8)
         JSONText.append(message, to: &self.lines)
@@ -144,18 +143,17 @@ private struct LogWriter {
         self.lines.append(contentsOf: "}\n".utf8)
     }
 
-    private mutating func append(_ time: WallTime) {
+    private mutating func begin(at time: WallTime) {
         let second = time.milliseconds / 1000
         if second != self.second.number {
             let text = WallTime(milliseconds: second * 1000).rfc3339
-            self.second = (second, Array(text.utf8.dropLast(4)))
+            self.second = (second, Array("{\"time\":\"\(text)".utf8.dropLast(4)))
         }
         let rest = Int(time.milliseconds % 1000)
         self.lines.append(contentsOf: self.second.text)
-        for digit in [rest / 100, rest / 10 % 10, rest % 10] {
-            self.lines.append(UInt8(ascii: "0") + UInt8(digit))
-        }
-        self.lines.append(UInt8(ascii: "Z"))
+        self.lines.append(UInt8(ascii: "0") + UInt8(rest / 100))
+        self.lines.append(UInt8(ascii: "0") + UInt8(rest / 10 % 10))
+        self.lines.append(UInt8(ascii: "0") + UInt8(rest % 10))
     }
 
     mutating func append(_ key: String, _ value: Logger.Metadata.Value) {

@@ -132,26 +132,26 @@ package final class AdmissionSession {
     // MARK: The sender
 
     /// Begins a message.
-    package func sender(_ address: String, of principal: Principal) {
-        (self.principal, self.givenSender) = (principal, address)
+    package func sender(_ address: String, of given: Principal) {
+        self.givenSender = address
         self.report = .open
         self.releaseRecipients()
         if !self.tally.counted.isEmpty { self.tally = TargetTally() }
-        self.policy.confineToTests(&self.principal)
-        let managed = self.principal.keyAccount.flatMap {
-            self.service.accounts?.account(named: $0)
-        }
-        self.policy.identify(&self.principal, managed: managed)
-        self.userLimit = self.policy.userLimit(of: self.principal)
+        var principal = given
+        self.policy.confineToTests(&principal)
+        let managed = principal.keyAccount.flatMap { self.service.accounts?.account(named: $0) }
+        self.policy.identify(&principal, managed: managed)
+        self.principal = principal
+        self.userLimit = self.policy.userLimit(of: principal)
         self.resetSkipping()
         self.recorded.begin(keepingSubject: false)
         if self.hasNewRules { self.changeFilters() }
-        switch self.decideSender(address) {
+        switch self.decideSender(address, of: principal) {
         case .failure(let refusal): self.client?.answerSender(.failure(refusal))
         case .success(let sender):
             if let managed {
                 self.checkQuota(of: managed, sender)
-            } else if self.asksForShare, self.principal.mayRelay {
+            } else if self.asksForShare, principal.mayRelay {
                 self.checkShare { refusal in
                     guard let refusal else { return self.checkUserLimit(sender) }
                     self.client?.answerSender(.failure(.queue(refusal)))
@@ -162,16 +162,18 @@ package final class AdmissionSession {
         }
     }
 
-    private func decideSender(_ address: String) -> Result<String, AdmissionRefusal> {
+    private func decideSender(
+        _ address: String, of principal: Principal
+    ) -> Result<String, AdmissionRefusal> {
         if let obstacle = self.service.intake.obstacle { return .failure(.queue(obstacle)) }
         guard self.hasMemoryForMessage else { return .failure(.memory) }
         // If two accounts shared a name, one's mail and events would be shown to the other's keys.
-        if let account = self.principal.account, !account.isManaged,
+        if let account = principal.account, !account.isManaged,
             self.service.accounts?.account(named: account.name) != nil
         {
             return .failure(.queue(.accountClash))
         }
-        return self.policy.sender(address, of: self.principal)
+        return self.policy.sender(address, of: principal)
     }
 
     /// Checks the quota early, so that no content is sent in vain. `apply` checks again, because it
@@ -260,8 +262,9 @@ package final class AdmissionSession {
     }
 
     func ordinaryRecipient(_ given: Recipient) {
+        let principal = self.principal
         var judged = given
-        let decision = self.policy.decide(&judged, from: self.acceptedSender, of: self.principal)
+        let decision = self.policy.decide(&judged, from: self.acceptedSender, of: principal)
         let recipient = judged
         let (rule, mustVerify): (RelayPolicy.Rule, Bool)
         switch decision {
@@ -269,7 +272,7 @@ package final class AdmissionSession {
             if refusal == .relay(.relayDenied) {
                 let named = self.policy.routes.route(for: recipient, from: .stranger)?.domains
                 let domain: String = recipient.domain.lowercased()
-                self.service.meter.deny(self.principal, routedDomain: named?.first { $0 == domain })
+                self.service.meter.deny(principal, routedDomain: named?.first { $0 == domain })
             }
             return self.answer(recipient, refusal)
         case .accept(let found): (rule, mustVerify) = (found, false)
@@ -281,7 +284,7 @@ package final class AdmissionSession {
                 self.isSimulator(recipient.address)
                 ? nil
                 : try self.policy.targets(
-                    of: recipient, by: rule, from: self.acceptedSender, of: self.principal)
+                    of: recipient, by: rule, from: self.acceptedSender, of: principal)
             if self.policy.recipients != nil { try self.count(targets ?? [recipient.address]) }
             if let targets { return self.judge(recipient, by: targets) }
         } catch {

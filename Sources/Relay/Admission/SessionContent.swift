@@ -131,11 +131,12 @@ extension AdmissionSession {
                 return self.refuse(error)
             }
         }
-        self.policy.annotate(&message.envelope, of: self.principal, limit: self.userLimit)
+        let principal = self.principal
+        self.policy.annotate(&message.envelope, of: principal, limit: self.userLimit)
         if self.isKeptForOtherNodes, !message.envelope.facts.has(.isNotKept) {
             message.envelope.facts[number: .keepsContent] = 1
         }
-        message.envelope.facts.classify(stated: self.principal.stream, header: message.lists)
+        message.envelope.facts.classify(stated: principal.stream, header: message.lists)
         if self.placeholder.take()?.isFound == true,
             message.envelope.facts.isBulk || message.envelope.facts.has(.list)
         {
@@ -218,12 +219,13 @@ extension AdmissionSession {
         case .refused(.repeated): self.answerReport(about: nil)
         case .refused(let refusal): self.client?.answerFinish(.failure(.queue(refusal)))
         case .accepted(let queueID):
-            self.service.meter.accept(from: self.principal)
+            let principal = self.principal
+            self.service.meter.accept(from: principal)
             self.service.accepted.increment()
             self.service.acceptedBytes.increment(by: Int64(pending.bytes))
             // Before the answer, after which the client may become another.
             self.service.messageLog.info("accepted") { fields in
-                pending.describe(id: queueID.text, of: self.principal, in: &fields)
+                pending.describe(id: queueID.text, of: principal, in: &fields)
                 // The client has gone without its answer: it will send the message again.
                 if self.client == nil { fields.add(flag: "unconfirmed") }
             }

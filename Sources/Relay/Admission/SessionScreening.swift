@@ -59,8 +59,8 @@ extension AdmissionSession {
     }
 
     var looksUpSuppression: Bool {
-        self.policy.appliesSuppression(to: self.principal)
-            && (self.managedAccount != nil || self.service.intake.suppresses)
+        (self.managedAccount != nil || self.service.intake.suppresses)
+            && self.policy.appliesSuppression(to: self.principal)
     }
 
     /// - Parameter answer: gets the refusal. A recipient that is skipped has none, and is noted.

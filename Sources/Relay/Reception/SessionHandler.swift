@@ -373,7 +373,7 @@ final class SessionHandler: ChannelDuplexHandler, RegisteredSession {
             let action = self.session.next(into: &self.out)
             switch action {
             case .read, .wait:
-                self.wantsBytes = action == .read
+                self.wantsBytes = if case .read = action { true } else { false }
                 self.noteTransaction()
                 if self.wantsBytes, !self.session.hasTransaction {
                     self.admission?.endTransaction()

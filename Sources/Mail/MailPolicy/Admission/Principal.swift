@@ -51,6 +51,8 @@ package struct Principal: Sendable {
     package private(set) var listener: ListenerPolicy?
     /// The address of an SMTP client is in `relay.allow`, or in its listener's `allow`.
     package private(set) var isTrusted = false
+    /// Whether it may send to any domain. Only such mail is rewritten, repaired and signed.
+    package private(set) var mayRelay = true
     package private(set) var hasToken = false
     /// The name of an operator who has signed in through a proxy.
     package var person: String?
@@ -86,6 +88,7 @@ package struct Principal: Sendable {
     ) {
         self.init(.smtp, caller)
         (self.user, self.isTrusted, self.listener) = (user, isTrusted, listener)
+        self.mayRelay = isTrusted || user != nil
     }
 
     /// A caller that the HTTP port has permitted to send.
@@ -130,9 +133,6 @@ package struct Principal: Sendable {
         (relay.isRelay, relay.account) = (true, nil)
         return relay
     }
-
-    /// Whether it may send to any domain. Only such mail is rewritten, repaired and signed.
-    package var mayRelay: Bool { self.wayIn != .smtp || self.isTrusted || self.user != nil }
 
     /// The client's own address; nil if a balancer hides it.
     package var address: IPAddress? {

@@ -82,7 +82,8 @@ extension ServerSession {
             guard let envelope, let first = envelope.recipients.first else { return }
             refusal = (.message, envelope.sender, first.address)
         }
-        let isNotKept = (self.transaction?.reader?.ownFields ?? OwnFields()).keepsContent != true
+        let isNotKept =
+            (self.transaction?.content?.reader.ownFields ?? OwnFields()).keepsContent != true
         self.refusal = RefusalRecord(
             subject: refusal.subject, sender: refusal.sender, recipient: refusal.recipient,
             recipientCount: envelope?.recipients.count ?? 0, messageID: self.messageID,
@@ -93,7 +94,7 @@ extension ServerSession {
 
     /// A message whose content has begun and not ended, with an empty reply; nil: there is none.
     package var unfinishedMessage: RefusalRecord? {
-        guard let transaction = self.transaction, transaction.reader != nil,
+        guard let transaction = self.transaction, transaction.content != nil,
             !transaction.hasFailed, !self.isAwaitingVerdict
         else { return nil }
         let envelope = transaction.envelope
@@ -104,14 +105,14 @@ extension ServerSession {
     }
 
     /// The Message-ID of the incoming message, if already received.
-    package var messageID: String? { self.transaction?.reader?.header.messageID }
+    package var messageID: String? { self.transaction?.content?.reader.header.messageID }
 
     /// See `HeaderScanner.replyToFields`.
-    package var replyToFields: Int? { self.transaction?.reader?.header.replyToFields }
+    package var replyToFields: Int? { self.transaction?.content?.reader.header.replyToFields }
 
     /// The message that is being received, or nil while its header is incomplete.
     package var messageSoFar: ReceivedMessage? {
-        guard let transaction, let reader = transaction.reader, reader.header.isDone else {
+        guard let transaction, let reader = transaction.content?.reader, reader.header.isDone else {
             return nil
         }
         return ReceivedMessage(
@@ -120,7 +121,7 @@ extension ServerSession {
 
     /// See `HeaderScanner.putMessageID`.
     package func putMessageID(into facts: inout Facts<MessageFact>) -> Bool {
-        self.transaction?.reader?.header.putMessageID(into: &facts) ?? false
+        self.transaction?.content?.reader.header.putMessageID(into: &facts) ?? false
     }
 }
 

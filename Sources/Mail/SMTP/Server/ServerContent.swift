@@ -25,7 +25,7 @@ extension ServerSession {
             rewriting: rewriting,
             repair: rewriting == nil ? nil : HeaderRepair(keepsUnicodeDomains: isUTF8),
             ownHosts: ownHosts)
-        self.transaction?.reader = reader
+        self.transaction?.content = Content(reader)
         self.transaction?.isOpen = true
     }
 
@@ -55,13 +55,13 @@ extension ServerSession {
             return nil
         }
         self.transaction?.isChunked = true
-        if size > self.options.limits.messageBytes - (self.transaction?.reader?.bytes ?? 0) {
+        if size > self.options.limits.messageBytes - self.contentBytes {
             self.transaction?.hasFailed = true
             chunk.fate = .refuse(.tooLarge)
             self.phase = .chunk(chunk)
             return self.close()
         }
-        if self.transaction?.reader == nil {
+        if self.transaction?.content == nil {
             self.phase = .awaiting(.chunk(chunk))
             return .begin
         }
@@ -99,15 +99,13 @@ extension ServerSession {
     }
 
     mutating func nextData(into out: inout ByteBuffer) -> Action? {
-        // Move the reader out so that its buffer stays uniquely referenced.
-        guard self.input.readableBytes > 0, var reader = self.transaction?.reader.take() else {
+        guard self.input.readableBytes > 0, let content = self.transaction?.content else {
             self.input = ByteBuffer()
             return .read
         }
-        let (piece, isEnd) = reader.readDotted(&self.input)
-        if reader.hasLoneDot {
+        let (piece, isEnd) = content.reader.readDotted(&self.input)
+        if content.reader.hasLoneDot {
             // Possible SMTP smuggling: another server could run what follows as commands.
-            self.transaction?.reader = reader
             let abandon = self.close()
             self.note("\(ServerReply.loneDot.text)")
             self.transaction = nil
@@ -116,13 +114,12 @@ extension ServerSession {
             return abandon
         }
         if isEnd { self.phase = .ended }
-        return self.given(piece, of: reader)
+        return self.given(piece, of: content)
     }
 
-    /// Stores `reader` and emits the piece. Abandons the body at the first fault.
-    private mutating func given(_ piece: ByteBuffer?, of reader: ContentReader) -> Action? {
-        self.transaction?.reader = reader
-        if reader.fault != nil { return self.close() }
+    /// Emits the piece. Abandons the body at the first fault.
+    private mutating func given(_ piece: ByteBuffer?, of content: Content) -> Action? {
+        if content.reader.fault != nil { return self.close() }
         return piece.map { .content($0) }
     }
 
@@ -136,12 +133,12 @@ extension ServerSession {
         var rest = chunk
         rest.remaining -= UInt64(count)
         self.phase = .chunk(rest)
-        guard chunk.fate == .pass, var reader = self.transaction?.reader.take() else {
+        guard chunk.fate == .pass, let content = self.transaction?.content else {
             self.input.moveReaderIndex(forwardBy: count)
             return nil
         }
-        let piece = reader.readChunk(&self.input, count: count)
-        return self.given(piece, of: reader)
+        let piece = content.reader.readChunk(&self.input, count: count)
+        return self.given(piece, of: content)
     }
 
     /// All bytes of the chunk have come.
@@ -151,10 +148,9 @@ extension ServerSession {
         case .pass:
             if chunk.isLast {
                 self.phase = .ended
-                guard var reader = self.transaction?.reader else { return nil }
-                let rest = reader.finishChunks()
-                return self.given(rest, of: reader)
-            } else if let fault = self.transaction?.reader?.fault {
+                guard let content = self.transaction?.content else { return nil }
+                return self.given(content.reader.finishChunks(), of: content)
+            } else if let fault = self.transaction?.content?.reader.fault {
                 self.transaction?.hasFailed = true
                 self.refuse(fault, into: &out)
             } else {
@@ -171,11 +167,11 @@ extension ServerSession {
 
     /// The content is complete.
     mutating func finishContent(into out: inout ByteBuffer) -> Action? {
-        guard let transaction = self.transaction, let reader = transaction.reader else {
+        guard let transaction = self.transaction, let content = transaction.content else {
             self.endTransaction(into: &out)
             return nil
         }
-        if let fault = reader.fault {
+        if let fault = content.reader.fault {
             if let abandon = self.close() { return abandon }
             self.phase = .commands
             self.refuse(fault, into: &out)
@@ -184,9 +180,9 @@ extension ServerSession {
         }
         self.phase = .awaiting(.verdict)
         let keyword = self.keyword(utf8: transaction.envelope.utf8)
-        return .finish(
-            ReceivedMessage(transaction.envelope, reader, keyword: keyword, mayRelay: self.mayRelay)
-        )
+        let message = ReceivedMessage(
+            transaction.envelope, content.reader, keyword: keyword, mayRelay: self.mayRelay)
+        return .finish(message)
     }
 
     /// Confirms that the message is queued under `id`. We are now responsible (RFC 5321 §4.2.5).

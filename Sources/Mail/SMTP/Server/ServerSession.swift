@@ -18,6 +18,7 @@
 package import struct NIOCore.ByteBuffer
 
 package struct ServerSession: ~Copyable {
+    /// Large payloads are boxed, because every step moves an action several times.
     package enum Action: Equatable {
         /// All input is consumed: flush and read more.
         case read
@@ -34,7 +35,7 @@ package struct ServerSession: ~Copyable {
         /// The body is refused: discard the content emitted so far.
         case abandon
         /// The body is complete. Answer with `answerFinish`, then flush.
-        case finish(ReceivedMessage)
+        indirect case finish(ReceivedMessage)
         /// Answer with `answerAuth`.
         case authenticate(user: [UInt8], password: [UInt8])
         /// Begins an exchange that the driver conducts, and ends any earlier one. The response is
@@ -51,7 +52,7 @@ package struct ServerSession: ~Copyable {
         /// The reply buffer is full: flush, and call `next` again once the channel is writable.
         case flush
         /// The client was refused something: for the log. Needs no answer.
-        case refused(RefusalRecord)
+        indirect case refused(RefusalRecord)
         /// Flush, then close. The last action.
         case close
     }
@@ -108,15 +109,22 @@ package struct ServerSession: ~Copyable {
         case closed
     }
 
-    /// One incoming mail transaction.
-    struct Transaction {
+    /// This box lets the session use the large reader in place. An optional one would be copied.
+    final class Content {
+        var reader: ContentReader
+
+        init(_ reader: consuming ContentReader) { self.reader = reader }
+    }
+
+    /// One incoming mail transaction. It is a class, so that looking at it copies nothing.
+    final class Transaction {
         var envelope: Envelope
         /// The addresses of `envelope.recipients`; empty for a single one.
         private var names: Set<String> = []
         /// A recipient was refused. Selects the reply to DATA without recipients (RFC 2920 §3.1).
         var hasRefusals = false
         /// Nil before DATA and the first BDAT.
-        var reader: ContentReader?
+        var content: Content?
         /// BDAT has been used; DATA is out of order (RFC 3030 §2).
         var isChunked = false
         /// A body is open at the driver.
@@ -133,7 +141,7 @@ package struct ServerSession: ~Copyable {
             return self.envelope.recipients.first?.address == recipient.address
         }
 
-        mutating func add(_ recipient: Recipient) {
+        func add(_ recipient: Recipient) {
             if let first = self.envelope.recipients.first {
                 if self.names.isEmpty { self.names.insert(first.address) }
                 self.names.insert(recipient.address)
@@ -293,7 +301,7 @@ package struct ServerSession: ~Copyable {
     package var hasTransaction: Bool { self.transaction != nil }
 
     /// The size of the incoming message so far. Counting stops at its first fault.
-    package var contentBytes: UInt64 { self.transaction?.reader?.bytes ?? 0 }
+    package var contentBytes: UInt64 { self.transaction?.content?.reader.bytes ?? 0 }
 
     /// Bytes received but not yet consumed.
     package var bufferedBytes: Int { self.input.readableBytes }

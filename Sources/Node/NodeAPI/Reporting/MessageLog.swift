@@ -59,17 +59,18 @@ package protocol FieldLogHandler: LogHandler {
 
 package final class MessageLog: Sendable {
     private let logger: Logger
+    /// The handler is nil if it takes no fields, or if its level is above `info`.
     private let handler: (any FieldLogHandler)?  // existential: one call for each line
 
     package init(_ logger: Logger) {
         self.logger = logger
-        self.handler = logger.handler as? any FieldLogHandler
+        self.handler = logger.logLevel <= .info ? logger.handler as? any FieldLogHandler : nil
     }
 
     /// `fill` runs before this returns, or never.
     package func info(_ message: String, _ fill: (inout LogFields) -> Void) {
-        guard self.logger.logLevel <= .info else { return }
         if let handler { return handler.info(message, fill) }
+        guard self.logger.logLevel <= .info else { return }
         var fields = LogFields()
         fields.metadata = [:]
         fill(&fields)

@@ -12,22 +12,17 @@ package enum DateField {
 
     /// Appends `Mon, 2 Mar 2026 17:04:05 +0000`.
     package static func write(_ time: WallTime, into out: inout ByteBuffer) {
+        let space = UInt8(ascii: " ")
+        let colon = UInt8(ascii: ":")
         let civil = Civil(milliseconds: time.milliseconds)
         Self.three(Self.weekdays, civil.weekday, into: &out)
         out.writeStaticString(", ")
         if civil.day >= 10 { out.writeInteger(UInt8(0x30 + civil.day / 10)) }
-        out.writeInteger(UInt8(0x30 + civil.day % 10))
-        out.writeStaticString(" ")
+        out.writeMultipleIntegers(UInt8(0x30 + civil.day % 10), space)
         Self.three(Self.months, civil.month - 1, into: &out)
-        out.writeStaticString(" ")
-        Self.two(civil.year / 100, into: &out)
-        Self.two(civil.year % 100, into: &out)
-        out.writeStaticString(" ")
-        Self.two(civil.hour, into: &out)
-        out.writeStaticString(":")
-        Self.two(civil.minute, into: &out)
-        out.writeStaticString(":")
-        Self.two(civil.second, into: &out)
+        out.writeMultipleIntegers(
+            space, Self.two(civil.year / 100), Self.two(civil.year % 100), space,
+            Self.two(civil.hour), colon, Self.two(civil.minute), colon, Self.two(civil.second))
         out.writeStaticString(" +0000")
     }
 
@@ -35,8 +30,8 @@ package enum DateField {
         out.writeBytes(UnsafeBufferPointer(start: names.utf8Start + index * 3, count: 3))
     }
 
-    private static func two(_ value: Int, into out: inout ByteBuffer) {
-        out.writeInteger(UInt8(truncatingIfNeeded: 0x30 + value / 10 % 10))
-        out.writeInteger(UInt8(truncatingIfNeeded: 0x30 + value % 10))
+    /// Returns two ASCII digits, with the first one in the high byte.
+    private static func two(_ value: Int) -> UInt16 {
+        UInt16(truncatingIfNeeded: (0x30 + value / 10 % 10) << 8 | (0x30 + value % 10))
     }
 }

@@ -223,6 +223,8 @@ private struct MessageIDText: Sendable {
 
     var text: String? {
         guard self.count > 0 else { return nil }
-        return String(decoding: (0..<self.count).map { self.bytes[$0] }, as: UTF8.self)
+        // Subscripting the inline array in the closure would copy all of it for each byte.
+        let span = self.bytes.span
+        return String(decoding: (0..<self.count).map { span[$0] }, as: UTF8.self)
     }
 }
