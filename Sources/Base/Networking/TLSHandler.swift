@@ -98,7 +98,8 @@ package final class TLSHandler: ChannelDuplexHandler, RemovableChannelHandler {
     // MARK: Inbound
 
     package func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        let ciphertext = Self.unwrapInboundIn(data)
+        // The compiler does not specialize these conversions if they are called on `Self`.
+        let ciphertext = self.unwrapInboundIn(data)
         self.acknowledgement.noteInput()
         guard self.heldInput == nil else {
             self.heldInput?.writeImmutableBuffer(ciphertext)
@@ -182,7 +183,7 @@ package final class TLSHandler: ChannelDuplexHandler, RemovableChannelHandler {
         if plaintext.readableBytes > 0 {
             self.readRequested = false
             self.acknowledgement.settle()
-            context.fireChannelRead(Self.wrapInboundOut(plaintext))
+            context.fireChannelRead(self.wrapInboundOut(plaintext))
         }
         switch last {
         case .bytes, .wantsInput:
@@ -265,7 +266,7 @@ package final class TLSHandler: ChannelDuplexHandler, RemovableChannelHandler {
     ) {
         switch self.state {
         case .idle, .handshaking, .open:
-            self.pending.append(PendingWrite(bytes: Self.unwrapOutboundIn(data), promise: promise))
+            self.pending.append(PendingWrite(bytes: self.unwrapOutboundIn(data), promise: promise))
         case .closing, .closed:
             promise?.fail(ChannelError.ioOnClosedChannel)
         }
@@ -344,7 +345,7 @@ package final class TLSHandler: ChannelDuplexHandler, RemovableChannelHandler {
             self.direct = DirectWriter(context.channel.descriptor)
         }
         self.owesFlush = true
-        context.write(Self.wrapOutboundOut(rest), promise: written)
+        context.write(self.wrapOutboundOut(rest), promise: written)
     }
 
     private func flushIfOwed(_ context: ChannelHandlerContext) {

@@ -24,6 +24,9 @@ final class DeliveryLoop: @unchecked Sendable {
     let throttle: (any ThrottleSource)?  // existential: as above
     /// Nil while the process is exiting.
     weak var service: DeliveryService?
+    /// Gives timers this loop without keeping it alive. A weak reference would slow down every
+    /// retain of the loop, so the service replaces this with a lookup through itself.
+    lazy var weakSelf: @Sendable () -> DeliveryLoop? = { [weak self] in self }
     let names: NameService
     let trust: ClientTrust
     let signer: Signer?
@@ -105,7 +108,7 @@ final class DeliveryLoop: @unchecked Sendable {
 
     /// Starts checking deadlines every `tick`.
     func start(tick: Duration) {
-        self.ticker = self.loop.every(tick) { [weak self] _ in self?.tick() }
+        self.ticker = self.loop.every(tick) { [weakSelf] _ in weakSelf()?.tick() }
     }
 
     /// Applies new settings to connections opened from now on.
@@ -165,7 +168,7 @@ final class DeliveryLoop: @unchecked Sendable {
             self.giveBack(Piece(.mail(lease), positions))
             return
         }
-        if !leasePart.delivery.throttling.readsGroupMarks,
+        if !leasePart.delivery.work.throttling.readsGroupMarks,
             leasePart.awaitsProvider || host.hop?.settings.pool != nil
         {
             return self.loop.execute { self.end(leasePart, Self.routeAwaitsLevel) }
@@ -184,14 +187,14 @@ final class DeliveryLoop: @unchecked Sendable {
         }
         var key = Destination.Key(name: host.name)
         key.waivesTLSPolicy =
-            leasePart.delivery.envelope.waivesTLSPolicy && host.hop?.settings.isDirect != false
-        let source = leasePart.delivery.throttling.earlier[text: .source]
+            leasePart.delivery.work.envelope.waivesTLSPolicy && host.hop?.settings.isDirect != false
+        let source = leasePart.delivery.work.throttling.earlier[text: .source]
         key.family = source.flatMap(AddressFamily.init(rawValue:))
-        if let pool = self.routing.pools[leasePart.delivery.throttling.pool] {
+        if let pool = self.routing.pools[leasePart.delivery.work.throttling.pool] {
             key.pool = pool.name
             key.source = source.flatMap { IPAddress($0) }
         }
-        if !lease.delivery.throttling.ruledProviders.isEmpty,
+        if !lease.delivery.work.throttling.ruledProviders.isEmpty,
             self.returnsForRule(
                 leasePart, providers, at: self.destinations[key]?.provider.name ?? host.provider)
         {

@@ -67,8 +67,9 @@ package final class DeliveryService: LeaseConsumer {
                 trust: trust, signer: signer, policies: policies, seed: generator.next(), log: log,
                 meters: meters, proxies: proxies)
         }
-        for loop in self.loops {
+        for (place, loop) in self.loops.enumerated() {
             loop.service = self
+            loop.weakSelf = { [weak self] in self?.loops[place] }
             loop.tokens = tokens
             loop.judge = self.judge
             loop.loop.execute { loop.start(tick: tick) }
@@ -322,7 +323,8 @@ package final class DeliveryService: LeaseConsumer {
         let deliveries: [EventLoopFuture<Void>] = self.loops.map { loop in
             let promise = loop.loop.makePromise(of: Void.self)
             loop.loop.execute { loop.stop(by: deadline, promise) }
-            return promise.futureResult
+            // The loop checks the deadline only while the service exists.
+            return promise.futureResult.always { _ in withExtendedLifetime(self) {} }
         }
         return .andAllSucceed(deliveries + [checks.futureResult], on: first)
     }

@@ -80,7 +80,7 @@ final class Lease {
     }
 
     /// Whether this is incoming mail, or a report about incoming mail.
-    var isIncoming: Bool { self.delivery.throttling.sender == Sender.incomingNumber }
+    var isIncoming: Bool { self.delivery.work.throttling.sender == Sender.incomingNumber }
 
     /// The attributes that say whose mail it is.
     var senderAttributes: Attributes {
@@ -144,7 +144,8 @@ package enum ProbeAnswer: Hashable, Sendable {
 struct Piece {
     enum Work {
         case mail(Lease)
-        case probe(Probe)
+        /// A probe is boxed, because each step of a delivery copies the piece.
+        indirect case probe(Probe)
     }
     /// Indexes into the lease's recipients. A range until recipients are split off.
     enum Positions {
@@ -289,13 +290,13 @@ struct Piece {
             recipients.reserveCapacity(self.positions.count)
             for i in 0..<self.positions.count {
                 recipients.append(self.recipient(i, of: lease, postmaster))
-                guard delivery.throttling.sender == Sender.incomingNumber else { continue }
+                guard lease.isIncoming else { continue }
                 recipients[i].notify = Backscatter.notify(passingOn: recipients[i].notify)
             }
             var mail = ClientMail(
                 sender: copy?.returnAddress ?? self.sender(postmaster), recipients: recipients,
-                eightBit: delivery.envelope.eightBit, ret: delivery.envelope.ret,
-                envid: delivery.envelope.envid,
+                eightBit: delivery.work.envelope.eightBit, ret: delivery.work.envelope.ret,
+                envid: delivery.work.envelope.envid,
                 bytes: delivery.originalBytes)
             if self.isFromPostmaster, let body = lease.body { mail.bytes = UInt64(body.byteCount) }
             let signatures = if let copy { copy.signatures } else { lease.signatures }
@@ -304,7 +305,7 @@ struct Piece {
             if copy?.author != nil { mail.bytes += ForwardedAuthor.growthBytes }
             if isLMTP { mail.bytes += UInt64(Self.returnPath(delivery.sender).utf8.count) }
             mail.isIncoming = lease.isIncoming
-            guard delivery.envelope.utf8 else { return mail }
+            guard delivery.work.envelope.utf8 else { return mail }
             let parts = lease.body?.parts ?? opening?.parts ?? []
             let isWhole = lease.body != nil || opening?.isWhole == true
             mail.utf8 = Self.needsUTF8(mail, parts, isWhole: isWhole)

@@ -26,6 +26,25 @@ extension ClientTransaction {
             ? self.taken(last, offersDSN: offersDSN)
             : self.eachAnswered(offersDSN: offersDSN, rest: .delivered(last))
     }
+
+    /// Whether the reply cannot be the one that the transaction waits for.
+    func isOutOfStep(_ reply: Reply) -> Bool {
+        if reply.isIntermediate { return self.step != .data || self.isChunked }
+        guard reply.isPositive else {
+            // What passes for the refusal of DATA may be that of one recipient.
+            guard reply.isPermanent, self.accepted > 0, self.mail.recipients.count > 1 else {
+                return false
+            }
+            if self.step == .data { return FailureTable.isOfOneMailbox(reply) }
+            return self.step == .reset
+        }
+        if self.step == .data { return true }
+        return self.isChunked && Self.listsExtensions(reply) != (self.step == .reset)
+    }
+
+    fileprivate static func listsExtensions(_ reply: Reply) -> Bool {
+        reply.isPositive && ClientCapabilities(reply).chunking
+    }
 }
 
 extension ClientSession {
@@ -39,25 +58,6 @@ extension ClientSession {
         if reply.code == 421 || self.stage == .quit || step == .confirm { return nil }
         if reply.code >= 400, step == .reset || step == .body { return nil }
         return self.loseStep(at: reply, isUnsent: isUnsent)
-    }
-
-    /// Whether the reply cannot be the one that the transaction waits for.
-    func isOutOfStep(_ reply: Reply, in running: ClientTransaction) -> Bool {
-        if reply.isIntermediate { return running.step != .data || running.isChunked }
-        guard reply.isPositive else {
-            // What passes for the refusal of DATA may be that of one recipient.
-            guard reply.isPermanent, running.accepted > 0, running.mail.recipients.count > 1 else {
-                return false
-            }
-            if running.step == .data { return FailureTable.isOfOneMailbox(reply) }
-            return running.step == .reset
-        }
-        if running.step == .data { return true }
-        return running.isChunked && Self.listsExtensions(reply) != (running.step == .reset)
-    }
-
-    private static func listsExtensions(_ reply: Reply) -> Bool {
-        reply.isPositive && ClientCapabilities(reply).chunking
     }
 
     /// Ends the session. Replies that no 354 has confirmed do not count, refusals included.
@@ -85,7 +85,8 @@ extension ClientSession {
     mutating func confirmationAnswered(_ reply: Reply) -> Action {
         guard let running = self.running else { unreachable("no transaction") }
         let surplus = running.finals.dropFirst(running.accepted)
-        guard running.isChunked ? Self.listsExtensions(reply) : reply.code == 221 else {
+        guard running.isChunked ? ClientTransaction.listsExtensions(reply) : reply.code == 221
+        else {
             let isRefused = running.isChunked && !reply.isPositive
             guard !isRefused, surplus.count < ClientTransaction.surplusRepliesMax else {
                 return self.loseStep(at: reply)

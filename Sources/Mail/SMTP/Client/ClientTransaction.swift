@@ -213,11 +213,15 @@ extension ClientSession {
         _ reply: Reply, into out: inout ByteBuffer
     ) -> Action {
         guard let step = self.running?.step else { unreachable("no transaction") }
-        if step != .confirm, let running = self.running {
-            if self.isOutOfStep(reply, in: running) { return self.loseStep(at: reply) }
-            if reply.code >= 400 { self.refusals.note(refusalIn: running) }
+        if step != .confirm {
+            if self.running?.isOutOfStep(reply) == true { return self.loseStep(at: reply) }
+            if reply.code >= 400, let running = self.running {
+                self.refusals.note(refusalIn: running)
+                if let trouble = self.lastWord(reply, in: running) {
+                    return self.fail(trouble, into: &out)
+                }
+            }
         }
-        if let trouble = self.lastWord(reply, step) { return self.fail(trouble, into: &out) }
         switch step {
         case .confirm: return self.confirmationAnswered(reply)
         case .mail: return self.mailAnswered(reply, into: &out)
@@ -242,14 +246,13 @@ extension ClientSession {
     }
 
     /// The failure if this refusal makes the connection unusable; otherwise nil.
-    private func lastWord(_ reply: Reply, _ step: ClientTransaction.Step) -> ClientTrouble? {
-        guard let running = self.running, reply.code >= 400 else { return nil }
-        switch step {
+    private func lastWord(_ reply: Reply, in running: ClientTransaction) -> ClientTrouble? {
+        switch running.step {
         case .reset, .discard, .confirm: return nil
         case .mail, .body, .final: break
         case .recipient, .data:
             // After MAIL or all recipients were refused, only 421 matters.
-            let isNews = running.whole == nil && (step != .data || running.accepted > 0)
+            let isNews = running.whole == nil && (running.step != .data || running.accepted > 0)
             if !isNews { return reply.code == 421 ? .reply(reply) : nil }
         }
         if self.missesTLS && TLSFallback.isMissed(by: running.masked(reply)) {

@@ -64,20 +64,19 @@ package struct DotStuffer: Sendable {
         self.last = bytes[bytes.count - 1]
     }
 
-    /// Finds the first dot after an LF, searching from `from`, eight bytes at a time.
+    /// Finds the first dot after an LF, searching from `from`.
     private static func dotBehindLF(_ bytes: UnsafeRawBufferPointer, from: Int) -> Int? {
-        let low: UInt64 = 0x0101_0101_0101_0101
-        let high: UInt64 = 0x8080_8080_8080_8080
+        let blockBytes = 64
         var i = from
-        while i + 9 <= bytes.count {
-            let here = bytes.loadUnaligned(fromByteOffset: i, as: UInt64.self)
-            let following = bytes.loadUnaligned(fromByteOffset: i + 1, as: UInt64.self)
-            // A byte is zero exactly where an LF is followed by a dot.
-            let both = (here ^ 0x0A0A_0A0A_0A0A_0A0A) | (following ^ 0x2E2E_2E2E_2E2E_2E2E)
-            if (both &- low) & ~both & high != 0 {
-                for k in i..<i + 8 where bytes[k] == 0x0A && bytes[k + 1] == 0x2E { return k + 1 }
+        while i + blockBytes < bytes.count {
+            // The compiler vectorizes this loop, because it has no branch and no overflow check.
+            var least = UInt8.max
+            for k in 0..<blockBytes {
+                // The value is zero exactly where an LF is followed by a dot.
+                least = min(least, (bytes[i &+ k] ^ 0x0A) | (bytes[i &+ k &+ 1] ^ 0x2E))
             }
-            i += 8
+            if least == 0 { break }
+            i += blockBytes
         }
         while i + 1 < bytes.count {
             if bytes[i] == 0x0A && bytes[i + 1] == 0x2E { return i + 1 }

@@ -33,13 +33,14 @@ package final class LeasedDelivery: Sendable {
         self.logIndex = logIndex
     }
 
-    // Inlining turns the key path into a plain load.
+    // Inlining turns the key path into a plain load. That copies the whole member, so the code on
+    // each message's path reads a field of a large member through `work`.
     @inlinable @inline(__always)
     package subscript<Value>(dynamicMember member: KeyPath<DeliveryWork, Value>) -> Value {
         self.work[keyPath: member]
     }
 
-    package var sender: String { self.envelope.sender }
+    package var sender: String { self.work.envelope.sender }
 
     /// Returns a changed copy.
     package func with(_ change: (inout DeliveryWork) -> Void) -> LeasedDelivery {

@@ -418,12 +418,12 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
         self.outgoing = nil
         while context.channel.isWritable, let slice = outgoing.nextSlice() {
             outgoing.stuffer.slices(slice) { piece in
-                context.write(Self.wrapOutboundOut(piece), promise: nil)
+                context.write(self.wrapOutboundOut(piece), promise: nil)
             }
             self.unwrittenSlices += 1
             let promise = context.eventLoop.makePromise(of: Void.self)
             promise.futureResult.assumeIsolated().whenSuccess { self.sliceWritten() }
-            context.writeAndFlush(Self.wrapOutboundOut(ByteBuffer()), promise: promise)
+            context.writeAndFlush(self.wrapOutboundOut(ByteBuffer()), promise: promise)
         }
         self.isWritingSlices = false
         guard !self.hasEnded else { return }
@@ -741,7 +741,7 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         guard !self.hasEnded else { return }
-        var bytes = Self.unwrapInboundIn(data)
+        var bytes = self.unwrapInboundIn(data)
         self.record.received(bytes)
         self.isReading = true
         self.acknowledgement.noteInput()
@@ -774,7 +774,9 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
                 if self.awaitsPadding { return self.continueProbe() }
                 self.owner.trial?.received(self.session.withoutSecrets(reply))
                 self.prepareOut()
-                if self.session.stage == .greeting, self.contact.isOwnCluster(greeting: reply) {
+                if self.isOpening, self.session.stage == .greeting,
+                    self.contact.isOwnCluster(greeting: reply)
+                {
                     self.hasReachedOwnCluster = true
                     self.out.writeStaticString("QUIT\r\n")
                     return self.leave()
@@ -819,7 +821,7 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
         self.owner.trial?.sent(self.out)
         self.record.sent(self.out)
         if let rest = self.direct.write(self.out, to: context.channel) {
-            context.writeAndFlush(Self.wrapOutboundOut(rest), promise: nil)
+            context.writeAndFlush(self.wrapOutboundOut(rest), promise: nil)
         }
     }
 }

@@ -83,8 +83,8 @@ extension Piece {
     /// An account and the reports about its mail are one party. So is all incoming mail, and so are
     /// all probes.
     fileprivate var party: UInt64 {
-        let sender: UInt32 = self.lease?.delivery.throttling.sender ?? 0
-        let platform = UInt64(self.lease?.delivery.throttling.platform ?? 0)
+        let sender: UInt32 = self.lease?.delivery.work.throttling.sender ?? 0
+        let platform = UInt64(self.lease?.delivery.work.throttling.platform ?? 0)
         let party =
             platform << ConnectionReserve.platformShift | UInt64(Sender.party(ofNumber: sender))
         return self.isBulk ? party | ConnectionReserve.bulkBit : party

@@ -182,13 +182,14 @@ final class HostContact {
     func countResult(of lease: Lease, isRefused: Bool) {
         guard !lease.isIncoming else { return }
         self.egress.refusedMail.count(
-            client: lease.delivery.throttling.sender, route: lease.nextHost, isRefused: isRefused)
+            client: lease.delivery.work.throttling.sender, route: lease.nextHost,
+            isRefused: isRefused)
     }
 
     /// Returns the rulings that a verdict of this transaction must carry.
     func tellJudge(accepted lease: Lease) -> [SpamRuling] {
         guard
-            !lease.delivery.throttling.earlier.isEmpty
+            !lease.delivery.work.throttling.earlier.isEmpty
                 || self.owner.judge.isWatching(lease.delivery, at: self.egress.key.provider),
             self.speaksForProvider
         else { return [] }

@@ -50,7 +50,7 @@ extension DeliveryLoop {
 
 extension Destination {
     func ruleVerdict(for lease: Lease) -> Verdict? {
-        guard lease.delivery.throttling.ruledProviders.contains(self.provider.name) else {
+        guard lease.delivery.work.throttling.ruledProviders.contains(self.provider.name) else {
             return nil
         }
         return Verdict(ruledAt: self.provider.name, earlier: lease.delivery.throttling.earlier)

@@ -53,7 +53,7 @@ extension DeliveryLoop {
     ///
     /// - Returns: false if this node has no such address, and has sent the lease back.
     func confine(_ lease: Lease, _ leasePart: LeasePart, _ key: inout Destination.Key) -> Bool {
-        let earlier = lease.delivery.throttling.earlier
+        let earlier = lease.delivery.work.throttling.earlier
         let provider = lease.host.provider
         guard
             earlier.has(.leaves) || earlier.has(.refusedFrom)

@@ -79,7 +79,7 @@ struct Approach {
 }
 
 extension Lease {
-    var opinion: SecondOpinion { self.delivery.throttling.opinion }
+    var opinion: SecondOpinion { self.delivery.work.throttling.opinion }
 
     /// The path is nil if the mail is queued under another host, about which this attempt says
     /// nothing.
@@ -87,12 +87,13 @@ extension Lease {
         guard self.delivery.group.host == self.nextHost else {
             return nil
         }
-        return MailPath(destination: self.delivery.destination, pool: self.delivery.throttling.pool)
+        return MailPath(
+            destination: self.delivery.destination, pool: self.delivery.work.throttling.pool)
     }
 
     /// The mail's last attempt has asked for this choice of node.
     var earlierNextNode: NextNode? {
-        self.delivery.throttling.earlier[number: .nextNode].flatMap(NextNode.init)
+        self.delivery.work.throttling.earlier[number: .nextNode].flatMap(NextNode.init)
     }
 
     /// This is true if another node should try at once when a route's host refuses the mail before
@@ -101,7 +102,7 @@ extension Lease {
 
     /// This is true if the last attempt was greylisted, or refused for rate or reputation.
     var keepsAddress: Bool {
-        self.delivery.throttling.earlier[number: .replyClass]
+        self.delivery.work.throttling.earlier[number: .replyClass]
             .flatMap { ReplyClass(rawValue: UInt8(clamping: $0)) }?.keepsAddress ?? false
     }
 }

@@ -87,7 +87,7 @@ struct NodeBlame {
         guard let reply = ending.refusal else {
             var verdict = verdict
             // One lost connection does not show that the address of deferred mail is sick.
-            let earlier = lease.delivery.throttling.earlier
+            let earlier = lease.delivery.work.throttling.earlier
             if lease.opinion.isBound, earlier.has(.replyClass) {
                 for fact in [VerdictFact.deferredFrom, .source] {
                     verdict.facts[text: fact] = earlier[text: fact]

@@ -21,7 +21,7 @@ extension DeliveryLoop {
 
     /// Returns the known providers by envelope index, or nil if the part now waits for a lookup.
     func recipientProviders(of part: LeasePart) -> [UInt16: String]? {
-        let isRuled = !part.delivery.throttling.ruledProviders.isEmpty
+        let isRuled = !part.delivery.work.throttling.ruledProviders.isEmpty
         let isSteered = part.delivery.client.move != nil || part.delivery.client.provider != nil
         guard isRuled || isSteered || self.transcripts?.hasProviderRule == true,
             part.delivery.throttling.readsGroupMarks, part.nextHost.hop?.settings.isDirect == false

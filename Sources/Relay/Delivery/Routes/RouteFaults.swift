@@ -101,6 +101,7 @@ extension DeliveryLoop {
     }
 
     func noteSuccess(at destination: Destination) {
+        guard !self.faults.isEmpty else { return }
         if self.faults[destination.name]?.life == .whileMailIsRefused {
             // The node keeps this fault while refused mail waits, so each success asks again.
             self.leaseSource.note(nil, of: destination.name)

@@ -170,9 +170,9 @@ final class ProviderQueue {
         guard time < self.timer?.at ?? .distantFuture, !self.owner.isStopping else { return }
         self.timer?.task.cancel()
         let task = self.owner.loop.assumeIsolated().scheduleTask(deadline: time) {
-            [weak self, weak owner = self.owner] in
+            [self, weakOwner = self.owner.weakSelf] in
             // A provider and its destinations keep each other, so they may outlast the service.
-            guard let self, let owner else { return }
+            guard let owner = weakOwner() else { return }
             self.timer = nil
             withExtendedLifetime(owner) { self.pump() }
         }

@@ -75,7 +75,7 @@ struct ProviderTurns {
 }
 
 extension Piece {
-    var isBulk: Bool { self.lease?.delivery.throttling.isBulk == true }
+    var isBulk: Bool { self.lease?.delivery.work.throttling.isBulk == true }
 }
 
 extension Deque<Piece> {
