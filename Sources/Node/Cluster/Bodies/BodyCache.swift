@@ -33,7 +33,8 @@ struct BodyCache {
     }
 
     mutating func remove(_ queueID: QueueID) {
-        self.forget(queueID)
+        // Most messages were accepted by other nodes.
+        guard self.forget(queueID) else { return }
         // Drop stale ids from the front. This keeps `order` short while mail is delivered roughly
         // in arrival order.
         while !self.order.isEmpty, self.bodies[self.order[0]] == nil { _ = self.order.popFirst() }
@@ -54,7 +55,11 @@ struct BodyCache {
         self.order = kept
     }
 
-    private mutating func forget(_ queueID: QueueID) {
-        if let body = self.bodies.removeValue(forKey: queueID) { self.bytes -= Self.size(of: body) }
+    /// Returns whether the body was cached.
+    @discardableResult
+    private mutating func forget(_ queueID: QueueID) -> Bool {
+        guard let body = self.bodies.removeValue(forKey: queueID) else { return false }
+        self.bytes -= Self.size(of: body)
+        return true
     }
 }

@@ -29,6 +29,9 @@ final class BodyReplicator {
     /// How long no body waits for the zone of a peer that was silent, unless the peer confirms one.
     private static let silentFor = Duration.seconds(30)
 
+    /// A placement after `start`, and its actions. Without chunks, neither depends on the time.
+    private typealias Start = (BodyPlacement, [BodyPlacement.Action])
+
     private let context: NodeContext
     private let waits: BodyWaits
     private var placings: [PlacingKey: Placing] = [:]
@@ -38,7 +41,7 @@ final class BodyReplicator {
     private var nextStream: UInt64 = 0
     /// The start of a small body's placement. Bodies that are under way together use the same one
     /// for a tick, so that they go to the same peers and share their writes and syncs.
-    private var usual: [(copies: Int, deliverer: Holder?, placement: BodyPlacement)] = []
+    private var usual: [(copies: Int, deliverer: Holder?, start: Start)] = []
     private var silent: [(holder: Holder, until: Instant)] = []
 
     init(_ context: NodeContext, _ waits: BodyWaits) {
@@ -83,18 +86,17 @@ final class BodyReplicator {
             zones: self.context.zones, lastResorts: self.lastResorts(now))
     }
 
-    private func usualPlacement(_ number: UInt64, for deliverer: Holder?, since now: Instant)
-        -> BodyPlacement
-    {
+    private func usualStart(_ number: UInt64, for deliverer: Holder?, since now: Instant) -> Start {
         if self.placings.isEmpty { self.usual.removeAll(keepingCapacity: true) }
         let copies = self.copies
         if let known = self.usual.first(where: { $0.copies == copies && $0.deliverer == deliverer })
         {
-            return known.placement
+            return known.start
         }
-        let placement = self.placement(number, for: deliverer, since: now)
-        self.usual.append((copies, deliverer, placement))
-        return placement
+        var placement = self.placement(number, for: deliverer, since: now)
+        let actions = placement.start(now: now)
+        self.usual.append((copies, deliverer, (placement, actions)))
+        return (placement, actions)
     }
 
     /// Plans the first leases.
@@ -163,13 +165,13 @@ final class BodyReplicator {
         self.waits.add(.own(queueID), at: position)
         switch submission.content {
         case .whole(let whole):
-            let placing = Placing(self.usualPlacement(queueID.sequence, for: deliverer, since: now))
+            let (placement, actions) = self.usualStart(queueID.sequence, for: deliverer, since: now)
+            let placing = Placing(placement)
             placing.blocks = ByteBuffer(bytes: whole.blocks)
             placing.ended = ended(whole.blockCount)
             self.placings[.whole(queueID)] = placing
-            self.carryOut(
-                placing.placement.start(now: now) + placing.placement.ended(now: now),
-                .whole(queueID))
+            _ = placing.placement.ended(now: now)
+            self.carryOut(actions, .whole(queueID))
         case .streamed(let streamed):
             let key = PlacingKey.stream(streamed.stream)
             self.open(streamed.stream, for: deliverer)

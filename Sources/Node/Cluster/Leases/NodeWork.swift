@@ -17,7 +17,6 @@ extension Node {
     func leasedDelivery(_ id: DeliveryID) -> LeasedDelivery? {
         let work = self.context.read { $0.scheduler.work(id, in: $0.queue) }
         guard let work else { return nil }
-        self.signingKeys.tellHolder()
         func leased(with feedback: FeedbackInputs?) -> LeasedDelivery {
             LeasedDelivery(
                 work, session: self.context.machine.session, body: self.bodies.recent[id.message],

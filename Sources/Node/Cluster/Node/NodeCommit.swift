@@ -232,6 +232,7 @@ extension Node {
         guard let consumer = self.context.consumer else {
             unreachable("a node is started without a taker")
         }
+        if !work.isEmpty { self.signingKeys.tellHolder() }
         if self.options.isClustered { self.connectionQuota.request(work) }
         guard !foreign.isEmpty else {
             self.hand(work, to: consumer)
@@ -245,19 +246,23 @@ extension Node {
                 byLoop.append([verdict])
             }
         }
-        let done = byLoop.map { group in
-            group[0].loop.submit {
-                for one in group { one.body.value.decide(one.verdict) }
-            }
-        }
-        guard !work.isEmpty else { return }
         let cancels = self.withheld.cancelCount
         let recalls = self.recalls.mark
-        EventLoopFuture.andAllComplete(done, on: self.loop).whenComplete { _ in
+        // Futures would cost each loop a further task, which only registers the callback.
+        let loopsLeft = NIOLoopBoundBox(byLoop.count, eventLoop: self.loop)
+        let loopHasRun: @Sendable () -> Void = {
+            loopsLeft.value -= 1
+            guard loopsLeft.value == 0 else { return }
             let work = cancels == self.withheld.cancelCount ? work : self.exceptWithheld(work)
             self.hand(work, to: consumer)
             // Repeat recalls that arrived before Delivery had these leases.
             if recalls == nil || recalls != self.recalls.mark { self.recalls.ask() }
+        }
+        for group in byLoop {
+            group[0].loop.execute {
+                for one in group { one.body.value.decide(one.verdict) }
+                if !work.isEmpty { self.loop.execute(loopHasRun) }
+            }
         }
     }
 

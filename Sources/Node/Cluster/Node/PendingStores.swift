@@ -59,8 +59,8 @@ final class PendingStores {
 
     /// Removes and returns the oldest store if the journal has synced it.
     func next(upTo durable: UInt64) -> Store? {
-        guard let first = self.first, first.position <= durable else { return nil }
-        self.durable = first.hardState ?? self.durable
+        guard !self.isEmpty, self.stores[0].position <= durable else { return nil }
+        self.durable = self.stores[0].hardState ?? self.durable
         return self.stores.popFirst()
     }
 }

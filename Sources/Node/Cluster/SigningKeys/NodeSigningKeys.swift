@@ -59,7 +59,7 @@ final class NodeSigningKeys: @unchecked Sendable {
         self.context.propose(.announceKeys(own), .answer { _ in self.isProposing = false })
     }
 
-    /// Cheap enough for every lease: unchanged lists share their storage.
+    /// Cheap enough for every batch of leases: unchanged lists share their storage.
     func tellHolder() {
         let lists = self.context.machine.queue.roster.keyLists
         defer { self.told = lists }

@@ -197,6 +197,8 @@ final class SnapshotReceiver: @unchecked Sendable {
 
     /// Call after each Raft message; see `SnapshotSink.isTaken`.
     func takeIfReady() {
+        // The call below copies the whole machine.
+        guard self.sink.prepared != nil else { return }
         if self.sink.isTaken(by: self.context.machine) { self.context.turn() }
     }
 

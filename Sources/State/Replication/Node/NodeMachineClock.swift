@@ -71,7 +71,8 @@ extension NodeMachine {
     /// Returns the wall time for the log, or nil if a majority disagrees with it. A later stop is
     /// measured from this value, possibly against another node's clock.
     package func trustedWallTime(_ wall: WallTime) -> WallTime? {
-        self.wallClocks.isCorrected || self.wallBallot != .lost ? wall : nil
+        if self.wallClocks.differing.isEmpty { return wall }
+        return self.wallClocks.isCorrected || self.wallBallot != .lost ? wall : nil
     }
 
     /// Starts scheduled mail and ends mail past its limit, but only by a clock that a majority

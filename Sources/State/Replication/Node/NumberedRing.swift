@@ -55,8 +55,8 @@ public import Primitives
 
     /// Takes the value of `number` out; nil: there is none.
     @inlinable package mutating func remove(_ number: UInt64) -> Value? {
-        guard let value = self[number] else { return nil }
-        self.slots[Int(number - self.first)] = nil
+        guard self.numbers.contains(number), let value = self.slots[Int(number - self.first)].take()
+        else { return nil }
         self.count -= 1
         // Avoid `Deque.first`: in unoptimized builds each call allocates twice.
         while !self.slots.isEmpty, self.slots[0] == nil {
