@@ -49,11 +49,12 @@ package struct ByteWriter: Sendable {
     /// Length (varint), then the bytes.
     package mutating func blob(_ value: [UInt8]) {
         self.varint(value.count)
-        self.bytes.append(contentsOf: value)
+        if !value.isEmpty { self.bytes.append(contentsOf: value) }
     }
 
     /// Length (varint), then UTF-8.
     package mutating func string(_ value: String) {
+        guard !value.isEmpty else { return self.u8(0) }
         var copy = value
         copy.withUTF8 { utf8 in
             self.varint(utf8.count)

@@ -182,6 +182,7 @@ extension QueueCore {
             blob: self.scratch.bytes.withUnsafeBytes { Array($0) }, reports: reports,
             holders: holders, flags: flags)
         row.nextReport = nextReport
+        row.isIncoming = row.spans.isIncoming
         let slot = self.addMessage(row)
         for copy in copies { self.addCopy(copy, of: slot) }
         guard !live.isEmpty else { return slot }

@@ -152,7 +152,8 @@ package struct QueueCore {
         let row = MessageRow(
             queueID: queueID, stamp: records.time.milliseconds, order: records.applied, blob: blob,
             holders: self.holderSets.number(of: message.receipt.holders),
-            flags: message.envelope.sender.isEmpty ? flags.union(.nullSender) : flags)
+            flags: message.envelope.sender.isEmpty ? flags.union(.nullSender) : flags,
+            isIncoming: message.envelope.isIncoming)
         let slot = self.addMessage(row)
         self.holderSets.link(slot, &self.messages)
         let sender = self.sender(
@@ -178,7 +179,6 @@ package struct QueueCore {
         self.sums.reports += row.reports.count
         for report in row.reports { self.reportBytes += report.content.byteCount }
         let slot = self.messages.insert(row)
-        self.messages[slot].isIncoming = row.spans.isIncoming
         self.queueIDs.insert(slot, in: self.messages)
         return slot
     }

@@ -55,10 +55,10 @@ struct KeyedRows<Key: Hashable, Row> {
 
     var count: Int { self.slots.count }
 
-    /// Rows are small, and `_read` and `_modify` would allocate in a debug build.
+    /// A getter and a setter would copy the whole row for each access to one of its fields.
     subscript(slot: UInt32) -> Row {
-        get { self.rows[Int(slot)] }
-        set { self.rows[Int(slot)] = newValue }
+        @inline(__always) _read { yield self.rows[Int(slot)] }
+        @inline(__always) _modify { yield &self.rows[Int(slot)] }
     }
 
     /// The slots in use. Their order must not reach any result.

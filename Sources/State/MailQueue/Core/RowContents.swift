@@ -17,7 +17,7 @@ struct HeadSpans {
     /// The first recipient follows this text.
     var receivedFrom: Range<Int>
 
-    fileprivate init(_ row: MessageRow) throws(CodecError) {
+    fileprivate init(_ row: borrowing MessageRow) throws(CodecError) {
         typealias Flag = StaticPart.Flag
         var reader = row.staticReader
         let end = row.blob.count

@@ -85,7 +85,7 @@ extension MessageRow {
 extension MailQueue {
     /// The recipients that `outcome` fails, and that must be held instead.
     package func recipientsToHold(after outcome: Outcome) -> [UInt16] {
-        guard outcome.lines.contains(where: { $0.verdict.kind == .failed }),
+        guard outcome.hasFailure,
             case let slot = self.core.slot(of: outcome.delivery), slot != Slot.none,
             case let row = self.core.message(of: slot), row.isPostmasterReport
         else { return [] }
@@ -105,7 +105,8 @@ extension MailQueue {
     /// The lines of the lease holder's outcome. A report that must stay is deferred in them, and
     /// will be held when its lease ends.
     mutating func sparingReports(in outcome: Outcome, of slot: UInt32) -> [Outcome.Line] {
-        guard self.entryLevel >= FeatureLevel.heldReports,
+        // The test for a failure spares most outcomes the call, which copies the whole queue.
+        guard self.entryLevel >= FeatureLevel.heldReports, outcome.hasFailure,
             case let held = self.recipientsToHold(after: outcome), !held.isEmpty
         else { return outcome.lines }
         self.note(DeferredAction(recipients: held, verb: .hold, by: ""), of: slot)

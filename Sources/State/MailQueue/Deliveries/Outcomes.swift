@@ -298,6 +298,8 @@ extension MailQueue {
     }
 
     /// The name of the delivery's account, if that has a list of its own for bounces.
+    // Inlined, because a call from a mutating method copies the whole queue.
+    @inline(__always)
     func listOwner(of row: DeliveryRow) -> String? {
         guard self.entryLevel >= FeatureLevel.accountSuppression else { return nil }
         let sender = self.core.sender(ofLane: row.lane)

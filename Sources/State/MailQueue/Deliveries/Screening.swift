@@ -87,6 +87,8 @@ extension MailQueue {
         self.stopped(entries, of: self.core.messages[message].head.envelope).first?.index
     }
 
+    // Inlined, because a call from a mutating method copies the whole queue.
+    @inline(__always)
     func mayStop(_ message: UInt32, lane: UInt32) -> Bool {
         guard self.entryLevel >= FeatureLevel.accountSuppression else { return false }
         let tags = self.core.messages[message].factTags

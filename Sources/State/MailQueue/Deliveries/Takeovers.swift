@@ -25,7 +25,7 @@ extension MailQueue {
 
     /// The leases that are not counted yet, and whose messages such a command could release.
     package func uncountedTakeovers(before kind: Command.Kind) -> [DeliveryID] {
-        guard kind != .enqueue, kind != .outcome, kind != .grant else { return [] }
+        guard kind.mayRelease else { return [] }
         var found: [DeliveryID] = []
         for entry in self.unconfirmed where !self.roster.isOpen(entry.queueID.session) {
             let message = self.core.find(entry.queueID)
@@ -52,4 +52,9 @@ extension MailQueue {
         else { return nil }
         return self.roster.openSessionIndex(of: SessionID(raw: self.core[slot].payload))
     }
+}
+
+extension Command.Kind {
+    /// Whether such a command can release a message that is held back.
+    var mayRelease: Bool { self != .enqueue && self != .outcome && self != .grant }
 }

@@ -186,7 +186,8 @@ private struct ShownFacts {
     var closingBytes = 0
     private var isManaged = false
 
-    init(_ row: MessageRow, _ range: Range<Int>) {
+    init(_ row: borrowing MessageRow, _ range: Range<Int>) {
+        let shownTags = Self.shownTags
         var rolesBytes = 0
         row.visitFacts(in: range) { tag, span, field in
             switch MessageFact(rawValue: tag) {
@@ -199,7 +200,7 @@ private struct ShownFacts {
             case .recipientRoles: rolesBytes += field.count
             case _: break
             }
-            if Self.shownTags[Int(tag)] { self.closingBytes += field.count }
+            if shownTags[Int(tag)] { self.closingBytes += field.count }
         }
         if self.isManaged { self.closingBytes += rolesBytes }
     }

@@ -193,7 +193,7 @@ struct RecipientGroups {
     private(set) var indexes: [UInt16] = []
 
     /// - Parameter partRecipients: larger groups are divided, except those for mailboxes.
-    init(_ message: Enqueue, partRecipients: Int) {
+    init(_ message: borrowing Enqueue, partRecipients: Int) {
         let names =
             message.envelope.waivesTLSPolicy
             ? message.destinations.map(QueueGroup.tlsOptional) : message.destinations

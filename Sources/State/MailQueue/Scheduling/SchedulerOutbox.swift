@@ -15,15 +15,15 @@ struct SchedulerOutbox {
         /// A transaction for the provider in this slot has ended.
         case finished(provider: UInt32)
         /// Recipients of an account with a rate were granted, and have not left.
-        case refund(MailQueue.RateCharge)
+        indirect case refund(MailQueue.RateCharge)
         /// The node with this number has stopped delivering.
         case nodeLeft(Int)
         /// The delivery in this slot has expired, but an absent node has an address for it.
         case expiryPostponed(UInt32)
         /// A sample of the mail that was delivered.
-        case delivered(MailPath, sender: String)
+        indirect case delivered(MailPath, sender: String)
         /// The result of an attempt at a provider that defers mail.
-        case attempted(SourceResult)
+        indirect case attempted(SourceResult)
     }
 
     private static let sampleInterval = Duration.milliseconds(100)

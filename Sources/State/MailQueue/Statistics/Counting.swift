@@ -24,7 +24,7 @@ private struct CountedHead {
         )
     }
 
-    init(_ row: MessageRow) {
+    init(_ row: borrowing MessageRow) {
         let spans = row.spans
         let blob = row.blob
         self.start = WallTime(milliseconds: Int64(clamping: spans.acceptedAt))

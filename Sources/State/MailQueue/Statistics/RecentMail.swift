@@ -59,7 +59,7 @@ struct RecentMail: Sendable {
     enum Change {
         case came(QueueID, recipient: Int)
         case delivered(to: String)
-        case failed(FlowSurvey.Sample)
+        indirect case failed(FlowSurvey.Sample)
         /// Somebody has decided that it is not sent.
         case withdrawn
     }

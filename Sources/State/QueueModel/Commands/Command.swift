@@ -338,6 +338,8 @@ package struct Outcome: Hashable, Sendable {
         self.endsLease = endsLease
         self.damaged = damaged
     }
+
+    package var hasFailure: Bool { self.lines.contains { $0.verdict.kind == .failed } }
 }
 
 package struct Grant: Hashable, Sendable {

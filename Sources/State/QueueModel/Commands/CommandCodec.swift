@@ -350,7 +350,9 @@ extension Enqueue {
         guard flags & ~known == 0 else { throw .unknown("enqueue flags") }
         if flags & Flag.oneDestination != 0 {
             if count > 0 {
-                destinations = Array(repeating: try reader.string(), count: count)
+                let name = try reader.string()
+                // For strings, `Array(repeating:count:)` looks up a type at each call.
+                destinations = count == 1 ? [name] : Array(repeating: name, count: count)
             }
         } else {
             for _ in 0..<count { destinations.append(try reader.string()) }

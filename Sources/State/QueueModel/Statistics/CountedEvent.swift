@@ -23,14 +23,18 @@ package struct CountedEvent {
     /// Identifies the reader behind a late event; see `BrakeRecord.Reporter`.
     package var reporter: UInt32 = 0
 
-    package init?(_ kind: EventKind, _ verdict: Verdict?, _ attempt: Facts<AttemptFact>) {
+    package init?(
+        _ kind: EventKind, _ verdict: borrowing Verdict?, _ attempt: borrowing Facts<AttemptFact>
+    ) {
         guard let measure = Measure(kind) else { return nil }
         (self.measure, self.provider) = (measure, attempt[text: .provider] ?? "")
-        let isFailure = measure == .returned || measure == .bounced
-        self.isAnswer = measure == .delivered || measure == .returned && verdict?.remoteHost != nil
-        self.isBadMailbox = isFailure && verdict?.saysNoSuchMailbox == true
-        self.isSpamRefusal =
-            measure == .returned && self.isAnswer && verdict?.replyClass == .spamContent
+        self.isAnswer = measure == .delivered
+        guard measure == .returned || measure == .bounced, let failure = copy verdict else {
+            return
+        }
+        self.isAnswer = measure == .returned && failure.remoteHost != nil
+        self.isBadMailbox = failure.saysNoSuchMailbox
+        self.isSpamRefusal = self.isAnswer && failure.replyClass == .spamContent
     }
 }
 

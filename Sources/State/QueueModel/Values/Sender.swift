@@ -37,7 +37,7 @@ package struct Sender: Hashable, Sendable {
     /// The key finds the sender's row, and never changes.
     package var key: Sender { self.isManaged ? Sender(managed: self.name, self.stream) : self }
 
-    package init(_ envelope: Envelope, receivedFrom: String) {
+    package init(_ envelope: borrowing Envelope, receivedFrom: String) {
         self.name = envelope.user ?? receivedFrom
         self.stream = envelope.facts.queuedStream
         self.isIncoming = envelope.isIncoming

@@ -72,7 +72,9 @@ extension ClusterRecords {
     private static let lifetimeScope = "lifetime"
 
     var suppressionSettings: SuppressionSettings? {
-        self.row(SuppressionSettings.self, Self.settingsKey)
+        // Every outcome asks, and the generic lookup is slow even in an empty table.
+        guard self.tables.count(of: SuppressionSettings.table) > 0 else { return nil }
+        return self.row(SuppressionSettings.self, Self.settingsKey)
     }
 
     /// `suppression.interval` for accounts' lists, which do not depend on `enabled`.
