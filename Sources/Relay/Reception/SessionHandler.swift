@@ -222,7 +222,7 @@ final class SessionHandler: ChannelDuplexHandler, RegisteredSession {
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         guard !self.isEnding else { return }
         self.lastReadAt = context.eventLoop.now
-        let bytes = Self.unwrapInboundIn(data)
+        let bytes = self.unwrapInboundIn(data)
         if self.takesForTLS(bytes, context) { return }
         self.acknowledgement.noteInput()
         self.followTranscriptRules()
@@ -437,7 +437,7 @@ final class SessionHandler: ChannelDuplexHandler, RegisteredSession {
         self.acknowledgement.settle()
         self.shared.meters.add(self.session.takeCounts())
         if let rest = self.direct.write(self.out, to: context.channel) {
-            context.writeAndFlush(Self.wrapOutboundOut(rest), promise: nil)
+            context.writeAndFlush(self.wrapOutboundOut(rest), promise: nil)
         }
         // Reuses the buffer, unless a pending write still holds it.
         self.out.clear(minimumCapacity: Self.outBytes)
@@ -473,7 +473,7 @@ final class SessionHandler: ChannelDuplexHandler, RegisteredSession {
         self.out = ByteBuffer()
         guard let rest else { return context.close(promise: nil) }
         let written = context.eventLoop.makePromise(of: Void.self)
-        context.writeAndFlush(Self.wrapOutboundOut(rest), promise: written)
+        context.writeAndFlush(self.wrapOutboundOut(rest), promise: written)
         if !self.session.isCutOff || !LingeringClose.begins(in: context) {
             written.futureResult.assumeIsolated().whenComplete { _ in context.close(promise: nil) }
         }

@@ -132,7 +132,7 @@ final class PeerLink: ChannelInboundHandler, RemovableChannelHandler {
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        let bytes = Self.unwrapInboundIn(data)
+        let bytes = self.unwrapInboundIn(data)
         self.silentTicks = 0
         switch self.state {
         case .leaving, .closed:
@@ -362,11 +362,11 @@ final class PeerLink: ChannelInboundHandler, RemovableChannelHandler {
         if case .closed = self.state { return }
         var held: ByteBuffer?
         let taken = self.outbox.drain { buffer in
-            if let held { context.write(Self.wrapOutboundOut(held), promise: nil) }
+            if let held { context.write(self.wrapOutboundOut(held), promise: nil) }
             held = buffer
         }
         guard let last = held else { return }
-        context.writeAndFlush(Self.wrapOutboundOut(last), promise: nil)
+        context.writeAndFlush(self.wrapOutboundOut(last), promise: nil)
         self.mesh.count(out: taken, self.kind ?? .control)
         guard let backlog = self.below.backlog else { return self.written(taken) }
         backlog.assumeIsolated().whenComplete { _ in self.written(taken) }
