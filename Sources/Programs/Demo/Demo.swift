@@ -25,11 +25,10 @@ package enum Demo {
             let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
             let run = try await DemoRun(
                 options, folder, id: dice.next(), group: group, terminal: terminal)
-            let code = await run.live(requests)
-            return code
-        } catch let failure as DemoFailure {
+            return await run.live(requests)
+        } catch let failure as CommandFailure {
             terminal.tell("posthouse: \(failure.message)")
-            return failure.status
+            return failure.status.rawValue
         } catch {
             terminal.tell("posthouse: \(error)")
             return ExitStatus.inputOutput.rawValue
@@ -91,7 +90,7 @@ final class DemoRun {
     var isLoadOver = false
     /// Messages of the load that the cluster has ended without delivering them.
     var removed: UInt64 = 0
-    var failure: DemoFailure?
+    var failure: CommandFailure?
     /// Nil if the cluster could not be filled.
     var keys: DemoSetup.Keys?
     /// Sends the customers' mail.
@@ -192,7 +191,7 @@ final class DemoRun {
     var phaseSeconds: Double { secondsNow() - self.phaseSince }
 
     /// The demo cannot go on: the nodes are stopped.
-    func fail(_ failure: DemoFailure) {
+    func fail(_ failure: CommandFailure) {
         if self.failure == nil { self.failure = failure }
         self.stopNodes()
     }
@@ -221,8 +220,8 @@ final class DemoRun {
         switch self.phase {
         case .starting:
             self.fail(
-                DemoFailure(
-                    ExitStatus.internalFault.rawValue,
+                CommandFailure(
+                    .internalFault,
                     "node \(node.name) does not start (\(end.text)); the end of its log:\n"
                         + self.folder.lastLines(of: node)))
         case .running, .draining: self.sayGone(end)
@@ -269,7 +268,7 @@ final class DemoRun {
         if let failure = self.failure {
             self.terminal.tell("posthouse: \(failure.message)")
             self.leaveFolder(isNeeded: true)
-            return failure.status
+            return failure.status.rawValue
         }
         let lost = self.books.lost
         self.books.explain(possible: self.possibleDuplicates)

@@ -42,13 +42,14 @@ struct DemoFolder {
     }
 
     /// - Parameter directory: nil: a new temporary one.
-    init(_ directory: String?) throws(DemoFailure) {
+    init(_ directory: String?) throws(CommandFailure) {
         guard let directory else {
             // Respect the user's TMPDIR.
             let place = getenv("TMPDIR").map { String(cString: $0) } ?? "/tmp"
             var template = Array("\(place)/posthouse-demo.XXXXXX".utf8CString)
             guard mkdtemp(&template) != nil else {
-                throw DemoFailure(74, "no temporary directory in \(place): \(Self.reason())")
+                throw CommandFailure(
+                    .inputOutput, "no temporary directory in \(place): \(Self.reason())")
             }
             self.path = String(
                 decoding: template.dropLast().map { UInt8(bitPattern: $0) }, as: UTF8.self)
@@ -56,10 +57,10 @@ struct DemoFolder {
             return
         }
         if mkdir(directory, 0o700) != 0 && errno != EEXIST {
-            throw DemoFailure(74, "cannot make \(directory): \(Self.reason())")
+            throw CommandFailure(.inputOutput, "cannot make \(directory): \(Self.reason())")
         }
         guard let resolved = realpath(directory, nil) else {
-            throw DemoFailure(74, "cannot use \(directory): \(Self.reason())")
+            throw CommandFailure(.inputOutput, "cannot use \(directory): \(Self.reason())")
         }
         self.path = String(cString: resolved)
         free(resolved)
@@ -71,24 +72,25 @@ struct DemoFolder {
     /// Sets up names, ports and certificates for `count` nodes. Existing files are kept.
     mutating func prepare(
         _ count: Int, dice: inout Generator, terminal: Terminal
-    ) throws(DemoFailure) {
-        let names = (0..<count).map { String(UnicodeScalar(UInt8(ascii: "a") + UInt8($0))) }
+    ) throws(CommandFailure) {
+        func name(at place: Int) -> String {
+            String(UnicodeScalar(UInt8(ascii: "a") + UInt8(place)))
+        }
         let authority = self.path + "/ca"
         if access(authority + "/ca.pem", F_OK) != 0 {
             try terminal.runQuietly(["ca", "init", authority])
         }
-        let isNext = access(
-            "\(self.path)/\(String(UnicodeScalar(UInt8(ascii: "a") + UInt8(count)))).toml", F_OK)
-        if isNext == 0 {
-            throw DemoFailure(
-                65, "\(self.path) is of a demo with more nodes; give another --dir or more --nodes")
+        if access("\(self.path)/\(name(at: count)).toml", F_OK) == 0 {
+            throw CommandFailure(
+                .badData,
+                "\(self.path) is of a demo with more nodes; give another --dir or more --nodes")
         }
         let isOld = access(self.path + "/a.toml", F_OK) == 0
         var taken: [Int] = []
-        for name in names {
+        for name in (0..<count).map(name) {
             if isOld, access("\(self.path)/\(name).toml", F_OK) != 0 {
-                throw DemoFailure(
-                    65, "\(self.path) is of a demo with fewer nodes; give another --dir")
+                throw CommandFailure(
+                    .badData, "\(self.path) is of a demo with fewer nodes; give another --dir")
             }
             if access("\(authority)/\(name).pem", F_OK) != 0 {
                 try terminal.runQuietly(
@@ -106,20 +108,21 @@ struct DemoFolder {
     }
 
     /// Writes the settings of all nodes.
-    func writeSettings(dnsPort: Int) throws(DemoFailure) {
+    func writeSettings(dnsPort: Int) throws(CommandFailure) {
         for node in self.nodes {
-            let text = self.settings(of: node, dnsPort: dnsPort)
-            try Self.write(text, to: node.settingsPath)
+            try Self.write(self.settings(of: node, dnsPort: dnsPort), to: node.settingsPath)
         }
     }
 
-    static func write(_ text: String, to path: String) throws(DemoFailure) {
+    static func write(_ text: String, to path: String) throws(CommandFailure) {
         let file = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o600)
-        guard file >= 0 else { throw DemoFailure(74, "cannot write \(path): \(Self.reason())") }
+        guard file >= 0 else {
+            throw CommandFailure(.inputOutput, "cannot write \(path): \(Self.reason())")
+        }
         defer { close(file) }
         let bytes = Array(text.utf8)
         if Glibc.write(file, bytes, bytes.count) != bytes.count {
-            throw DemoFailure(74, "cannot write \(path): \(Self.reason())")
+            throw CommandFailure(.inputOutput, "cannot write \(path): \(Self.reason())")
         }
     }
 
@@ -174,7 +177,7 @@ struct DemoFolder {
 
     private static func freePorts(
         _ count: Int, _ dice: inout Generator, taken: inout [Int]
-    ) throws(DemoFailure) -> [Int] {
+    ) throws(CommandFailure) -> [Int] {
         var found: [Int] = []
         for _ in 0..<1000 where found.count < count {
             let port = Self.ports.lowerBound + Int(dice.next() % UInt64(Self.ports.count))
@@ -183,7 +186,7 @@ struct DemoFolder {
             taken.append(port)
         }
         guard found.count == count else {
-            throw DemoFailure(74, "no free ports between \(Self.ports)")
+            throw CommandFailure(.inputOutput, "no free ports between \(Self.ports)")
         }
         return found
     }

@@ -91,11 +91,9 @@ struct DemoMark: Equatable, Sendable {
 
     var text: String { "\(self.run) \(self.number) \(self.attempt)" }
 
-    init(run: UInt64, number: Int, attempt: Int) {
-        self.run = run
-        self.number = number
-        self.attempt = attempt
-    }
+}
+
+extension DemoMark {
 
     /// Parses the field's value.
     init?(_ text: some StringProtocol) {

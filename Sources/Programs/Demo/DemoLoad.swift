@@ -89,11 +89,7 @@ final class DemoLoad {
         self.open += 1
         let bound = NIOLoopBound(self, eventLoop: self.loop)
         ClientBootstrap(group: self.loop)
-            .channelInitializer { channel in
-                channel.eventLoop.makeCompletedFuture {
-                    try channel.pipeline.syncOperations.addHandler(LoadSession(bound.value))
-                }
-            }
+            .channelInitializer { $0.add(LoadSession(bound.value)) }
             .connect(host: "127.0.0.1", port: self.port)
             .whenFailure { _ in bound.value.sessionEnded() }
     }
@@ -134,7 +130,7 @@ final class DemoLoad {
 }
 
 /// One connection: greets, sends while there is something to send, says QUIT.
-private final class LoadSession: ChannelInboundHandler {
+private final class LoadSession: ClosingHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
     /// Longer than a node may delay a reply (`commit_timeout`).
@@ -247,10 +243,6 @@ private final class LoadSession: ChannelInboundHandler {
             self.load.note(.again(mail))
         }
         self.load.sessionEnded()
-    }
-
-    func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        context.close(promise: nil)
     }
 
     /// The queue id in `250 2.0.0 Ok id=…`; "" if there is none.

@@ -1,4 +1,4 @@
-// DemoOptions.swift - the demo's options, user requests and errors.
+// DemoOptions.swift - the demo's options and user requests.
 
 package struct DemoOptions: Sendable {
     package static let nodesRange = 1...9
@@ -38,16 +38,5 @@ package enum DemoRequest: Sendable {
         case "q": self = .end
         case _: return nil
         }
-    }
-}
-
-/// Why the demo cannot run; printed on stderr.
-struct DemoFailure: Error, Equatable {
-    var status: Int32
-    var message: String
-
-    init(_ status: Int32, _ message: String) {
-        self.status = status
-        self.message = message
     }
 }

@@ -97,7 +97,7 @@ extension DemoRun {
                     try setup.fill(folder, dns: dns, webhookPort: port)
                 }
             } catch {
-                let cause = (error as? DemoFailure)?.message ?? "\(error)"
+                let cause = (error as? CommandFailure)?.message ?? "\(error)"
                 self.terminal.tell("the demo goes on without its customers: \(cause)")
             }
             self.enter(.running)
@@ -111,8 +111,8 @@ extension DemoRun {
             let logs = late.map { "node \($0.name):\n\(self.folder.lastLines(of: $0))" }
                 .joined(separator: "\n")
             self.fail(
-                DemoFailure(
-                    75,
+                CommandFailure(
+                    .tryAgain,
                     "not all nodes are ready after \(Int(Self.startSeconds)) s; the ends of "
                         + "their logs:\n\(logs)"))
         }

@@ -108,11 +108,9 @@ final class FrontPort: Sendable {
             .channelOption(.autoRead, value: false)
             .channelOption(.allowRemoteHalfClosure, value: true)
             .channelInitializer { other in
-                other.eventLoop.makeCompletedFuture {
-                    let far = Half()
-                    far.partner = near.value
-                    try other.pipeline.syncOperations.addHandler(far)
-                }
+                let far = Half()
+                far.partner = near.value
+                return other.add(far)
             }
             .connect(host: "127.0.0.1", port: self.ports[place])
             .whenComplete { result in
@@ -139,7 +137,7 @@ final class FrontPort: Sendable {
 }
 
 /// One side of a connection through the front port; both sides are on one event loop.
-private final class Half: ChannelInboundHandler {
+private final class Half: ClosingHandler {
     typealias InboundIn = ByteBuffer
 
     var partner: Half?
@@ -178,7 +176,4 @@ private final class Half: ChannelInboundHandler {
         self.partner?.context?.close(promise: nil)
     }
 
-    func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        context.close(promise: nil)
-    }
 }

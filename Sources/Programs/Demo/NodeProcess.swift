@@ -4,6 +4,7 @@
 //           The node exits at EOF, however the demo ends (`serve --until-input-ends`).
 // Threads   one of `reapers` waits for each child.
 
+import CommandIO
 import Glibc
 import NIOPosix
 import Synchronization
@@ -29,12 +30,12 @@ final class NodeProcesses: Sendable {
     /// - Parameter ended: called on a thread of its own when a child has ended.
     init(
         _ nodes: [DemoNode], ended: @escaping @Sendable (End) -> Void
-    ) throws(DemoFailure) {
+    ) throws(CommandFailure) {
         var ends: [Int32] = [0, 0]
         // Unlike pipe(), socketpair() sets close-on-exec atomically, so no child inherits an end.
         let kind = Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue)
         guard socketpair(AF_UNIX, kind, 0, &ends) == 0 else {
-            throw DemoFailure(74, "no pipe for the nodes: \(DemoFolder.reason())")
+            throw CommandFailure(.inputOutput, "no pipe for the nodes: \(DemoFolder.reason())")
         }
         self.lifeline = (ends[0], ends[1])
         self.program = try Self.ownProgram()
@@ -45,11 +46,11 @@ final class NodeProcesses: Sendable {
         self.reapers.start()
     }
 
-    static func ownProgram() throws(DemoFailure) -> String {
+    static func ownProgram() throws(CommandFailure) -> String {
         var bytes = [CChar](repeating: 0, count: Int(PATH_MAX))
         let count = readlink("/proc/self/exe", &bytes, bytes.count)
         guard count > 0 else {
-            throw DemoFailure(70, "cannot find this program: \(DemoFolder.reason())")
+            throw CommandFailure(.internalFault, "cannot find this program: \(DemoFolder.reason())")
         }
         return String(decoding: bytes.prefix(count).map { UInt8(bitPattern: $0) }, as: UTF8.self)
     }
@@ -58,7 +59,7 @@ final class NodeProcesses: Sendable {
     var running: [pid_t?] { self.pids.withLock { $0 } }
 
     /// Starts the node unless it runs.
-    func start(_ place: Int) throws(DemoFailure) {
+    func start(_ place: Int) throws(CommandFailure) {
         guard self.running[place] == nil else { return }
         let pid = try self.spawn(self.nodes[place])
         self.pids.withLock { $0[place] = pid }
@@ -72,7 +73,7 @@ final class NodeProcesses: Sendable {
         }
     }
 
-    private func spawn(_ node: DemoNode) throws(DemoFailure) -> pid_t {
+    private func spawn(_ node: DemoNode) throws(CommandFailure) -> pid_t {
         var actions = posix_spawn_file_actions_t()
         posix_spawn_file_actions_init(&actions)
         defer { posix_spawn_file_actions_destroy(&actions) }
@@ -108,8 +109,9 @@ final class NodeProcesses: Sendable {
         var pid: pid_t = 0
         let code = posix_spawn(&pid, self.program, &actions, &attributes, argv, environ)
         guard code == 0 else {
-            throw DemoFailure(
-                70, "cannot start node \(node.name): \(String(cString: strerror(code)))")
+            throw CommandFailure(
+                .internalFault, "cannot start node \(node.name): \(String(cString: strerror(code)))"
+            )
         }
         return pid
     }

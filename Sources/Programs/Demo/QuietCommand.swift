@@ -17,14 +17,17 @@ extension Terminal {
     ///
     /// - Returns: its standard output.
     @discardableResult
-    func runQuietly(_ arguments: [String]) throws(DemoFailure) -> String {
+    func runQuietly(_ arguments: [String]) throws(CommandFailure) -> String {
         let (output, messages) = (CapturedOutput(), CapturedOutput())
         var quiet = self
         quiet.writeBytes = { output.add($0) }
         quiet.tell = { messages.add(($0 + "\n").utf8) }
         (quiet.draw, quiet.isInteractive, quiet.environment) = (nil, false, { _ in nil })
         let status = CommandTree.run(arguments, terminal: quiet)
-        if status != 0 { throw DemoFailure(status, String(messages.text.dropLast())) }
+        guard status == 0 else {
+            throw CommandFailure(
+                ExitStatus(rawValue: status) ?? .internalFault, String(messages.text.dropLast()))
+        }
         return output.text
     }
 }

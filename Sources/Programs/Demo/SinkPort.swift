@@ -38,7 +38,7 @@ enum SinkPort {
     }
 }
 
-private final class SinkSession: ChannelInboundHandler {
+private final class SinkSession: ClosingHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
     private static let recipientsMax = 1000
@@ -84,10 +84,6 @@ private final class SinkSession: ChannelInboundHandler {
     }
 
     func channelReadComplete(context: ChannelHandlerContext) { context.flush() }
-
-    func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        context.close(promise: nil)
-    }
 
     private func say(_ text: String, _ context: ChannelHandlerContext) {
         context.write(self.wrapOutboundOut(ByteBuffer(string: text + "\r\n")), promise: nil)

@@ -31,6 +31,9 @@ struct AccountArgument: ParsableArguments {
     }
 }
 
+/// Reads a size such as 500MB, or a plain number of bytes.
+func byteCount(_ text: String) -> Int? { Quantity.bytes(text) ?? Int(text) }
+
 struct AccountLimitOptions: ParsableArguments {
     @Option(help: "The recipient rate limit across all nodes, such as 50000/h, or none.")
     var rate: String?
@@ -78,10 +81,10 @@ struct AccountLimitOptions: ParsableArguments {
     var senders: String?
 
     func validate() throws {
-        if let text = self.maxQueuedBytes, Quantity.bytes(text) == nil, Int(text) == nil {
+        if let text = self.maxQueuedBytes, byteCount(text) == nil {
             throw ValidationError("--max-queued-bytes takes a size such as 500MB")
         }
-        if let text = self.keepContentBytes, Quantity.bytes(text) == nil, Int(text) == nil {
+        if let text = self.keepContentBytes, byteCount(text) == nil {
             throw ValidationError("--keep-content-bytes takes a size such as 500MB")
         }
     }
@@ -91,7 +94,7 @@ struct AccountLimitOptions: ParsableArguments {
         request.rate = self.rate == "none" ? "" : self.rate
         (request.pool, request.priority) = (self.pool, self.priority)
         request.messagesMax = self.maxQueuedMessages
-        request.bytesMax = self.maxQueuedBytes.flatMap { Quantity.bytes($0) ?? Int($0) }
+        request.bytesMax = self.maxQueuedBytes.flatMap(byteCount)
         request.suppressesBadMailboxes = self.suppressBadMailboxes
         request.replacesSender = self.replaceSender
         request.forwardsBounces = self.forwardBounces
@@ -100,7 +103,7 @@ struct AccountLimitOptions: ParsableArguments {
         request.complaints = self.complaints
         request.keepsSubjects = self.subjects
         request.keepContent = self.keepContent
-        request.keepContentBytes = self.keepContentBytes.flatMap { Quantity.bytes($0) ?? Int($0) }
+        request.keepContentBytes = self.keepContentBytes.flatMap(byteCount)
         request.handlesPersonalData = self.personalData
         request.platform = self.platform
         request.senders = self.senders?.split { $0 == "," || $0.isWhitespace }.map { String($0) }

@@ -57,7 +57,7 @@ struct PlatformUpdate: APICommand {
         request.handlesPersonalData = self.personalData
         request.priority = self.priority
         request.messagesMax = self.maxQueuedMessages
-        request.bytesMax = self.maxQueuedBytes.flatMap { Quantity.bytes($0) ?? Int($0) }
+        request.bytesMax = self.maxQueuedBytes.flatMap(byteCount)
         guard self.maxQueuedBytes == nil || request.bytesMax != nil else {
             throw CommandFailure(.usage, "--max-queued-bytes takes a size such as 500MB")
         }
@@ -70,19 +70,17 @@ struct PlatformUpdate: APICommand {
 
 private func table(of platforms: [PlatformDocument]) -> String {
     let titles = ["NAME", "ACCOUNTS", "POOLS", "RATE", "PRIORITY", "MESSAGES", "BYTES", "ERASES"]
-    var table = TextTable(titles)
-    for platform in platforms {
+    let rows = platforms.map { platform -> [String?] in
         let pools = platform.pools.map { $0.isEmpty ? "(default)" : $0 }.joined(separator: ", ")
         let messages = platform.messagesMax.map { Human.count($0) } ?? "default"
         let bytes = platform.bytesMax.map { Human.bytes($0) } ?? "default"
-        let cells = [
+        return [
             platform.name, "\(platform.accounts) of \(platform.accountsMax)", pools,
-            platform.rate ?? "-", platform.priority, messages, bytes,
+            platform.rate, platform.priority, messages, bytes,
             platform.handlesPersonalData ? "yes" : "no",
         ]
-        table.rows.append(cells.safeToPrint)
     }
-    return table.text
+    return Human.table(titles, rows: rows)
 }
 
 extension PlatformCommand: CommandWithExamples {

@@ -108,7 +108,10 @@ struct AddressSection {
         self.table.rows = rows.map { $0.map { Human.safe($0 ?? "-", limit: 200) } }
     }
 
-    init(_ title: String, ids: [String]) { self.init(title, ["ID"], ids.map { [$0] }) }
+    /// A section with one column.
+    init(_ title: String, _ column: String, _ cells: [String]) {
+        self.init(title, [column], cells.map { [$0] })
+    }
 
     init(_ title: String, _ mail: [AddressMessage]) {
         self.init(
@@ -141,13 +144,13 @@ extension AddressDocument {
         let audit: [[String?]] = self.audit.map { [EventLine.time($0.time), $0.summary] }
         return [
             AddressSection("Queued messages", self.queued),
-            AddressSection("Messages with kept content", ids: self.kept),
+            AddressSection("Messages with kept content", "ID", self.kept),
             AddressSection(
                 "Events", ["TIME", "ID", "ACCOUNT", "EVENT", "FROM", "TO", "SUBJECT"], events),
             AddressSection(
                 "Suppression entries", ["SINCE", "ACCOUNT", "LIST", "CAUSE", "REASON"], stops),
-            AddressSection("Standing rules", ids: self.rules),
-            AddressSection("Lookup tables", ["NAME"], self.tables.map { [$0] }),
+            AddressSection("Standing rules", "ID", self.rules),
+            AddressSection("Lookup tables", "NAME", self.tables),
             AddressSection("Kept reports", ["TIME", "ID", "ACCOUNT", "KIND"], reports),
             AddressSection("Audit entries", ["TIME", "SUMMARY"], audit),
         ].filter { !$0.table.rows.isEmpty }

@@ -68,13 +68,8 @@ struct AddressErase: APICommand {
         guard let file else { return [] }
         let name = file == "-" ? "standard input" : file
         let bytes: [UInt8]
-        do throws(FileAccess.Failure) {
-            if file == "-" {
-                guard let input = terminal.readInput(FileAccess.limitBytes) else { throw .tooLarge }
-                bytes = input
-            } else {
-                bytes = try FileAccess.system.read(file)
-            }
+        do {
+            bytes = try terminal.read(file)
         } catch {
             throw CommandFailure(
                 error == .missing ? .noSuchThing : .inputOutput, "\(name) \(error.text)")
@@ -120,10 +115,10 @@ struct AddressErase: APICommand {
         guard !self.confirmReplyTo, found.replyTo > ErasureDocument.unconfirmedMessagesMax else {
             return
         }
-        let answer = api.terminal.ask(
+        let question =
             "\(Human.count(found.replyTo)) messages have this address only in Reply-To. "
-                + "Erase those too? [y/N] ")
-        if ["y", "yes"].contains(answer?.lowercased()) { request.confirmsReplyTo = true }
+            + "Erase those too?"
+        if api.terminal.agrees(question) { request.confirmsReplyTo = true }
     }
 }
 
@@ -132,21 +127,21 @@ extension ErasureDocument {
     private static let unknownRowsMax = 20
 
     fileprivate func text(about asked: [String]) -> String {
-        let unknown = self.isUnknown ? [] : self.addresses.filter(\.isUnknown).map { [$0.address] }
+        let unknown = self.isUnknown ? [] : self.addresses.filter(\.isUnknown).map(\.address)
         let isListed = unknown.count <= Self.unknownRowsMax
         let left = self.addresses.filter { $0.replyToLeft > 0 }
         let sections = [
             AddressSection("Still queued, with unchanged text", self.stillQueued),
-            AddressSection("Standing rules that still name an address", ids: self.rules),
+            AddressSection("Standing rules that still name an address", "ID", self.rules),
             AddressSection(
-                "Lookup tables that still name an address", ["NAME"], self.tables.map { [$0] }),
+                "Lookup tables that still name an address", "NAME", self.tables),
             AddressSection(
-                "Nodes that erase when they catch up", ["NODE"], self.nodesBehind.map { [$0] }),
+                "Nodes that erase when they catch up", "NODE", self.nodesBehind),
             AddressSection(
                 "Addresses that stay in the Reply-To of messages", ["ADDRESS", "MESSAGES"],
                 left.map { [$0.address, Human.count($0.replyToLeft)] }),
             AddressSection(
-                "Addresses of which nothing was found", ["ADDRESS"], isListed ? unknown : []),
+                "Addresses of which nothing was found", "ADDRESS", isListed ? unknown : []),
         ]
         var notes = self.unchecked.sentences(unreadReports: self.unreadReports)
         if !left.isEmpty {

@@ -38,19 +38,16 @@ package struct AuditCommand: APICommand {
         (query.text, query.by, query.action) = (self.text, self.by, self.action)
         let began = api.terminal.now()
         let age = try self.since.map { text throws(CommandFailure) in try api.terminal.age(text) }
-        func page(after cursor: String?) throws(CommandFailure) -> AuditDocument {
+        query.after = self.after
+        repeat {
             // The age grows, so that it names the same time on each page.
             query.sinceMilliseconds = age.map { $0 + max(0, api.terminal.now() - began) }
-            query.after = cursor
             query.limit = min(self.limit - all.entries.count, AuditQuery.limitMax)
-            return try client.call(API.listAudit, query: query).value
-        }
-        try Paging.walk(from: page(after: self.after)) { last throws(CommandFailure) in
-            all.entries += last.entries
-            all.next = last.next
-            guard let next = last.next, all.entries.count < self.limit else { return nil }
-            return try page(after: next)
-        }
+            let page = try client.call(API.listAudit, query: query).value
+            all.entries += page.entries
+            all.next = page.next
+            query.after = page.next
+        } while all.next != nil && all.entries.count < self.limit
         api.show(document: all) { log in
             let titles = ["TIME", "BY", "KEY", "CLIENT", "NODE", "ACTION", "DETAILS"]
             var table = TextTable(titles)

@@ -63,16 +63,15 @@ extension CertificatesDocument {
     fileprivate var isOrdering: Bool { self.acme?.state == "ordering" }
 
     fileprivate var text: String {
-        var table = TextTable(["NAMES", "SOURCE", "EXPIRES", "SHA-256"])
-        table.rows = self.certificates.map { certificate in
-            let cells = [
-                certificate.names.joined(separator: " "), certificate.file ?? certificate.source,
-                String(certificate.expires.prefix(10)), certificate.fingerprint,
-            ]
-            return cells.safeToPrint
-        }
-        let list = self.certificates.isEmpty ? "No port has a certificate.\n" : table.text
-        return list
+        let table = Human.table(
+            ["NAMES", "SOURCE", "EXPIRES", "SHA-256"],
+            rows: self.certificates.map {
+                [
+                    $0.names.joined(separator: " "), $0.file ?? $0.source,
+                    String($0.expires.prefix(10)), $0.fingerprint,
+                ]
+            })
+        return (self.certificates.isEmpty ? "No port has a certificate.\n" : table)
             + (self.acme.map { "\n" + Human.lines($0.lines) } ?? "")
     }
 }

@@ -67,7 +67,7 @@ extension AdminClient {
         Self.json(in: answer)["error"]?.asText
     }
 
-    private static func json(in answer: HTTPClient.Response) -> JSON {
+    static func json(in answer: HTTPClient.Response) -> JSON {
         // Another kind of server may not send JSON.
         (try? JSON.parse(answer.body)) ?? .null
     }

@@ -20,9 +20,9 @@ struct ServerURL: Equatable {
     var host: String
     var port: Int
 
-    init(isSecure: Bool, host: String, port: Int) {
-        (self.isSecure, self.host, self.port) = (isSecure, host, port)
-    }
+}
+
+extension ServerURL {
 
     /// "http://127.0.0.1:8680", "https://[::1]"; nil: not one. Without a port 8680.
     init?(_ text: String) {
@@ -276,8 +276,7 @@ package struct AdminClient {
 
     /// What an error of the node means.
     private func failure(_ answer: HTTPClient.Response) -> CommandFailure {
-        let json = try? JSON.parse(answer.body)  // another kind of server may not send JSON
-        let fault = ErrorDocument(reading: json ?? .null)
+        let fault = ErrorDocument(reading: Self.json(in: answer))
         let reason = fault.reason ?? "status \(answer.status)"
         let status: ExitStatus =
             switch answer.status {

@@ -96,9 +96,7 @@ struct DomainList: APICommand {
         query.owner = self.owner.query
         all.domains = try api.client.domains(query)
         api.show(document: all) { list in
-            var table = TextTable(
-                ["DOMAIN", "SELECTOR", "STATE", "DNS", "KEPT IN"])
-            table.rows = list.domains.flatMap { domain -> [[String]] in
+            let rows = list.domains.flatMap { domain -> [[String]] in
                 let stored: [[String]] = domain.records.filter(\.isKey).map {
                     [domain.domain, $0.selector, $0.state, $0.dns, "cluster"]
                 }
@@ -107,8 +105,7 @@ struct DomainList: APICommand {
                 }
                 return stored + files
             }
-            .map { $0.safeToPrint }
-            return table.text
+            return Human.table(["DOMAIN", "SELECTOR", "STATE", "DNS", "KEPT IN"], rows: rows)
         }
     }
 }

@@ -71,6 +71,10 @@ package enum AtomicFile {
         if let slash = path.lastIndex(of: "/") {
             name = slash == path.startIndex ? "/" : String(path[..<slash])
         }
+        try Self.sync(directory: name)
+    }
+
+    static func sync(directory name: String) throws(Failure) {
         let directory = open(name, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         guard directory >= 0 else { throw Failure(code: errno) }
         defer { close(directory) }

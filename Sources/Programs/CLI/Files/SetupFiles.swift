@@ -74,7 +74,7 @@ package enum SetupFiles {
 
     package static func move(_ path: String, to target: String) throws(CommandFailure) {
         guard rename(path, target) == 0 else { throw Self.failure("write", target) }
-        try Self.sync(Self.parent(of: target))
+        try Self.syncParent(of: target)
     }
 
     /// Follows no symbolic link. What does not exist is no fault.
@@ -87,7 +87,7 @@ package enum SetupFiles {
             }
             guard rmdir(path) == 0 else { throw Self.failure("delete", path) }
         }
-        try Self.sync(Self.parent(of: path))
+        try Self.syncParent(of: path)
     }
 
     /// Also makes its parents. An existing folder stays as it is.
@@ -97,7 +97,7 @@ package enum SetupFiles {
         guard mkdir(path, mode) == 0 || errno == EEXIST, chmod(path, mode) == 0 else {
             throw Self.failure("make", path)
         }
-        try Self.sync(Self.parent(of: path))
+        try Self.syncParent(of: path)
     }
 
     package static func list(_ path: String) throws(CommandFailure) -> [String] {
@@ -110,11 +110,12 @@ package enum SetupFiles {
         return names.sorted()
     }
 
-    private static func sync(_ path: String) throws(CommandFailure) {
-        let folder = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
-        guard folder >= 0 else { throw Self.failure("sync", path) }
-        defer { close(folder) }
-        guard fsync(folder) == 0 else { throw Self.failure("sync", path) }
+    /// Makes the creation, renaming or deletion of `path` durable.
+    private static func syncParent(of path: String) throws(CommandFailure) {
+        let folder = Self.parent(of: path)
+        do { try AtomicFile.sync(directory: folder) } catch {
+            throw Self.failure("sync", folder, error.code)
+        }
     }
 
     package static func failure(_ verb: String, _ path: String, _ code: Int32 = errno)

@@ -16,9 +16,11 @@ extension Terminal {
         guard self.isInteractive else {
             throw CommandFailure(.notPermitted, hint.map { "\(declined); \($0)" } ?? declined)
         }
-        let answer = self.ask("\(question) [y/N] ")?.lowercased()
-        guard answer == "y" || answer == "yes" else {
-            throw CommandFailure(.notPermitted, declined)
-        }
+        guard self.agrees(question) else { throw CommandFailure(.notPermitted, declined) }
+    }
+
+    /// Asks, and returns whether the answer is y or yes.
+    func agrees(_ question: String) -> Bool {
+        ["y", "yes"].contains(self.ask("\(question) [y/N] ")?.lowercased())
     }
 }

@@ -13,18 +13,6 @@ protocol PagedDocument: Document {
     var next: String? { get }
 }
 
-enum Paging {
-    /// Visits each page in order. A page that fails ends the reading.
-    ///
-    /// - Parameter visit: takes a page, and fetches the next one; it returns nil after the last.
-    static func walk<Page>(
-        from first: Page, _ visit: (Page) throws(CommandFailure) -> Page?
-    ) throws(CommandFailure) {
-        var page = first
-        while let next = try visit(page) { page = next }
-    }
-}
-
 extension AdminClient {
     /// Reads a whole list.
     func forEachPage<Query: PagedQuery, Page: PagedDocument>(
@@ -32,12 +20,10 @@ extension AdminClient {
         _ take: (Page) -> Void
     ) throws(CommandFailure) {
         var query = query
-        let first = try self.call(endpoint, query: query).value
-        try Paging.walk(from: first) { page throws(CommandFailure) in
+        repeat {
+            let page = try self.call(endpoint, query: query).value
             take(page)
-            guard let cursor = page.next else { return nil }
-            query.after = cursor
-            return try self.call(endpoint, query: query).value
-        }
+            query.after = page.next
+        } while query.after != nil
     }
 }

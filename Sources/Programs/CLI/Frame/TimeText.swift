@@ -9,7 +9,7 @@ import Settings
 extension Terminal {
     /// Milliseconds before now, of a `StatedTime`.
     func age(_ text: String, option: String = "--since") throws(CommandFailure) -> Int64 {
-        let now = WallTime(milliseconds: self.now())
+        let now = self.wallTime
         guard let time = StatedTime(text)?.time(at: now), time <= now else {
             throw CommandFailure(
                 .usage,

@@ -113,8 +113,8 @@ package struct TraceCommand: CLICommand {
     private func ask(
         _ query: TraceQuery, _ api: APISession
     ) throws(CommandFailure) -> (JSON, [CommandFailure]) {
-        let request: @Sendable (AdminClient) throws(CommandFailure) -> JSON = {
-            client throws(CommandFailure) in try client.call(API.trace, query: query).json
+        @Sendable func request(_ client: AdminClient) throws(CommandFailure) -> JSON {
+            try client.call(API.trace, query: query).json
         }
         if self.cells.isEmpty {
             let trace = try request(api.client)

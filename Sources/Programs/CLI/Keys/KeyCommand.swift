@@ -69,24 +69,23 @@ struct KeyCreate: APICommand {
             Human.safe(
                 "This is the token of the key \(key.id) (\(key.name), role \(key.role)"
                     + "\(key.expires.map { ", until \($0)" } ?? "")). It is not shown again."))
-        guard self.role != .metrics else { return }
-        guard self.role != .support else {
-            return api.terminal.tell("Its owner signs in to the console with it.")
-        }
-        guard self.role != .platform else {
-            return api.terminal.tell(
+        switch self.role {
+        case .metrics: break
+        case .support: api.terminal.tell("Its owner signs in to the console with it.")
+        case .platform:
+            api.terminal.tell(
                 "It reaches the accounts of all platform keys with this name. "
                     + "posthouse platform update sets their limits.")
-        }
-        guard key.account == nil else {
-            return api.terminal.tell(
+        case _ where key.account != nil:
+            api.terminal.tell(
                 "Send it to api.listen as Authorization: Bearer TOKEN. Its form is phk_ID_SECRET: "
                     + "SMTP takes ID as the user and SECRET as the password, and Amazon's SDKs "
                     + "take them as the access key.")
+        case _:
+            api.terminal.tell(
+                "Its owner runs: posthouse login https://NODE:8680 (posthouse ca show prints the "
+                    + "fingerprint that it asks about)")
         }
-        api.terminal.tell(
-            "Its owner runs: posthouse login https://NODE:8680 (posthouse ca show prints the "
-                + "fingerprint that it asks about)")
     }
 }
 
@@ -107,18 +106,17 @@ struct KeyList: APICommand {
                 "ID", "NAME", "ROLE", "STATE", "EXPIRES", "CREATED", "USED", "BY", "ACCOUNT",
             ]
             let hasNetworks = list.keys.contains { !$0.networks.isEmpty }
-            var table = TextTable(titles + (hasNetworks ? ["NETWORKS"] : []))
-            table.rows = list.keys.map { key in
-                var cells = [
+            let rows = list.keys.map { key in
+                var cells: [String?] = [
                     key.id, key.name, key.role, key.state, key.expires ?? "never", key.created,
-                    key.lastUsed ?? "-", key.createdBy, key.accountCell,
+                    key.lastUsed, key.createdBy, key.accountCell,
                 ]
                 if hasNetworks {
-                    cells.append(key.networks.isEmpty ? "-" : key.networks.joined(separator: ","))
+                    cells.append(key.networks.isEmpty ? nil : key.networks.joined(separator: ","))
                 }
-                return cells.safeToPrint
+                return cells
             }
-            return table.text
+            return Human.table(titles + (hasNetworks ? ["NETWORKS"] : []), rows: rows)
         }
     }
 }

@@ -19,10 +19,9 @@ struct KeyMail {
         do throws(CommandFailure) {
             let found = try self.hold(dryRun: true)
             guard found.matched > 0 else { return false }
-            let answer = self.terminal.ask(
+            return self.terminal.agrees(
                 "The key has queued mail for \(QueueActionOptions.count(found)), which will still "
-                    + "be delivered. Hold that mail? [y/N] ")
-            return ["y", "yes"].contains(answer?.lowercased() ?? "")
+                    + "be delivered. Hold that mail?")
         } catch {
             // The node may run an older release, which cannot select mail by key.
             self.terminal.tell("The key's queued mail could not be counted, so it is not held.")
@@ -45,11 +44,7 @@ struct KeyMail {
         let filter = "--user \(self.keyID)"
         let result: ActionDocument
         do throws(CommandFailure) {
-            if let known = self.finalResult {
-                result = known
-            } else {
-                result = try self.hold(dryRun: false)
-            }
+            result = if let finalResult { finalResult } else { try self.hold(dryRun: false) }
         } catch {
             self.terminal.tell(
                 "The key is revoked, but its mail may not be held. "

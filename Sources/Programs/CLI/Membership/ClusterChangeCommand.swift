@@ -101,7 +101,7 @@ struct ChangePoller {
         if answer.takesClients == true {
             parts.append("takes clients until balancers have noticed")
         }
-        return "\(ChangeOptions.name(answer)): " + parts.joined(separator: ", ")
+        return "\(answer.nodeText): " + parts.joined(separator: ", ")
     }
 }
 
@@ -121,10 +121,13 @@ struct ChangeOptions: ParsableArguments {
         api.show(answer) { end($0) + "\n" }
     }
 
-    static func name(_ answer: ChangeDocument) -> String { Human.safe(answer.node ?? "-") }
+}
 
-    static func canLose(_ answer: ChangeDocument) -> String {
-        "\(answer.canLose) more \(Human.plural(answer.canLose, "node"))"
+extension ChangeDocument {
+    var nodeText: String { Human.safe(self.node ?? "-") }
+
+    fileprivate var canLoseText: String {
+        "\(self.canLose) more \(Human.plural(self.canLose, "node"))"
     }
 }
 
@@ -151,8 +154,8 @@ struct ClusterDrainCommand: CLICommand {
         if self.force { run.request.force = true }
         try self.options.perform(run, terminal) { answer in
             let warning = answer.stop?.reason.map { " Do not stop it now: \(Human.safe($0))." }
-            return "\(ChangeOptions.name(answer)): drained. It has no work left; "
-                + "the cluster can lose \(ChangeOptions.canLose(answer))." + (warning ?? "")
+            return "\(answer.nodeText): drained. It has no work left; "
+                + "the cluster can lose \(answer.canLoseText)." + (warning ?? "")
         }
     }
 }
@@ -166,7 +169,7 @@ struct ClusterUndrainCommand: CLICommand {
 
     func perform(_ terminal: Terminal) throws(CommandFailure) {
         let run = ChangePoller(.undrain, node: self.node)
-        try self.options.perform(run, terminal) { "\(ChangeOptions.name($0)): works again" }
+        try self.options.perform(run, terminal) { "\($0.nodeText): works again" }
     }
 }
 
@@ -200,9 +203,8 @@ struct ClusterRemoveCommand: CLICommand {
             for loss in cost.soleAssets ?? [] { terminal.tell(Human.safe(loss)) }
             if self.forceDead { try self.confirm(cost, terminal) }
         }
-        try self.options.perform(run, terminal) { answer in
-            "\(ChangeOptions.name(answer)): removed. "
-                + "The cluster can lose \(ChangeOptions.canLose(answer))."
+        try self.options.perform(run, terminal) {
+            "\($0.nodeText): removed. The cluster can lose \($0.canLoseText)."
         }
         if self.forceDead {
             terminal.tell(
@@ -235,7 +237,7 @@ struct ClusterTransferCommand: CLICommand {
 
     func perform(_ terminal: Terminal) throws(CommandFailure) {
         let run = ChangePoller(.transferLeader, node: self.node)
-        try self.options.perform(run, terminal) { "\(ChangeOptions.name($0)): leads" }
+        try self.options.perform(run, terminal) { "\($0.nodeText): leads" }
     }
 }
 
@@ -248,9 +250,8 @@ struct ClusterPromoteCommand: CLICommand {
 
     func perform(_ terminal: Terminal) throws(CommandFailure) {
         let run = ChangePoller(.promote, node: self.node)
-        try self.options.perform(run, terminal) { answer in
-            "\(ChangeOptions.name(answer)): votes. "
-                + "The cluster can lose \(ChangeOptions.canLose(answer))."
+        try self.options.perform(run, terminal) {
+            "\($0.nodeText): votes. The cluster can lose \($0.canLoseText)."
         }
     }
 }
@@ -263,9 +264,8 @@ struct ClusterDemoteCommand: CLICommand {
 
     func perform(_ terminal: Terminal) throws(CommandFailure) {
         let run = ChangePoller(.demote, node: self.node)
-        try self.options.perform(run, terminal) { answer in
-            "\(ChangeOptions.name(answer)): works without a vote. "
-                + "The cluster can lose \(ChangeOptions.canLose(answer))."
+        try self.options.perform(run, terminal) {
+            "\($0.nodeText): works without a vote. The cluster can lose \($0.canLoseText)."
         }
     }
 }

@@ -49,7 +49,7 @@ package struct ClusterLeaveCommand: CLICommand {
                 }
                 if look.value.isDone {
                     return api.show(look) {
-                        "\(ChangeOptions.name($0)): removed. Its disk may be deleted.\n"
+                        "\($0.nodeText): removed. Its disk may be deleted.\n"
                     }
                 }
                 if look.value.staying ?? 0 < ClusterSize.nodesMin {

@@ -30,12 +30,11 @@ struct SourceListCommand: APICommand {
 
     func perform(_ api: APISession) throws(CommandFailure) {
         try api.callAndShow(API.listSources) { list in
-            var table = TextTable(["ADDRESS", "STATE", "POOLS", "NODES"])
-            table.rows = list.sources.map { source in
-                [source.source, source.state, Self.list(source.pools), Self.list(source.nodes)]
-                    .safeToPrint
+            let rows = list.sources.map {
+                [$0.source, $0.state, Self.list($0.pools), Self.list($0.nodes)]
             }
-            return table.text + list.sources.map(Self.details).joined()
+            return Human.table(["ADDRESS", "STATE", "POOLS", "NODES"], rows: rows)
+                + list.sources.map(Self.details).joined()
         }
     }
 

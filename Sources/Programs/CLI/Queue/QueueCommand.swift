@@ -58,9 +58,9 @@ struct QueueList: CLICommand {
         request.filter = self.filter.request
         if self.server.output == .csv { return try self.export(request, api) }
         let answer = try api.callAndShow(API.listQueue, query: request) { queue in
-            var table = MessageTable(now: api.terminal.now())
-            for message in queue.messages { table.add(message) }
-            return table.text
+            var list = MessageTable(now: api.terminal.now())
+            for message in queue.messages { list.add(message) }
+            return list.table.text
         }
         if answer.isStale == true {
             api.terminal.tell("This node has no quorum. It shows the queue as it last knew it.")
@@ -90,42 +90,46 @@ struct QueueShow: APICommand {
     }
 
     private static func text(_ message: QueuedMail) -> String {
-        var text = "ID        \(Human.safe(message.id))\n"
-        text += "From      \(message.from.isEmpty ? "<>" : Human.safe(message.from))\n"
-        if let author = message.headerFrom, author != message.from {
-            text += "Header    From: \(Human.safe(author))\n"
-        }
-        if let subject = message.subject { text += "Subject   \(Human.safe(subject))\n" }
-        text += "Size      \(Human.bytes(message.size))\n"
-        text += "Accepted  \(Human.safe(message.acceptedAt))\n"
-        if let time = message.sendAt { text += "Send at   \(Human.safe(time))\n" }
-        if let time = message.expiresAt { text += "Expires   \(Human.safe(time))\n" }
-        if let account = message.account { text += "Account   \(Human.safe(account))\n" }
-        if message.stream == "bulk" { text += "Stream    bulk\n" }
-        if let list = message.list { text += "List      \(Human.safe(list))\n" }
-        for tag in message.tags?.lines ?? [] { text += "Tag       \(Human.safe(tag))\n" }
-        if message.isTest { text += "Test      sent with a test key; it never leaves\n" }
-        if let dkim = message.dkim { text += "Signing   dkim=\(Human.safe(dkim))\n" }
+        var fields: [(String, String?)] = [
+            ("ID", message.id),
+            ("From", message.from.isEmpty ? "<>" : message.from),
+            ("Header", message.headerFrom.flatMap { $0 == message.from ? nil : "From: \($0)" }),
+            ("Subject", message.subject),
+            ("Size", Human.bytes(message.size)),
+            ("Accepted", message.acceptedAt),
+            ("Send at", message.sendAt),
+            ("Expires", message.expiresAt),
+            ("Account", message.account),
+            ("Stream", message.stream == "bulk" ? "bulk" : nil),
+            ("List", message.list),
+        ]
+        for tag in message.tags?.lines ?? [] { fields.append(("Tag", tag)) }
+        fields += [
+            ("Test", message.isTest ? "sent with a test key; it never leaves" : nil),
+            ("Signing", message.dkim.map { "dkim=\($0)" }),
+        ]
+        var text = Human.fields(width: 10, fields)
         for delivery in message.deliveries {
-            text += "\nDelivery to \(Human.safe(delivery.domain))\n"
-            for recipient in delivery.recipients {
-                text += "  To         \(Human.safe(recipient))\n"
-            }
-            text += "  State      \(QueueState.text(delivery.state, cause: delivery.cause))\n"
-            if let cause = delivery.cause { text += "  Cause      \(Human.safe(cause))\n" }
+            fields = delivery.recipients.map { ("  To", $0) }
+            fields += [
+                ("  State", QueueState.text(delivery.state, cause: delivery.cause)),
+                ("  Cause", delivery.cause),
+            ]
             for rule in delivery.rules ?? [] {
-                let label = rule.steering.rate == nil ? "Moved  " : "Limited"
-                let words = Human.safe(rule.steering.words ?? "")
-                text += "  \(label)    \(words), by rule \(Human.safe(rule.id))\n"
+                let label = rule.steering.rate == nil ? "  Moved" : "  Limited"
+                fields.append((label, "\(rule.steering.words ?? ""), by rule \(rule.id)"))
             }
-            text += "  Attempts   \(delivery.attempts)\n"
-            text += "  Next       \(Human.safe(delivery.nextAttempt ?? "-"))\n"
-            text += "  Node       \(Human.safe(delivery.node ?? "-"))\n"
-            text += "  Last reply \(Human.safe(delivery.lastReply ?? "-"))\n"
+            fields += [
+                ("  Attempts", "\(delivery.attempts)"),
+                ("  Next", delivery.nextAttempt ?? "-"),
+                ("  Node", delivery.node ?? "-"),
+                ("  Last reply", delivery.lastReply ?? "-"),
+            ]
             if delivery.cause == "retry" || delivery.cause == "source_paused" {
-                let domain = Human.safe(shellWord(delivery.domain))
-                text += "  Details    posthouse why \(domain)\n"
+                fields.append(("  Details", "posthouse why \(shellWord(delivery.domain))"))
             }
+            text += "\nDelivery to \(Human.safe(delivery.domain))\n"
+            text += Human.fields(width: 13, fields)
         }
         return text
     }
@@ -171,19 +175,13 @@ extension CommandFailure {
 
 /// Messages as lines; one line for each delivery.
 struct MessageTable {
-    private let now: Int64
-    private var table = TextTable(["ID"])
+    /// Milliseconds since 1970.
+    let now: Int64
+    private(set) var table = TextTable(["ID"])
         .adding(.right, ["AGE", "SIZE"])
         .adding(.left, ["FROM", "TO", "STATE"])
         .adding(.right, ["TRIES", "NEXT"])
         .adding(.left, ["NODE", "LAST REPLY"])
-
-    /// - Parameter now: milliseconds since 1970.
-    init(now: Int64) {
-        self.now = now
-    }
-
-    var text: String { self.table.text }
 
     mutating func add(_ message: QueuedMail) {
         let accepted = milliseconds(ofRFC3339: message.acceptedAt)

@@ -93,9 +93,21 @@ struct QueueActionOptions: ParsableArguments {
         }
         let api = APISession(self.server, terminal)
         var client = try api.client
+        func act(
+            dryRun: Bool, checksOnly: Bool = false
+        ) throws(CommandFailure) -> Answer<ActionDocument> {
+            var request = ActionRequest()
+            request.filter = self.filter.request
+            request.isDryRun = dryRun
+            if checksOnly { request.isCheckOnly = true }
+            request.reason = self.reason
+            request.steering = steering
+            request.forMilliseconds = time?.inMilliseconds
+            return try client.call(API.changeQueue(verb), body: request)
+        }
         // Only the node knows these names. Release 0.4.0 has neither them nor the check.
         if verb.steers || (self.filter.selector.pool ?? self.filter.selector.provider) != nil {
-            _ = try self.act(verb, steering, for: time, dryRun: true, checksOnly: true, client)
+            _ = try act(dryRun: true, checksOnly: true)
         }
         // `sendmail -q` retries from cron, which would mail this line.
         if !self.yes || verb != .retry && verb != .release {
@@ -103,7 +115,7 @@ struct QueueActionOptions: ParsableArguments {
         }
         var work = CountedWork(activity: self.dryRun ? "counting" : verb.activity)
         if !self.dryRun && !self.yes {
-            let preview = try self.act(verb, steering, for: time, dryRun: true, client).value
+            let preview = try act(dryRun: true).value
             work.total = preview.recipients
             for note in StatusLine.list(preview.notes ?? []) where verb.steers {
                 terminal.tell("warning: \(note.sentence)")
@@ -116,8 +128,7 @@ struct QueueActionOptions: ParsableArguments {
         }
         client.work = work
         try Interrupt.deferred(terminal) { () throws(CommandFailure) in
-            let result = try self.act(verb, steering, for: time, dryRun: self.dryRun, client)
-            try self.report(result, of: verb, for: time, api)
+            try self.report(act(dryRun: self.dryRun), of: verb, for: time, api)
         }
     }
 
@@ -132,7 +143,7 @@ struct QueueActionOptions: ParsableArguments {
         if let count = result.value.unresolvedDomains {
             api.terminal.tell(
                 "the DNS has not named the provider of \(Human.count(count)) queued "
-                    + "\(Human.plural(count, "domain", "domains")); try again for that mail"
+                    + "\(Human.plural(count, "domain")); try again for that mail"
             )
         }
         if time != nil, self.filter.selector.account == nil,
@@ -164,51 +175,30 @@ struct QueueActionOptions: ParsableArguments {
         return "\(opening) \(self.filter.words)\(future ?? "")\(target)."
     }
 
-    private func act(
-        _ verb: QueueVerb, _ steering: SteeringDocument, for time: Duration?, dryRun: Bool,
-        checksOnly: Bool = false, _ client: AdminClient
-    ) throws(CommandFailure) -> Answer<ActionDocument> {
-        var request = ActionRequest()
-        request.filter = self.filter.request
-        request.isDryRun = dryRun
-        if checksOnly { request.isCheckOnly = true }
-        request.reason = self.reason
-        request.steering = steering
-        request.forMilliseconds = time?.inMilliseconds
-        return try client.call(API.changeQueue(verb), body: request)
-    }
-
     /// "3 recipients of 1 message"; of a node of the first release "2 deliveries".
     static func count(_ result: ActionDocument) -> String {
-        func count(_ value: Int, _ one: String, _ many: String) -> String {
-            "\(Human.count(value)) \(Human.plural(value, one, many))"
-        }
+
         guard let recipients = result.recipients, let messages = result.messages else {
-            return count(result.matched, "delivery", "deliveries")
+            return Human.counted(result.matched, "delivery", "deliveries")
         }
-        return count(recipients, "recipient", "recipients") + " of "
-            + count(messages, "message", "messages")
+        return Human.counted(recipients, "recipient") + " of "
+            + Human.counted(messages, "message")
     }
 
     /// Why some of the mail does not go all the same.
     private static func notes(_ result: ActionDocument) -> String {
-        StatusLine.list(result.notes ?? []).map {
-            "But      \($0.sentence)\nNext     \($0.remedy)\n"
-        }
-        .joined()
+        StatusLine.list(result.notes ?? []).map { $0.text(titled: "But") }.joined()
     }
 
     /// One line for each recipient that is meant.
     private static func names(_ result: ActionDocument) -> String {
-        var table = TextTable(["ID", "TO"])
-        for message in result.named ?? [] {
-            for recipient in message.recipients {
-                table.rows.append([Human.safe(message.id), Human.safe(recipient)])
-            }
+        let rows = (result.named ?? []).flatMap { message in
+            message.recipients.map { [message.id, $0] }
         }
-        guard !table.rows.isEmpty else { return "" }
-        let more = (result.recipients ?? 0) - table.rows.count
-        return table.text + (more > 0 ? "and \(Human.count(more)) more\n" : "")
+        guard !rows.isEmpty else { return "" }
+        let more = (result.recipients ?? 0) - rows.count
+        return Human.table(["ID", "TO"], rows: rows)
+            + (more > 0 ? "and \(Human.count(more)) more\n" : "")
     }
 
     private func summary(_ verb: QueueVerb, _ result: ActionDocument) -> String {

@@ -84,43 +84,37 @@ extension ReportReading {
             "schema": "posthouse.bounce_test/1", "kind": .text(self.kind.rawValue),
             "recipients": list(ofOwnKind: true), "other_recipients": list(ofOwnKind: false),
             "standard": .flag(self.isStandard),
-            "feedback_type": self.feedbackType.map(JSON.text) ?? .null,
+            "feedback_type": JSON(self.feedbackType),
             "complaint": .flag(self.isComplaint),
-            "message_id": self.returned("message-id").first.map(JSON.text) ?? .null,
+            "message_id": JSON(self.returned("message-id").first),
         ]
     }
 
     fileprivate var text: String {
-        var rows: [(name: String, value: String?)] = [("kind", self.kind.rawValue)]
+        var rows: [(String, String?)] = [("kind", self.kind.rawValue)]
         if self.kind == .complaint {
             let effect = self.isComplaint ? "a reader has objected" : "it stops no mail"
             rows.append(("feedback", "\(self.feedbackType ?? "no type"): \(effect)"))
         }
         rows.append(("message id", self.returned("message-id").first))
         let blocks = [rows] + self.recipients.map(\.rows)
-        return blocks.map { rows in
-            rows.compactMap { name, value -> String? in
-                guard let value else { return nil }
-                let padding = String(repeating: " ", count: 13 - name.count)
-                return "\(name)\(padding)\(Human.safe(value))\n"
-            }.joined()
-        }.joined(separator: "\n")
+        return blocks.map { Human.fields(width: 13, $0) }.joined(separator: "\n")
     }
 }
 
 extension ReportedRecipient {
     fileprivate var document: JSON {
         [
-            "address": .text(self.address), "status": self.status.map { .text("\($0)") } ?? .null,
+            "address": .text(self.address), "status": JSON(self.status?.description),
             "kind": .text(self.kind.rawValue),
-            "final_address": self.finalAddress.map(JSON.text) ?? .null,
+            "final_address": JSON(self.finalAddress),
             "diagnostic": .text(self.diagnostic),
-            "class": self.replyClass.map { .text($0.label) } ?? .null,
+            "class": JSON(self.replyClass?.label),
             "bad_mailbox": .flag(self.isBadMailbox),
         ]
     }
 
-    fileprivate var rows: [(name: String, value: String?)] {
+    fileprivate var rows: [(String, String?)] {
         let replyClass = self.replyClass
         let doubt = replyClass == .badMailbox ? "in doubt, so its event has unknown, and it " : ""
         let verdict =

@@ -18,13 +18,12 @@ struct BounceList: APICommand {
         try api.callAndShow(API.listReports, query: query) { all in
             guard !all.reports.isEmpty else { return "no reports are kept\n" }
             let titles = ["ID", "TIME", "CAUSE", "FROM", "ACCOUNT", "MESSAGE", "RECIPIENT"]
-            var table = TextTable(titles)
-            table.rows = all.reports.map { report in
-                let from = report.from.isEmpty ? "<>" : report.from
-                let about = [report.account, report.message, report.recipient].map { $0 ?? "-" }
-                return ([report.id, report.time, report.cause, from] + about).safeToPrint
-            }
-            return table.text
+            return Human.table(
+                titles,
+                rows: all.reports.map {
+                    let from = $0.from.isEmpty ? "<>" : $0.from
+                    return [$0.id, $0.time, $0.cause, from, $0.account, $0.message, $0.recipient]
+                })
         }
     }
 }

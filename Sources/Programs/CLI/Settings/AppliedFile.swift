@@ -44,9 +44,7 @@ struct AppliedFile {
     }
 
     func add(version: UInt64, _ client: AdminClient) throws(CommandFailure) {
-        var choice = ConfigChoice()
-        choice.version = version
-        let stored = try client.call(API.showConfig, query: choice).value
+        let stored = try client.config(version: version)
         let heading = SettingsHeading(
             version: version, time: stored.time ?? "-", ageCheck: .applied)
         let folder = SetupFiles.parent(of: self.record)

@@ -110,9 +110,7 @@ struct ConfigAdoptCommand: CLICommand {
     {
         func files(_ version: UInt64) throws(CommandFailure) -> [String] {
             if version == 0 { return [] }
-            var query = ConfigChoice()
-            query.version = version
-            let text = try client.call(API.showConfig, query: query).value.text
+            let text = try client.config(version: version).text
             return try SettingsBundle(text: text).fileNames(onlyCredentials: true)
         }
         guard change.version != change.base else { return [] }

@@ -197,3 +197,12 @@ extension ConfigDocument {
             .line(by: Human.safe(self.by ?? "-")) + "\n"
     }
 }
+
+extension AdminClient {
+    /// Returns a version of the cluster's settings, by default the newest.
+    func config(version: UInt64? = nil) throws(CommandFailure) -> ConfigDocument {
+        var choice = ConfigChoice()
+        choice.version = version
+        return try self.call(API.showConfig, query: choice).value
+    }
+}

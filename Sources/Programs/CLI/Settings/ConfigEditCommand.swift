@@ -27,7 +27,7 @@ struct ConfigEditCommand: CLICommand {
             )
         }
         let editor = chosen ?? (SetupFiles.exists("/usr/bin/editor") ? "editor" : "vi")
-        let present = try APISession(self.change.server, terminal).client.call(API.showConfig).value
+        let present = try APISession(self.change.server, terminal).client.config()
         let folder = try Self.privateFolder(terminal)
         let path = folder + "/cluster.toml"
         let original = present.version == 0 ? "" : present.heading(.draft) + present.editableText

@@ -87,11 +87,7 @@ struct ConfigSetCommand: CLICommand {
         let folder = SetupFiles.parent(of: try SetupFiles.absolute("-"))
         try self.change.update(terminal, mayRepeat: !key.isPositional) {
             text throws(CommandFailure) in
-            do throws(SettingKey.Fault) {
-                try text.set(key, to: value, folder: folder)
-            } catch {
-                throw CommandFailure(error)
-            }
+            try text.assign(value, to: key, folder: folder)
         }
     }
 
@@ -139,8 +135,7 @@ struct ConfigUnsetCommand: CLICommand {
 
     /// The operator wants the default, but a node's own file keeps another value in force.
     private func refuseOwnValue(_ key: SettingKey, _ terminal: Terminal) throws(CommandFailure) {
-        let client = try APISession(self.change.server, terminal).client
-        let values = try client.call(API.effectiveConfig).value.values
+        let values = try self.change.effectiveValues(terminal)
         // A table that the node does not have comes from no file.
         let found = ((try? key.select(from: values.map(\.key))) ?? []).map { values[$0] }
         let own = found.first { $0.origin != "default" && !$0.origin.hasPrefix("cluster version") }
@@ -175,11 +170,7 @@ struct ConfigAddCommand: CLICommand {
             throw CommandFailure(
                 .usage, "\(key.name) is not a list that grows; use posthouse config set")
         }
-        do throws(SettingKey.Fault) {
-            try text.set(key, to: entries, folder: "/")
-        } catch {
-            throw CommandFailure(error)
-        }
+        try text.assign(entries, to: key, folder: "/")
         return text.text
     }
 
@@ -211,8 +202,7 @@ struct ConfigAddCommand: CLICommand {
                 throw CommandFailure(.configuration, error.description)
             }
             guard text.hasListeners, !hadListeners else { return }
-            let client = try APISession(self.change.server, terminal).client
-            let own = try client.call(API.effectiveConfig).value.values
+            let own = try self.change.effectiveValues(terminal)
                 .filter { $0.key.hasPrefix("listener[") }.map(\.value)
             if own.count == 1, Settings.firstListeners.contains(own[0]) {
                 text.keepFirstListener(at: own[0])
@@ -239,9 +229,8 @@ struct ConfigAddCommand: CLICommand {
         throws(CommandFailure)
     {
         guard !change.overridden.isEmpty else { return }
-        let node = try APISession(self.change.server, terminal).client.call(API.effectiveConfig)
-            .value
-        let data = node.values.first { $0.key == "node.data" }?.value.dropFirst().dropLast() ?? ""
+        let values = try self.change.effectiveValues(terminal)
+        let data = values.first { $0.key == "node.data" }?.value.dropFirst().dropLast() ?? ""
         let folder = SetupFiles.parent(of: SetupFiles.settings(inData: String(data)))
         guard let own = change.overridden.first(where: { $0.setting.contains("(\(folder)/") })
         else { return }
@@ -257,6 +246,13 @@ extension ConfigChange {
     /// Each round is won by one operator, so this many can change the settings at the same moment.
     private static let attemptsMax = 20
 
+    /// The values that the contacted node uses.
+    fileprivate func effectiveValues(_ terminal: Terminal) throws(CommandFailure)
+        -> [EffectiveConfigDocument.Value]
+    {
+        try APISession(self.server, terminal).client.call(API.effectiveConfig).value.values
+    }
+
     /// Stores the result of changing the newest version's text.
     ///
     /// - Parameter mayRepeat: the change means the same in a colleague's newer version.
@@ -267,13 +263,10 @@ extension ConfigChange {
         _ edit: (inout SettingsText) throws(CommandFailure) -> Void
     ) throws(CommandFailure) {
         let client = try APISession(self.server, terminal).client
-        var present = try client.call(API.showConfig).value
+        var present = try client.config()
         var first: SettingsText?
         for attempt in 1...Self.attemptsMax {
-            var text: SettingsText
-            do { text = try SettingsText(present.editableText) } catch {
-                throw CommandFailure(.badData, "\(error); use the nodes' release")
-            }
+            var text = try SettingsText(stored: present.editableText)
             let newest = text
             try edit(&text)
             if let heading, self.base == nil,
@@ -299,7 +292,7 @@ extension ConfigChange {
                 guard error.status == .tryAgain, mayRepeat, self.base == nil,
                     attempt < Self.attemptsMax
                 else { throw error }
-                let newer = try client.call(API.showConfig).value
+                let newer = try client.config()
                 guard newer.version != present.version else { throw error }
                 present = newer
                 terminal.tell("note: version \(newer.version) came first; repeating the change")
@@ -315,11 +308,9 @@ extension ConfigChange {
         _ heading: SettingsHeading, before newest: UInt64, _ client: AdminClient
     ) throws(CommandFailure) -> SettingsText? {
         guard heading.ageCheck != nil, heading.version < newest else { return nil }
-        var choice = ConfigChoice()
-        choice.version = heading.version
         var text = ""
         do throws(CommandFailure) {
-            let old = try client.call(API.showConfig, query: choice).value
+            let old = try client.config(version: heading.version)
             let own = SettingsHeading(
                 version: old.version, time: old.time ?? "-", ageCheck: heading.ageCheck)
             // With another time, the file comes from another cluster.
@@ -329,9 +320,7 @@ extension ConfigChange {
             // If that version is no longer kept, every stored value counts as a later change.
             guard error.status == .noSuchThing else { throw error }
         }
-        do { return try SettingsText(text) } catch {
-            throw CommandFailure(.badData, "\(error); use the nodes' release")
-        }
+        return try SettingsText(stored: text)
     }
 
     private static func refuse(
@@ -381,6 +370,20 @@ extension ConfigChangeDocument {
                 (node.name, FormerNames.current($0))
             }
         }
+    }
+}
+
+extension SettingsText {
+    fileprivate init(stored text: String) throws(CommandFailure) {
+        do { try self.init(text) } catch {
+            throw CommandFailure(.badData, "\(error); use the nodes' release")
+        }
+    }
+
+    fileprivate mutating func assign(_ value: String, to key: SettingKey, folder: String)
+        throws(CommandFailure)
+    {
+        do { try self.set(key, to: value, folder: folder) } catch { throw CommandFailure(error) }
     }
 }
 

@@ -38,7 +38,7 @@ struct ConfigRefreshCommand: APICommand {
 
     func perform(_ api: APISession) throws(CommandFailure) {
         for attempt in 1...Self.attemptsMax {
-            let present = try api.client.call(API.showConfig).value
+            let present = try api.client.config()
             guard present.version > 0 else {
                 throw CommandFailure(
                     .noSuchThing,

@@ -76,6 +76,13 @@ extension ConfigChange {
 
 extension Terminal {
     /// The content of a file, or of standard input for "-".
+    func read(_ file: String) throws(FileAccess.Failure) -> [UInt8] {
+        guard file == "-" else { return try FileAccess.system.read(file) }
+        guard let bytes = self.readInput(FileAccess.limitBytes) else { throw .tooLarge }
+        return bytes
+    }
+
+    /// As `read`, with the failures that suit a settings file.
     func settingsBytes(of file: String) throws(CommandFailure) -> [UInt8] {
         if file != "-", !SetupFiles.exists(file) {
             throw CommandFailure(.noSuchThing, "cannot find \(file)")
@@ -83,10 +90,8 @@ extension Terminal {
         guard !SetupFiles.exists(file + "/.") else {
             throw CommandFailure(.usage, "\(file) is a folder; name the settings file in it")
         }
-        do throws(FileAccess.Failure) {
-            guard file == "-" else { return try FileAccess.system.read(file) }
-            guard let bytes = self.readInput(FileAccess.limitBytes) else { throw .tooLarge }
-            return bytes
+        do {
+            return try self.read(file)
         } catch {
             throw CommandFailure(.configuration, "\(file): the settings file \(error.text)")
         }

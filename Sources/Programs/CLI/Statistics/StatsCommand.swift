@@ -106,30 +106,22 @@ package struct StatsCommand: CLICommand {
     private func read(
         _ given: StatsQuery, from client: AdminClient
     ) throws(CommandFailure) -> StatsDocument {
-        func page(_ query: StatsQuery) throws(CommandFailure) -> StatsDocument {
-            let bytes = try client.bytes(API.showStats, Nothing(), query: query)
-            let answer: Answer<StatsDocument> = try client.answer(bytes)
-            return answer.value
-        }
         var query = given
         query.limit = given.limit ?? StatsQuery.pageRows
-        var all = try page(query)
+        var all = try client.stats(query)
         if all.next != nil, given.limit == nil, given.sort == nil {
             // New events change the order by numbers between two pages.
             query.sort = "name"
-            all = try page(query)
+            all = try client.stats(query)
         }
         (query.since, query.until) = (all.since, all.until)
-        var rows: [StatsRow] = []
-        try Paging.walk(from: all) { last throws(CommandFailure) in
-            rows += last.rows
-            all.next = last.next
-            guard let next = last.next, next < given.limit ?? .max else { return nil }
+        while let next = all.next, next < given.limit ?? .max {
             query.offset = next
             if let limit = given.limit { query.limit = limit - next }
-            return try page(query)
+            let page = try client.stats(query)
+            all.rows += page.rows
+            all.next = page.next
         }
-        all.rows = rows
         return all
     }
 }
@@ -178,4 +170,11 @@ extension StatsCommand: CommandWithExamples {
             "Show an account's results for each provider.", "stats --account shop --by provider"),
         CommandExample("Export daily figures for the last month.", "stats --step day -o csv"),
     ]
+}
+
+extension AdminClient {
+    /// Reads one page of statistics.
+    func stats(_ query: StatsQuery) throws(CommandFailure) -> StatsDocument {
+        try self.answer(self.bytes(API.showStats, Nothing(), query: query)).value
+    }
 }

@@ -51,24 +51,24 @@ struct CellsStatus {
     }
 
     /// What is wrong in each cell.
-    var reasons: [StatusLine] { self.lines(\.reasons, withErrors: true) }
-
-    private func lines(
-        _ part: (ClusterDocument) -> [ReasonDocument], withErrors: Bool
-    ) -> [StatusLine] {
-        self.document.cells.flatMap { cell -> [StatusLine] in
-            var lines = StatusLine.list(cell.cluster.map(part) ?? [])
-            if withErrors, let error = cell.error {
+    var reasons: [StatusLine] {
+        self.document.cells.flatMap { cell in
+            var lines = StatusLine.list(cell.cluster?.reasons ?? [])
+            if let error = cell.error {
                 let remedy = "check the cell's nodes; the totals do not include this cell"
                 lines.append(StatusLine(sentence: Human.safe(error), remedy: remedy))
             }
-            if withErrors, cell.cluster?.health != .noQuorum,
-                let outage = StatusLine.outage(cell.cluster?.flow)
+            if cell.cluster?.health != .noQuorum, let outage = StatusLine.outage(cell.cluster?.flow)
             {
                 lines.append(StatusLine(sentence: outage, remedy: "posthouse status"))
             }
-            let name = Human.safe(cell.name)
-            return lines.map { StatusLine(sentence: "\(name): \($0.sentence)", remedy: $0.remedy) }
+            return Self.naming(cell, lines)
+        }
+    }
+
+    private static func naming(_ cell: CellsDocument.Cell, _ lines: [StatusLine]) -> [StatusLine] {
+        lines.map {
+            StatusLine(sentence: "\(Human.safe(cell.name)): \($0.sentence)", remedy: $0.remedy)
         }
     }
 
@@ -88,10 +88,10 @@ struct CellsStatus {
         }
         table.rows.append(
             ["all", "", "", "", ""] + Self.figures(self.document.queue, self.document.rates))
-        let why = self.reasons.map { "Why      \($0.sentence)\nNext     \($0.remedy)\n" }
-        let notes = self.lines(\.notes, withErrors: false).map {
-            "  Note: \($0.sentence)\n  Next: \($0.remedy)\n"
-        }
+        let why = self.reasons.map { $0.text(titled: "Why") }
+        let notes = self.document.cells.flatMap { cell in
+            Self.naming(cell, StatusLine.list(cell.cluster?.notes ?? []))
+        }.map(\.note)
         return "Cells    \(self.headline)\n" + why.joined() + "\n" + table.text + notes.joined()
     }
 

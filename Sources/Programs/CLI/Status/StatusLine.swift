@@ -14,6 +14,14 @@ struct StatusLine: Equatable {
 
     static let charactersMax = 1000
 
+    /// Two lines in the layout of `cluster status`.
+    func text(titled title: String) -> String {
+        Human.fields(width: 9, [(title, self.sentence), ("Next", self.remedy)])
+    }
+
+    /// Two indented lines, for the end of a page.
+    var note: String { "  Note: \(self.sentence)\n  Next: \(self.remedy)\n" }
+
     static func list(_ reasons: [ReasonDocument]) -> [StatusLine] {
         ReasonDocument.folded(reasons).map { reason in
             StatusLine(

@@ -43,11 +43,10 @@ struct StatusPage {
         let warnings = StatusLine.warnings(self.status.notes)
         text += warnings.isEmpty ? "\n" : "   \(StatusLine.count(warnings))\n"
         for reason in StatusLine.list(self.status.reasons) {
-            text += "Why      \(reason.sentence)\nNext     \(reason.remedy)\n"
+            text += reason.text(titled: "Why")
         }
         for warning in warnings {
-            text += warning.isCritical ? "Critical " : "Warning  "
-            text += "\(warning.sentence)\nNext     \(warning.remedy)\n"
+            text += warning.text(titled: warning.isCritical ? "Critical" : "Warning")
         }
         if !self.isSimple {
             text += "Leader   \(self.status.leader.map { Human.safe($0) } ?? "none")   term "
@@ -74,7 +73,7 @@ struct StatusPage {
     /// These lines replace the table of nodes on the simple page.
     private var machine: String {
         guard let node = self.status.nodes.first else { return "" }
-        var text = "Disk     \(Int64((node.diskFreeRatio * 100).rounded()))% free\n"
+        var text = "Disk     \(node.diskFree) free\n"
         text += "SMTP     \(Human.count(node.sessions.incoming)) incoming and "
         text += "\(Human.count(node.sessions.outgoing)) outgoing connections\n"
         if node.state != "ready" { text += "State    \(Human.safe(node.state))\n" }
@@ -100,18 +99,13 @@ struct StatusPage {
         self.status.zones == nil ? [] : ["ZONE"]
     }
 
-    private func zone(_ node: ClusterDocument.Node) -> [String] {
-        self.zoneColumn.map { _ in Human.safe(node.zone ?? "-") }
-    }
-
     private var queue: String {
         guard let queue = self.status.queue else {
             return "Queue    not known yet: catching up\n"
         }
         let oldest = queue.oldestSeconds.map { Human.span(milliseconds: $0 * 1000) } ?? "-"
-        var text = "Queue    \(Human.count(queue.messages)) "
-        text += "\(Human.plural(queue.messages, "message")) to \(Human.count(queue.recipients)) "
-        text += "\(Human.plural(queue.recipients, "recipient"))   "
+        var text = "Queue    \(Human.counted(queue.messages, "message")) to "
+        text += "\(Human.counted(queue.recipients, "recipient"))   "
         text += "\(Human.bytes(queue.storedBytes)) stored   oldest \(oldest)\n"
         text += "         due \(Human.count(queue.due))   "
         text += "sending \(Human.count(queue.leased))   "
@@ -122,19 +116,11 @@ struct StatusPage {
     }
 
     private func leadingCells(_ node: ClusterDocument.Node) -> [String] {
-        [self.marked(node)] + self.zone(node) + [
-            self.address(node), Human.safe(node.role), Human.safe(node.state),
-        ]
-    }
-
-    /// "*" this node, "L" the leader.
-    private func marked(_ node: ClusterDocument.Node) -> String {
-        let isThis = node.name == self.status.node
-        return (isThis ? "*" : " ") + (node.isLeader ? "L " : "  ") + Human.safe(node.name)
-    }
-
-    private func address(_ node: ClusterDocument.Node) -> String {
-        node.address.isEmpty ? "-" : Human.safe(node.address)
+        // A star marks this node, and an L marks the leader.
+        let marks = (node.name == self.status.node ? "*" : " ") + (node.isLeader ? "L " : "  ")
+        let zone = self.zoneColumn.map { _ in node.zone ?? "-" }
+        let address = node.address.isEmpty ? "-" : node.address
+        return ([marks + node.name] + zone + [address, node.role, node.state]).safeToPrint
     }
 
     private func rate(_ name: String, _ node: ClusterDocument.Node) -> String? {
@@ -149,13 +135,11 @@ struct StatusPage {
             .adding(.right, ["LAG", "APPLIED", "LEASES", "CONNS IN/OUT", "DISK FREE", "SEEN"])
             .adding(.right, ["ACCEPTED", "DELIVERED"])
         for node in self.status.nodes {
-            let sessions = node.sessions
             table.rows.append(
                 self.leadingCells(node) + [
                     Human.count(node.lag), Human.count(node.applied),
                     Human.count(node.leases),
-                    "\(Human.count(sessions.incoming)) / \(Human.count(sessions.outgoing))",
-                    "\(Int64((node.diskFreeRatio * 100).rounded()))%",
+                    node.connections, node.diskFree,
                     Human.span(milliseconds: node.seenMilliseconds),
                     self.rate("queued", node) ?? self.rate("accepted", node) ?? "-",
                     self.rate("delivered", node) ?? "-",
@@ -172,9 +156,7 @@ struct StatusPage {
     }
 
     private var notes: String {
-        StatusLine.list(self.status.notes.filter { $0.isWarning != true }).map {
-            "  Note: \($0.sentence)\n  Next: \($0.remedy)\n"
-        }.joined()
+        StatusLine.list(self.status.notes.filter { $0.isWarning != true }).map(\.note).joined()
     }
 
     // MARK: Without a quorum.
@@ -226,5 +208,15 @@ struct StatusPage {
             + "node.name\n"
             + "Next: if they are permanently lost, stop this node and run posthouse cluster "
             + "recover\n"
+    }
+}
+
+extension ClusterDocument.Node {
+    /// "42%".
+    var diskFree: String { "\(Int64((self.diskFreeRatio * 100).rounded()))%" }
+
+    /// The incoming and outgoing connections, such as "3 / 12".
+    var connections: String {
+        "\(Human.count(self.sessions.incoming)) / \(Human.count(self.sessions.outgoing))"
     }
 }

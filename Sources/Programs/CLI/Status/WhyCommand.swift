@@ -49,12 +49,8 @@ private struct WhyPage {
         }
         if let next = self.why.nextAttempt { lines.append(("", "next retry \(self.time(next))")) }
         let reasons = self.why.reasons.flatMap { [("Why", $0.sentence), ("Next", $0.remedy)] }
-        return Self.text(lines) + self.why.rules.map(\.text).joined() + "\n" + Self.text(reasons)
-    }
-
-    private static func text(_ lines: [(String, String)]) -> String {
-        lines.map { $0 + String(repeating: " ", count: 9 - $0.count) + Human.safe($1) + "\n" }
-            .joined()
+        return Human.fields(width: 9, lines) + self.why.rules.map(\.text).joined() + "\n"
+            + Human.fields(width: 9, reasons)
     }
 
     private static func text(_ waiting: WhyDocument.Waiting) -> String {

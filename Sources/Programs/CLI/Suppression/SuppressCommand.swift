@@ -79,9 +79,7 @@ struct SuppressList: CLICommand {
             all.keepsNarrowComplaints = page.keepsNarrowComplaints
             all.entries += page.entries
         }
-        terminal.show(all.json, as: self.options.output == .json ? .json : .table) {
-            Self.table(of: all.entries)
-        }
+        self.options.session(terminal).show(document: all) { Self.table(of: $0.entries) }
         if !all.isEnabled {
             terminal.tell(
                 "the operator's list is off (suppression.enabled); complaints, unsubscribes and "
@@ -99,15 +97,13 @@ struct SuppressList: CLICommand {
         let used = optional.filter { column in entries.contains { $0[keyPath: column.value] != nil }
         }
         let titles = ["ADDRESS", "SINCE", "CAUSE"] + used.map(\.title) + ["REASON"]
-        var table = TextTable(titles)
-        table.rows = entries.map { entry in
+        let rows = entries.map { entry -> [String] in
             let more: [String] = used.map {
                 entry[keyPath: $0.value] ?? ($0.title == "LIST" ? "(all mail)" : "-")
             }
-            let cells = [entry.address, entry.since, entry.cause] + more + [entry.reason]
-            return cells.safeToPrint
+            return [entry.address, entry.since, entry.cause] + more + [entry.reason]
         }
-        return table.text
+        return Human.table(titles, rows: rows)
     }
 }
 

@@ -56,10 +56,7 @@ struct TranscriptReader {
         var count = 0
         try self.read(query, follows: follows) { transcript in
             count += 1
-            api.terminal.write(
-                api.output == .table
-                    ? transcript.text
-                    : String(decoding: transcript.json.bytes + [10], as: UTF8.self))
+            api.show(document: transcript, text: \.text)
         }
         if count == 0 { api.terminal.tell("no transcript of rule \(Human.safe(rule)) was found") }
     }

@@ -16,14 +16,12 @@ struct UserList: APICommand {
     func perform(_ api: APISession) throws(CommandFailure) {
         let all = if let file { try Self.users(in: file) } else { try self.users(api) }
         api.show(document: all) { list in
-            var table = TextTable(
-                ["NAME", "FROM", "CHANGED", "STREAM", "NOTE"])
-            table.rows = list.users.map { user in
-                let source = user.source == "file" ? list.file ?? "" : user.source
-                let cells: [String] = [user.name, source, user.changed ?? "-", user.stream ?? "-"]
-                return (cells + [Self.note(on: user)]).safeToPrint
-            }
-            return table.text
+            Human.table(
+                ["NAME", "FROM", "CHANGED", "STREAM", "NOTE"],
+                rows: list.users.map { user in
+                    let source = user.source == "file" ? list.file ?? "" : user.source
+                    return [user.name, source, user.changed, user.stream, Self.note(on: user)]
+                })
         }
         guard api.output == .table else { return }
         if let file = all.file, !all.adopted.isEmpty {

@@ -119,12 +119,9 @@ struct WebhookList: APICommand {
             all.webhooks += page.webhooks
         }
         api.show(document: all) { all in
-            var table = TextTable(
-                ["ID", "ACCOUNT", "STATE", "WAITING SINCE", "URL"])
-            table.rows = all.webhooks.map {
-                [$0.id, $0.account, $0.state, $0.waitingSince ?? "-", $0.url].safeToPrint
-            }
-            return table.text
+            Human.table(
+                ["ID", "ACCOUNT", "STATE", "WAITING SINCE", "URL"],
+                rows: all.webhooks.map { [$0.id, $0.account, $0.state, $0.waitingSince, $0.url] })
         }
     }
 }
@@ -303,11 +300,7 @@ extension WebhookDocument {
             ("last skipped", self.skipped.last),
             ("old secret until", self.oldSecretUntil), ("secret", self.secret),
         ]
-        return lines.compactMap { name, value in
-            value.map {
-                name + String(repeating: " ", count: 19 - name.count) + Human.safe($0) + "\n"
-            }
-        }.joined()
+        return Human.fields(width: 19, lines)
     }
 }
 

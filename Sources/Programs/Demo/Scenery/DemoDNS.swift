@@ -24,11 +24,7 @@ final class DemoDNS: Sendable {
     /// - Returns: the port, chosen by the system.
     func start(on group: any EventLoopGroup) async throws -> Int {
         let channel = try await DatagramBootstrap(group: group)
-            .channelInitializer { channel in
-                channel.eventLoop.makeCompletedFuture {
-                    try channel.pipeline.syncOperations.addHandler(Questions(self))
-                }
-            }
+            .channelInitializer { $0.add(Questions(self)) }
             .bind(host: "127.0.0.1", port: 0).get()
         return channel.localAddress?.port ?? 0
     }

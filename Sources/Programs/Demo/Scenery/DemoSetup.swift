@@ -17,7 +17,7 @@ struct DemoSetup {
     let url: String
     let terminal: Terminal
 
-    func fill(_ folder: DemoFolder, dns: DemoDNS, webhookPort: Int) throws(DemoFailure) -> Keys {
+    func fill(_ folder: DemoFolder, dns: DemoDNS, webhookPort: Int) throws(CommandFailure) -> Keys {
         if ClusterDocument(reading: try self.run("cluster", "status")).isUpgrading {
             try self.run("cluster", "finalize")
         }
@@ -57,7 +57,7 @@ struct DemoSetup {
     }
 
     /// The club publishes only its DKIM record, so that the console has something to ask for.
-    private func addDomain(of customer: Customer, _ dns: DemoDNS) throws(DemoFailure) {
+    private func addDomain(of customer: Customer, _ dns: DemoDNS) throws(CommandFailure) {
         if customer != .club { dns.publish(.txt, "_dmarc.\(customer.domain)", "v=DMARC1; p=none") }
         let added = try self.run(
             "domain", "add", customer.domain, "--account", customer.rawValue, "--verified")
@@ -67,7 +67,7 @@ struct DemoSetup {
         }
     }
 
-    private func addWebhook(_ url: String) throws(DemoFailure) {
+    private func addWebhook(_ url: String) throws(CommandFailure) {
         let known = WebhooksDocument(reading: try self.run("webhook", "list", "--account", "shop"))
         if let id = known.webhooks.first?.id {
             try self.run("webhook", "update", id, "--url", url)
@@ -77,7 +77,7 @@ struct DemoSetup {
     }
 
     /// A token is shown only once, so that of an earlier demo is of no use.
-    private func replaceKey(_ name: String, _ options: [String]) throws(DemoFailure) -> String {
+    private func replaceKey(_ name: String, _ options: [String]) throws(CommandFailure) -> String {
         for key in KeysDocument(reading: try self.run("key", "list")).keys
         where key.name == name && key.revoked == nil {
             try self.run("key", "revoke", key.id, "--yes")
@@ -86,15 +86,16 @@ struct DemoSetup {
     }
 
     @discardableResult
-    private func run(_ words: String...) throws(DemoFailure) -> JSON { try self.run(words) }
+    private func run(_ words: String...) throws(CommandFailure) -> JSON { try self.run(words) }
 
     @discardableResult
-    private func run(_ words: [String]) throws(DemoFailure) -> JSON {
+    private func run(_ words: [String]) throws(CommandFailure) -> JSON {
         let output = try self.terminal.runQuietly(words + ["--server", self.url, "-o", "json"])
         do {
             return try JSON.parse(Array(output.utf8))
         } catch {
-            throw DemoFailure(70, "posthouse \(words.joined(separator: " ")) printed no JSON")
+            throw CommandFailure(
+                .internalFault, "posthouse \(words.joined(separator: " ")) printed no JSON")
         }
     }
 }

@@ -64,17 +64,13 @@ struct ProviderReport: Sendable {
             self.text.replacing("\n", with: "\r\n") + "\r\n.", "QUIT",
         ]
         _ = ClientBootstrap(group: loop)
-            .channelInitializer { channel in
-                channel.eventLoop.makeCompletedFuture {
-                    try channel.pipeline.syncOperations.addHandler(ReportSession(lines))
-                }
-            }
+            .channelInitializer { $0.add(ReportSession(lines)) }
             .connect(host: "127.0.0.1", port: port)
     }
 }
 
 /// Says the next line after each positive reply.
-private final class ReportSession: ChannelInboundHandler {
+private final class ReportSession: ClosingHandler {
     typealias InboundIn = ByteBuffer
 
     private var unsaid: ArraySlice<String>
@@ -93,7 +89,4 @@ private final class ReportSession: ChannelInboundHandler {
         }
     }
 
-    func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        context.close(promise: nil)
-    }
 }

@@ -19,7 +19,7 @@ enum WebhookPort {
     }
 }
 
-private final class Confirmation: ChannelInboundHandler {
+private final class Confirmation: ClosingHandler {
     typealias InboundIn = HTTPServerRequestPart
     typealias OutboundOut = HTTPServerResponsePart
 
@@ -30,7 +30,4 @@ private final class Confirmation: ChannelInboundHandler {
         context.writeAndFlush(self.wrapOutboundOut(.end(nil)), promise: nil)
     }
 
-    func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        context.close(promise: nil)
-    }
 }

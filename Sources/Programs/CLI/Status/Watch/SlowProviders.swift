@@ -57,9 +57,7 @@ struct SlowProviders {
             let providers = try client.call(API.listProviders).value.providers
             var stats = StatsDocument()
             do throws(CommandFailure) {
-                let answer: Answer<StatsDocument> = try client.answer(
-                    client.bytes(API.showStats, Nothing(), query: query))
-                stats = answer.value
+                stats = try client.stats(query)
             } catch {
                 // Before an upgrade is finalized there are no statistics, and so no delays.
                 if error.status != .tryAgain { throw error }

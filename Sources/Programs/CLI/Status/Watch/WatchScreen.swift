@@ -57,8 +57,7 @@ struct WatchScreen {
         }
         let health = StatusLine.verdict(self.status)
         if self.isSimple, let node = self.status.nodes.first {
-            let free = Int64((node.diskFreeRatio * 100).rounded())
-            return ["\(title)   \(health)   \(clock)", "Disk     \(free)% free"]
+            return ["\(title)   \(health)   \(clock)", "Disk     \(node.diskFree) free"]
         }
         let zones = self.status.canLoseZone.map {
             $0 ? "can lose any one zone" : "not safe against the loss of a zone"
@@ -85,11 +84,9 @@ struct WatchScreen {
         let nodes = self.status.nodes
         table.rows = (nodes.filter { $0.state != "ready" } + nodes.filter { $0.state == "ready" })
             .map { node -> [String] in
-                let (incoming, outgoing) = (node.sessions.incoming, node.sessions.outgoing)
-                let sessions = "\(Human.count(incoming)) / \(Human.count(outgoing))"
-                let free = "\(Int64((node.diskFreeRatio * 100).rounded()))%"
                 // What a lost node last said is not the present.
-                let live: [String] = node.state == "unreachable" ? ["-", "-"] : [sessions, free]
+                let live: [String] =
+                    node.state == "unreachable" ? ["-", "-"] : [node.connections, node.diskFree]
                 let known: [String] = [
                     node.name, node.zone ?? "-", node.isLeader ? "leader" : node.role, node.state,
                     Human.count(node.lag), Human.count(node.leases),
