@@ -19,14 +19,14 @@
 //
 // See       Docs/Internals/Access.md#deletion.
 
-package import API
+import API
 import Cluster
 import Directories
 import Logging
 import MailQueue
 import Networking
 import Primitives
-package import QueueModel
+import QueueModel
 import Raft
 import Synchronization
 import Tables
@@ -49,7 +49,7 @@ extension AccountService {
         }
     }
 
-    package func deleteAccount(
+    func deleteAccount(
         _ name: String, dropsMail: Bool, keepsSuppressions: Bool?, of platform: String?,
         audit: AuditRow
     ) async throws -> AccountDocument {

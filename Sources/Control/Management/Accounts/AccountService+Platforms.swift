@@ -4,13 +4,13 @@
 //           no account gets more, and `updatePlatform` finds all that have more.
 // See       Docs/Internals/Access.md#platforms.
 
-package import API
+import API
 import Cluster
 import Directories
 import MailQueue
 import Networking
 import Primitives
-package import QueueModel
+import QueueModel
 import SMTP
 import Tables
 import Tenants
@@ -29,7 +29,7 @@ extension AccountService {
     // MARK: Their accounts.
 
     /// - Parameter platform: the one that asks; nil for an operator.
-    package func createAccount(
+    func createAccount(
         _ request: NewAccountRequest, of platform: String?, audit: AuditRow
     ) async throws -> AccountDocument {
         guard let platform else {

@@ -14,14 +14,14 @@
 //
 // See       AccountRemoval; Docs/Internals/Access.md#accounts.
 
-package import API
+import API
 package import Cluster
 package import Directories
 import MailQueue
 import Networking
 import NodeAPI
 import Primitives
-package import QueueModel
+import QueueModel
 import SMTP
 package import Settings
 import Synchronization
@@ -29,19 +29,6 @@ import Tables
 package import Tenants
 
 package final class AccountService: Sendable {
-    /// What the service needs of the settings. A reload replaces it.
-    private struct Configuration {
-        let queueLimit: AccountLoad
-        let poolNames: [String]
-        let routedAccounts: [String]
-
-        init(_ settings: Settings) {
-            self.queueLimit = settings.queueLimit
-            self.poolNames = settings.pools.map(\.name)
-            self.routedAccounts = settings.routes.flatMap(\.accounts).map { $0.lowercased() }
-        }
-    }
-
     private static let reasonBytesMax = 500
     /// A change is attempted this many times while others change the same account.
     static let attemptsMax = 10
@@ -54,7 +41,7 @@ package final class AccountService: Sendable {
     let removals = Mutex<Set<String>>([])
     /// A platform makes one account at a time at this node.
     let creations = KeyedLock()
-    private let configuration: Mutex<Configuration>
+    private let settings: Mutex<Settings>
 
     package init(
         _ node: NodeAccess, _ settings: Settings, accounts: ManagedAccounts, keys: APIKeyDirectory,
@@ -64,17 +51,18 @@ package final class AccountService: Sendable {
         self.accounts = accounts
         self.keys = keys
         self.queue = queue
-        self.configuration = Mutex(Configuration(settings))
+        self.settings = Mutex(settings)
     }
 
     package func use(_ settings: Settings) {
-        let fresh = Configuration(settings)
-        self.configuration.withLock { $0 = fresh }
+        self.settings.withLock { $0 = settings }
     }
 
-    var queueLimit: AccountLoad { self.configuration.withLock { $0.queueLimit } }
-    var poolNames: [String] { self.configuration.withLock { $0.poolNames } }
-    var routedAccounts: [String] { self.configuration.withLock { $0.routedAccounts } }
+    var queueLimit: AccountLoad { self.settings.withLock { $0.queueLimit } }
+    var poolNames: [String] { self.settings.withLock { $0.pools.map(\.name) } }
+    var routedAccounts: [String] {
+        self.settings.withLock { $0.routes }.flatMap(\.accounts).map { $0.lowercased() }
+    }
 
     /// In a path, a name of dots alone would mean a folder.
     static func isName(_ name: String) -> Bool {
@@ -83,7 +71,7 @@ package final class AccountService: Sendable {
 
     // MARK: Reading.
 
-    package func listAccounts(
+    func listAccounts(
         _ query: AccountsQuery, of platform: String?
     ) async throws -> AccountsDocument {
         let search = try AccountSearch(query)
@@ -103,7 +91,7 @@ package final class AccountService: Sendable {
         return list
     }
 
-    package func showAccount(
+    func showAccount(
         _ given: String, of platform: String? = nil
     ) async throws -> AccountDocument {
         let name = given.lowercased()
@@ -212,7 +200,7 @@ package final class AccountService: Sendable {
         _ = try await self.createAccount(request, within: nil, audit: audit)
     }
 
-    package func updateAccount(
+    func updateAccount(
         _ name: String, _ request: AccountRequest, of platform: String?, audit: AuditRow
     ) async throws -> AccountDocument {
         try await self.edit(name, of: platform, audit) { account, platform in
@@ -224,7 +212,7 @@ package final class AccountService: Sendable {
     /// A later pause replaces the reason of an earlier one.
     ///
     /// - Parameter by: an operator, or the part of the cluster that decides it.
-    package func pauseAccount(
+    func pauseAccount(
         _ name: String, reason: String, by: String, of platform: String?, audit: AuditRow
     ) async throws -> AccountDocument {
         guard reason.utf8.count <= Self.reasonBytesMax,
@@ -240,7 +228,7 @@ package final class AccountService: Sendable {
         }
     }
 
-    package func resumeAccount(
+    func resumeAccount(
         _ name: String, of platform: String?, audit: AuditRow
     ) async throws -> AccountDocument {
         try await self.edit(name, of: platform, audit) { account, platform in

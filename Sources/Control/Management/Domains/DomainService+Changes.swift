@@ -49,7 +49,7 @@ extension DomainService {
         }
     }
 
-    package func rotate(
+    func rotate(
         _ name: String, _ request: DomainKeyRequest, for account: String?, isConfined: Bool,
         audit: AuditRow
     ) async throws -> DomainDocument {

@@ -39,9 +39,7 @@ extension DomainService {
         for _ in names {
             guard let delay = await self.gate.delayOfCheck(by: account, isConfined: isConfined)
             else { continue }
-            throw APIError(
-                .tooManyDomainRequests, "the account has asked for too many checks lately",
-                retryAfter: delay)
+            throw APIError.tooManyChecks(retryAfter: delay)
         }
         return (names, known)
     }

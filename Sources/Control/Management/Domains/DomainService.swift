@@ -143,9 +143,7 @@ package final class DomainService: SESDomains {
         let name = try Self.name(text)
         let delay = await self.gate.delayOfCheck(by: account, isConfined: isConfined)
         if let delay, mustAsk {
-            throw APIError(
-                .tooManyDomainRequests, "the account has asked for too many checks lately",
-                retryAfter: delay)
+            throw APIError.tooManyChecks(retryAfter: delay)
         }
         if delay == nil { _ = await self.node.tryReadBarrier() }
         try await self.checkAccount(account)
@@ -165,6 +163,12 @@ package final class DomainService: SESDomains {
 }
 
 extension APIError {
+    static func tooManyChecks(retryAfter delay: Duration) -> Self {
+        Self(
+            .tooManyDomainRequests, "the account has asked for too many checks lately",
+            retryAfter: delay)
+    }
+
     static func noSuchDomain(_ name: String, of account: String?) -> Self {
         guard let account else {
             return Self(

@@ -16,9 +16,9 @@ package import Cluster
 package import Directories
 import Networking
 import OpenSSL
-package import Primitives
-package import QueueModel
-package import SMTP
+import Primitives
+import QueueModel
+import SMTP
 import Tables
 
 extension KeyToken {
@@ -42,7 +42,7 @@ package final class KeyService: Sendable {
         self.keys = keys
     }
 
-    package func createKey(
+    func createKey(
         _ token: KeyToken, name: String, role: Role, lifetime: Duration?, by: String,
         account: String, isTest: Bool, stream: StreamMark?,
         networks: [AddressRange], replacing ended: [String], audit: AuditRow
@@ -65,7 +65,7 @@ package final class KeyService: Sendable {
         } catch {
             // A stolen key must be replaceable even if its account may add no more rows.
             guard case .conflict = error, ended.isEmpty, !account.isEmpty,
-                let oldest = self.oldestEndedKey(of: account),
+                let oldest = self.endedKeys(among: self.keys.all(of: account)).first,
                 let stored = try await self.currentKey(oldest.id)
             else { throw error }
             // With this condition, concurrent requests cannot all replace the same key.
@@ -75,10 +75,10 @@ package final class KeyService: Sendable {
         return key
     }
 
-    private func oldestEndedKey(of account: String) -> APIKey? {
+    /// Returns the revoked and expired keys, the oldest first.
+    private func endedKeys(among keys: [APIKey]) -> [APIKey] {
         let now = SystemClock.wallTime()
-        let ended = self.keys.all(of: account).filter { $0.state(at: now) != .active }
-        return ended.min { $0.createdAt < $1.createdAt }
+        return keys.filter { $0.state(at: now) != .active }.sorted { $0.createdAt < $1.createdAt }
     }
 
     /// Returns the key's newest committed row, after this node has caught up with the leader.
@@ -87,13 +87,13 @@ package final class KeyService: Sendable {
         return try await self.node.tables.row(APIKey.self, RowKey(id))
     }
 
-    package func revoke(_ key: APIKey, audit: AuditRow) async throws(NodeError) -> APIKey {
+    func revoke(_ key: APIKey, audit: AuditRow) async throws(NodeError) -> APIKey {
         let revoked = key.revoked(at: SystemClock.wallTime())
         try await self.node.tables.commit(TableBatch(put: revoked), audit: audit)
         return revoked
     }
 
-    package func isLastAdmin(_ key: APIKey) -> Bool {
+    func isLastAdmin(_ key: APIKey) -> Bool {
         let now = SystemClock.wallTime()
         func isAdmin(_ key: APIKey) -> Bool {
             key.role == Role.admin.rawValue && key.state(at: now) == .active
@@ -106,15 +106,14 @@ package final class KeyService: Sendable {
     ///
     /// - Parameter isOwnRequest: a `manage` key asks, and gets less once the table is half full.
     /// - Returns: the ids of ended keys, which are to be deleted with the new one's entry.
-    package func roomForKey(of account: String, isOwnRequest: Bool) throws(APIError) -> [String] {
+    func roomForKey(of account: String, isOwnRequest: Bool) throws(APIError) -> [String] {
         let isScarce = isOwnRequest && self.keys.count > APIKey.table.rowsMax / 2
         let limit = isScarce ? APIKey.assuredPerAccount : APIKey.perAccount
-        let (keys, now) = (self.keys.all(of: account), SystemClock.wallTime())
-        let ended = keys.filter { $0.state(at: now) != .active }
+        let keys = self.keys.all(of: account)
+        let ended = self.endedKeys(among: keys)
         guard keys.count - ended.count < limit else {
             throw APIError(.keyLimit, "the account has \(limit) active keys; revoke one first")
         }
-        return ended.sorted { $0.createdAt < $1.createdAt }
-            .prefix(max(0, keys.count + 1 - limit)).map(\.id)
+        return ended.prefix(max(0, keys.count + 1 - limit)).map(\.id)
     }
 }

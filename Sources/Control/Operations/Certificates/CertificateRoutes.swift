@@ -37,11 +37,9 @@ extension CertificateService {
         let now = SystemClock.wallTime()
         var document = CertificatesDocument()
         document.certificates =
-            [self.shared.issued].compactMap { $0.map { .init($0, source: "acme") } }
+            self.shared.issued.asArray.map { .init($0, source: "acme") }
             + self.shared.fromFiles.map { .init($0.info, source: "file", file: $0.file) }
-            + [self.shared.selfSignedInUse].compactMap {
-                $0.map { .init($0, source: "self-signed") }
-            }
+            + self.shared.selfSignedInUse.asArray.map { .init($0, source: "self-signed") }
         guard !self.settings.names.isEmpty else { return document }
         let row = rows.first { $0.id == self.wantedID }
         var acme = CertificatesDocument.Renewal()

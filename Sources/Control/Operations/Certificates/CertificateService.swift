@@ -172,14 +172,7 @@ package actor CertificateService {
     }
 
     private func isLost(in row: ACMECertificate) -> (Sealed) -> Bool {
-        { [seal = self.node.seal] sealed in
-            do throws(SealError) {
-                _ = try seal.open(sealed, for: ACMECertificate.table, row.key)
-                return false
-            } catch {
-                return error == .lost
-            }
-        }
+        { [seal = self.node.seal] in seal.fault(opening: $0, of: row) == .lost }
     }
 
     /// After a restore without the seal key, the cluster starts again with new keys. The back-off

@@ -43,7 +43,7 @@ extension DoctorService {
             guard await self.node.isFromMember(request) else {
                 return []
             }
-            return SendersDocument.Node(await self.config.reloader.current.settings).json.bytes
+            return SendersDocument.Node(await self.config.settings).json.bytes
         }
     }
 
@@ -70,24 +70,28 @@ extension DoctorService {
         return document
     }
 
+    private func senders(_ settings: Settings) async -> SendersDocument {
+        await self.senders(settings, ClusterDocument(await self.status.status()))
+    }
+
     func senders(_ query: SendersQuery) async throws -> SendersDocument {
         let checks = try self.attachedChecks()
-        let settings = await self.config.reloader.current.settings
-        var document = await self.senders(settings, ClusterDocument(await self.status.status()))
+        let settings = await self.config.settings
+        var document = await self.senders(settings)
         if let domain = query.domain { document.accounts = try await checks.accounts(with: domain) }
         return document
     }
 
     func plan(_ request: DNSPlanRequest) async throws -> DNSPlanDocument {
-        let settings = await self.config.reloader.current.settings
+        let settings = await self.config.settings
         return try await self.attachedChecks().plan(request, settings) {
-            await self.senders(settings, ClusterDocument(await self.status.status()))
+            await self.senders(settings)
         }
     }
 
     /// Adds the plan that the cluster will have once this machine runs as a member.
     func addPlan(with machine: SendersDocument.Node, to answer: inout JoinAnswer) async {
-        let settings = await self.config.reloader.current.settings
+        let settings = await self.config.settings
         answer.deliversDirectly = settings.generalRoute?.isDirect != false
         // The machine does not have the cluster's settings yet.
         var joining = machine
@@ -97,7 +101,7 @@ extension DoctorService {
             domain: nil, account: nil, isConfined: false, showsCluster: true)
         // Without a plan, the machine says in general what it needs.
         answer.plan = try? await self.attachedChecks().plan(request, settings) { [joining] in
-            var all = await self.senders(settings, ClusterDocument(await self.status.status()))
+            var all = await self.senders(settings)
             all.silent.removeAll { $0 == joining.name }
             all.nodes = all.nodes.filter { $0.name != joining.name } + [joining]
             return all

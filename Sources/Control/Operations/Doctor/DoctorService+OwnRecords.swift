@@ -45,7 +45,7 @@ extension DoctorService {
     private func repeatOwnCheck(_ report: (OwnRecordCheck, String?) -> Void) async {
         var reported: [OwnRecordCheck: String] = [:]
         var tries = 0
-        while await self.config.reloader.current.settings.isClustered {
+        while await self.config.settings.isClustered {
             let found = await self.checkOwnRecords(former: reported)
             if let found {
                 let ended = reported.keys.filter { old in !found.contains { $0.check == old } }

@@ -111,7 +111,7 @@ package final class DoctorService: Sendable {
     }
 
     private func gather(_ checks: some DoctorChecks, request: [UInt8]) async -> DoctorDocument {
-        let settings = await self.config.reloader.current.settings
+        let settings = await self.config.settings
         let cluster = ClusterDocument(await self.status.status())
         let clocks = await self.clocks(against: cluster.node)
         let machines = Task { await self.machines(request) }

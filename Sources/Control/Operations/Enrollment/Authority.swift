@@ -136,12 +136,7 @@ extension Authority {
             > CertificateInfo(pem: row.certificate).notBefore
         // A backup was restored on a machine with an authority of its own.
         let isForeign = try !self.trusts(row) && self.state.roster.members == [self.state.name]
-        var isLost = false
-        do {
-            _ = try self.node.seal.open(row.privateKey, for: AuthorityRow.table, row.key)
-        } catch {
-            isLost = error == .lost
-        }
+        let isLost = self.node.seal.fault(opening: row.privateKey, of: row) == .lost
         if isNewer || isForeign || isLost { try await self.store(own) }
     }
 
@@ -190,11 +185,9 @@ extension Authority {
             let all = (Interfaces.addresses ?? []).map(\.description)
             hosts += ["localhost"] + all.filter { !$0.hasPrefix("fe80:") }.prefix(Self.addressesMax)
         }
-        var seen = Set<String>()
         return hosts.filter {
             CertificateAuthority.isHost($0) && IPAddress($0)?.isUnspecified != true
-                && seen.insert($0).inserted
-        }
+        }.withoutDuplicates
     }
 
     /// Needs no quorum: a node with an expired certificate has no links.

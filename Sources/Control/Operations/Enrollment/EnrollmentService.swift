@@ -1,6 +1,6 @@
 // EnrollmentService.swift - makes and revokes join tokens.
 
-package import API
+import API
 package import Cluster
 import OpenSSL
 package import Primitives
@@ -21,7 +21,7 @@ package final class EnrollmentService: Sendable {
         node.attach(Issuer(doctor))
     }
 
-    package func newJoinToken(_ lifetime: Duration) async throws -> JoinTokenDocument {
+    func newJoinToken(_ lifetime: Duration) async throws -> JoinTokenDocument {
         let authority = try await self.authority()
         do {
             _ = try authority.signer()

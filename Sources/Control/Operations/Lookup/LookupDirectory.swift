@@ -48,9 +48,6 @@ final class LookupDirectory: Sendable {
 
     /// Returns the names of the tables that have changed since the last call.
     func takeChanges() -> Set<String> {
-        self.changed.withLock { names in
-            defer { names = [] }
-            return names
-        }
+        self.changed.withLock { exchange(&$0, with: []) }
     }
 }

@@ -96,7 +96,7 @@ package actor NotifyService {
     }
 
     private func tick() async {
-        let settings = await self.config.reloader.current.settings
+        let settings = await self.config.settings
         guard let sender = self.sender(settings) else { return }
         if settings.notify != self.settings { self.adopt(sender) }
         self.reportFailures(sender)
@@ -236,7 +236,7 @@ package actor NotifyService {
     /// Sends a test notification to every channel. A channel that works retries at once.
     fileprivate func test() async throws -> DoctorDocument {
         guard self.network != nil else { throw NodeError.starting }
-        let settings = await self.config.reloader.current.settings
+        let settings = await self.config.settings
         guard settings.notify.isOn, let sender = self.sender(settings) else {
             return DoctorDocument(checks: [Self.check(of: settings.notify, whenOff: .error)])
         }

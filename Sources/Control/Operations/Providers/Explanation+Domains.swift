@@ -35,7 +35,7 @@ extension Explanation {
     var causes: [WhyDocument.Cause] {
         let sample: [DeliveryView] = self.waiting + self.routed
         let groups = Dictionary(grouping: sample) { $0.cause?.rawValue ?? "" }
-        return groups.sorted { ($1.value.count, $0.key) < ($0.value.count, $1.key) }
+        return groups.largestFirst(by: \.count)
             .map { name, views in
                 let times = views.compactMap(\.nextAttempt)
                 var cause = WhyDocument.Cause()

@@ -133,8 +133,8 @@ extension Explanation {
     /// Names each other next host for which some of the mail waits.
     private var routedReasons: [ReasonDocument] {
         let byHost = Dictionary(grouping: self.routed) { QueueGroup($0.destination).host }
-        return byHost.keys.sorted().map { host -> ReasonDocument in
-            let replies: [String] = byHost[host, default: []].compactMap(\.lastReplyText)
+        return byHost.sortedByKey.map { host, views -> ReasonDocument in
+            let replies: [String] = views.compactMap(\.lastReplyText)
             var sentence = "a route or a move sends some of this mail to \(host)"
             if let reply = replies.first { sentence += "; last reply: \(reply)" }
             let command =
@@ -231,12 +231,12 @@ extension Explanation {
         guard rule.steering.rate == nil else {
             return ReasonDocument("limited", sentence, "wait; \(end)")
         }
-        for load in self.suspendedByMove[rule.id ?? "", default: []].prefix(2) {
+        let loads = self.suspendedByMove[rule.id ?? "", default: []]
+        for load in loads.prefix(2) {
             sentence +=
                 "; some moved mail waits for \(load.name): \(load.suspension?.summary ?? "")"
         }
         var remedy = "posthouse queue list \(self.filter); \(end)"
-        let loads = self.suspendedByMove[rule.id ?? "", default: []]
         if loads.contains(where: { $0.name.firstRange(of: TLSOverrides.mark) != nil }) {
             sentence += "; moved mail keeps the TLS of its usual route or of a tls_override"
             remedy += "; if a route's TLS is only for its host, give it moves_keep_tls = false"
@@ -259,7 +259,7 @@ extension Explanation {
         guard let reply = tuner.state.replies.last,
             tuner.pause != nil || reply.at + Self.recentRefusal > self.throttle.now
         else { return nil }
-        let source = tuner.record.key.source
+        let source = tuner.key.source
         return ReasonDocument(
             "refused",
             "the provider has refused mail from \(source.isEmpty ? "our address" : source): "

@@ -126,7 +126,7 @@ struct Explanation {
     }
 
     func state(of tuner: ThrottleTuner) -> WhyDocument.SourceState {
-        let key = tuner.record.key
+        let key = tuner.key
         let mail: Attributes = [.source: key.source, .provider: key.provider]
         let charges = self.throttle.table.charges.covering(mail, at: self.throttle.now)
         if charges.contains(where: { $0.rule == .pausedByOperator }) { return .paused }
@@ -137,7 +137,7 @@ struct Explanation {
     }
 
     private func source(_ tuner: ThrottleTuner) -> WhyDocument.Source {
-        let key = tuner.record.key
+        let key = tuner.key
         var source = WhyDocument.Source()
         source.source = key.senderDomain.map(String.init) ?? key.source.nilIfEmpty
         source.state = self.state(of: tuner).rawValue
@@ -188,7 +188,7 @@ struct Explanation {
         let groups = Dictionary(grouping: self.deferrals.compactMap(\.verdict)) {
             "\($0.replyClass?.label ?? "") \($0.reply.code)"
         }
-        return groups.sorted { ($1.value.count, $0.key) < ($0.value.count, $1.key) }
+        return groups.largestFirst(by: \.count)
             .prefix(Self.deferralsShown).map { _, verdicts in
                 var heard = WhyDocument.Heard()
                 heard.reply = verdicts[0].reply.summary

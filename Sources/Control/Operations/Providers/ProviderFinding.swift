@@ -57,14 +57,10 @@ extension ProviderService {
             return FoundProvider(provider: provider, how: "its name")
         }
         func found(_ provider: Provider, _ how: String) -> FoundProvider {
-            let route = routes.route(for: name)
-            guard throttle.isActive else {
-                let provider = directory.provider(named: group)
-                return FoundProvider(
-                    provider: provider, how: "its own", domain: name, group: group, route: route)
-            }
-            return FoundProvider(
-                provider: provider, how: how, domain: name, group: group, route: route)
+            FoundProvider(
+                provider: throttle.isActive ? provider : directory.provider(named: group),
+                how: throttle.isActive ? how : "its own", domain: name, group: group,
+                route: routes.route(for: name))
         }
         // A route for all domains must not make a mistyped provider's name look like one.
         let isDomain = name.contains(".") || name.hasPrefix("[")

@@ -53,7 +53,7 @@ struct ProviderState {
         }
         for tuner in throttle.allTuners where tuner.isKnown || tuner.pause != nil {
             guard let state = throttle.trouble(of: tuner) else { continue }
-            providers[tuner.record.key.provider, default: Self()].worsen(to: state)
+            providers[tuner.key.provider, default: Self()].worsen(to: state)
         }
         let known = Set(throttle.settings.directory.names)
         var listed: [(name: String, standing: Self)] = []
@@ -186,7 +186,7 @@ extension ProviderService {
         let start = SystemClock.bootTime()
         let (throttle, loads) = try await self.throttleAndLoads()
         var overview = ProviderOverview()
-        let hour = await self.counts(since: "1h", by: "site")
+        let hour = await self.lastHourByProvider()
         let (listed, total) = ProviderState.ranked(throttle, loads, hour: hour?.rows ?? [])
         var cost = SystemClock.bootTime() - start
         let surveys = listed.map { name, standing in
@@ -219,9 +219,9 @@ extension ProviderService {
     }
 
     /// Nil if there are no statistics, as before an upgrade is finalized.
-    private func counts(since: String, by: String?) async -> StatsDocument? {
+    private func lastHourByProvider() async -> StatsDocument? {
         var query = StatsQuery()
-        (query.since, query.by, query.limit) = (since, by, StatsQuery.pageRows)
+        (query.since, query.by, query.limit) = ("1h", "site", StatsQuery.pageRows)
         do { return try await self.statistics(query) } catch { return nil }
     }
 }

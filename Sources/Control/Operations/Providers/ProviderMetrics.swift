@@ -31,7 +31,7 @@ struct ProviderSample: Equatable {
         for name in directory.names {
             var sample = ProviderSample()
             for tuner in throttle.tuners(of: directory.provider(named: name))
-            where tuner.stop == nil && tuner.record.key.senderDomain == nil {
+            where tuner.stop == nil && tuner.key.senderDomain == nil {
                 sample.connections += tuner.connections
                 sample.rate += tuner.rate?.perSecond ?? 0
             }

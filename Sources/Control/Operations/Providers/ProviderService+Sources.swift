@@ -95,8 +95,7 @@ extension ProviderService {
         var done = SourceChangeDocument()
         done.source = source
         done.provider = providers[0]
-        let unpooled = Set(
-            throttle.unpooledSources)
+        let unpooled = throttle.unpooledSources
         let isMeant = { (key: ThrottleKey) in
             (isForAll || providers.contains(key.provider))
                 && SourceStates.sources(of: key, unpooled: unpooled).contains(source)

@@ -49,11 +49,10 @@ struct SourceStates {
     /// Returns the warning about a wrong host name, if that name explains why a provider refuses
     /// the addresses of this throttle record.
     func causeOfRefusal(_ tuner: ThrottleTuner) -> StatusReason.Identity? {
-        let key = tuner.record.key
+        let key = tuner.key
         guard key.senderDomain == nil, tuner.state.replies.last?.replyClass == .policyAuth
         else { return nil }
-        let unpooled = self.throttle.unpooledSources
-        let sources = Self.sources(of: key, unpooled: Set(unpooled))
+        let sources = Self.sources(of: key, unpooled: self.throttle.unpooledSources)
         let areMisnamed = sources.allSatisfy { source in
             self.charges(on: source).contains { Self.cause(of: $0.rule) == .hostName }
         }
@@ -119,17 +118,17 @@ struct SourceStates {
 
     private func state(of source: String, _ restrictions: [Restriction]) -> SourcesDocument.State {
         if self.isPaused(source, at: nil) { return .paused }
-        let mild = [Restriction.Cause.byOperator, .deferred, .rate].map(\.rawValue)
-        if restrictions.contains(where: { !mild.contains($0.cause) }) { return .refused }
+        if restrictions.contains(where: { !$0.has(.byOperator, .deferred, .rate) }) {
+            return .refused
+        }
         return restrictions.isEmpty ? .open : .limited
     }
 
     /// The blocks and pauses of throttle records, by source. Nodes without a pool share a record.
     private var providerStops: [String: [Restriction]] {
-        let unpooled = Set(
-            self.throttle.unpooledSources)
+        let unpooled = self.throttle.unpooledSources
         var stops: [String: [Restriction]] = [:]
-        for tuner in self.throttle.allTuners where tuner.record.key.senderDomain == nil {
+        for tuner in self.throttle.allTuners where tuner.key.senderDomain == nil {
             let record = tuner.record
             guard tuner.isBlocked || record.pausedUntil > self.throttle.now,
                 let note = self.throttle.note(on: tuner) ?? self.throttle.stopNote(on: tuner)
@@ -169,15 +168,14 @@ struct SourceStates {
         let all = charges.map(self.restriction)
         let general = Set(
             all.filter { $0.provider == nil }.map { "\($0.cause) \($0.senderDomain ?? "")" })
-        var seen: Set<String> = []
         return Restriction.Cause.allCases.flatMap { cause in
-            all.filter { $0.cause == cause.rawValue }
+            all.filter { $0.has(cause) }
         }
         .filter {
-            $0.provider == nil || $0.cause == Restriction.Cause.byOperator.rawValue
+            $0.provider == nil || $0.has(.byOperator)
                 || !general.contains("\($0.cause) \($0.senderDomain ?? "")")
         }
-        .filter { seen.insert($0.sentence).inserted }
+        .withoutDuplicates(by: \.sentence)
     }
 
     private func restriction(_ charge: Charge) -> Restriction {
@@ -267,11 +265,10 @@ struct SourceStates {
                 self.charges(on: source).filter {
                     provider == nil || [nil, provider].contains($0.attributes[.provider])
                 })
-            let pauses = all.filter { $0.cause == Restriction.Cause.byOperator.rawValue }
+            let pauses = all.filter { $0.has(.byOperator) }
             // A deferring provider has the note `set_aside`, and a blocking one `source_blocked`.
             let refusals = all.filter { restriction in
-                restriction.cause != Restriction.Cause.byOperator.rawValue
-                    && restriction.cause != Restriction.Cause.deferred.rawValue
+                !restriction.has(.byOperator, .deferred)
                     && restriction.provider.map {
                         self.throttle.tuner(ThrottleKey(provider: $0, source: source)).isBlocked
                     } != true
@@ -295,13 +292,11 @@ struct SourceStates {
         guard let first = all.first else { return nil }
         let nodes = self.throttle.sourceMap.members.filter { $0.sources.contains(source) }.map(
             \.name)
-        let node = nodes.count == 1 ? nodes[0] : nil
+        let node = nodes.only
         let name =
             source.hasPrefix("node ") ? source : source + (node.map { " of node \($0)" } ?? "")
         var sentence = "mail avoids \(name) where it can, because \(first.sentence)"
-        if [Restriction.Cause.blocked.rawValue, Restriction.Cause.rate.rawValue].contains(
-            first.cause)
-        {
+        if first.has(.blocked, .rate) {
             sentence = "mail waits unless it can avoid \(name), because \(first.sentence)"
         }
         if label == .sourcePaused { sentence = "\(name) is out of use, because \(first.sentence)" }
@@ -319,5 +314,12 @@ struct SourceStates {
             .poolPaused, "an operator has paused all addresses\(whose), so mail\(place) waits",
             remedy: remedy
         ).about(.pool, pool.isEmpty ? "default" : pool)
+    }
+}
+
+extension SourcesDocument.Restriction {
+    /// Whether the restriction has one of these causes.
+    fileprivate func has(_ causes: Cause...) -> Bool {
+        causes.contains { $0.rawValue == self.cause }
     }
 }

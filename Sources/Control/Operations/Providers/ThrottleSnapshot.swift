@@ -95,11 +95,11 @@ struct ThrottleSnapshot: Sendable {
 
     private func title(of tuner: ThrottleTuner) -> String {
         let tenant = tuner.pause.flatMap(self.settings.directory.tenant)
-        return (tenant.map { "\($0) at " } ?? "") + providerTitle(tuner.record.key.provider)
+        return (tenant.map { "\($0) at " } ?? "") + providerTitle(tuner.key.provider)
     }
 
     func rateNote(on tuner: ThrottleTuner) -> StatusReason {
-        let key = tuner.record.key
+        let key = tuner.key
         return StatusReason(
             .learntRate,
             "mail from \(key.senderDomain.map(String.init) ?? key.sourceText) to "
@@ -134,13 +134,13 @@ struct ThrottleSnapshot: Sendable {
         // A listed address has one warning, which stands for the blocks of all providers.
         let listed = states.listedSources
         let alerts: [StatusReason] = tuners.compactMap { tuner in
-            if tuner.isBlocked, listed.contains(tuner.record.key.source) { return nil }
+            if tuner.isBlocked, listed.contains(tuner.key.source) { return nil }
             if self.hasLostRecord(tuner) { return nil }
-            var note = self.note(on: tuner)?.about(.provider, tuner.record.key.provider)
+            var note = self.note(on: tuner)?.about(.provider, tuner.key.provider)
             // A route's host that refuses all mail has one problem, not one for each sender.
             let host = StatusReason(.hostUnusable, "").about(
-                .host, providerTitle(tuner.record.key.provider))
-            let isOfHost = !tuner.isBlocked && QueueGroup.isHop(tuner.record.key.provider)
+                .host, providerTitle(tuner.key.provider))
+            let isOfHost = !tuner.isBlocked && QueueGroup.isHop(tuner.key.provider)
             note?.cause = states.causeOfRefusal(tuner) ?? (isOfHost ? host.identity : nil)
             return note
         }
@@ -152,7 +152,7 @@ struct ThrottleSnapshot: Sendable {
 
     /// The note on a lost DKIM record replaces the alert about its domain, whose remedy differs.
     func hasLostRecord(_ tuner: ThrottleTuner) -> Bool {
-        let key = tuner.record.key
+        let key = tuner.key
         guard let domain = key.senderDomain.map(String.init) else { return false }
         return self.table.charges.all(at: self.now).contains { charge in
             charge.attributes[.provider] == key.provider
@@ -162,17 +162,16 @@ struct ThrottleSnapshot: Sendable {
 
     /// One for each paused provider that has mail, the largest backlog first.
     private func pauseNotes(_ tuners: [ThrottleTuner], _ waiting: [String: Int]) -> [StatusReason] {
-        var providers: Set<String> = []
         let paused = tuners.filter { tuner in
-            let provider = tuner.record.key.provider
-            return tuner.record.pausedUntil > self.now && waiting[provider, default: 0] > 0
-                && self.note(on: tuner) == nil && providers.insert(provider).inserted
+            tuner.record.pausedUntil > self.now && waiting[tuner.key.provider, default: 0] > 0
+                && self.note(on: tuner) == nil
         }
+        .withoutDuplicates(by: \.key.provider)
         .map { (tuner: $0, count: waiting[$0.record.key.provider, default: 0]) }
         .sorted { $0.count > $1.count }
         let notes = paused.prefix(Self.pausesMax).compactMap { tuner, count in
             self.stopNote(on: tuner)?.counting(deliveries: count).about(
-                .provider, tuner.record.key.provider)
+                .provider, tuner.key.provider)
         }
         guard paused.count > Self.pausesMax else { return notes }
         return notes + [
@@ -186,7 +185,7 @@ struct ThrottleSnapshot: Sendable {
     func stopNote(on tuner: ThrottleTuner) -> StatusReason? {
         guard let until = tuner.stop else { return nil }
         if let block = self.note(on: tuner) { return block }
-        let key = tuner.record.key
+        let key = tuner.key
         let who = key.senderDomain.map(String.init) ?? key.sourceText
         guard tuner.record.pausedUntil > self.now else {
             return StatusReason(
@@ -248,7 +247,7 @@ struct ThrottleSnapshot: Sendable {
     /// Nil unless the provider blocks the source, or has refused it in a way that needs a person.
     func note(on tuner: ThrottleTuner) -> StatusReason? {
         guard tuner.isBlocked || self.isAlerting(tuner) else { return nil }
-        let key = tuner.record.key
+        let key = tuner.key
         let reply = tuner.record.reason?.summary ?? tuner.state.replies.last?.text ?? ""
         let resume = "posthouse provider resume \(shellWord(key.provider))"
         let isRoute = QueueGroup.isHop(tuner.pause?.attributes[.route] ?? key.provider)
@@ -289,8 +288,8 @@ struct ThrottleSnapshot: Sendable {
     var presentSources: Set<String> { Set(self.sourceMap.members.flatMap(\.sources)) }
 
     /// The sources of the members that have no pools.
-    var unpooledSources: [String] {
-        self.sourceMap.members.filter(\.list.pools.isEmpty).flatMap(\.sources)
+    var unpooledSources: Set<String> {
+        Set(self.sourceMap.members.filter(\.list.pools.isEmpty).flatMap(\.sources))
     }
 }
 
@@ -356,6 +355,8 @@ extension Charge {
 }
 
 extension ThrottleTuner {
+    var key: ThrottleKey { self.record.key }
+
     /// Says whose mail the pause of an address covers, unless the pause covers all mail.
     fileprivate var extent: String {
         guard let mail = self.pause?.attributes, self.record.key.senderDomain == nil,

@@ -33,9 +33,7 @@ extension SummaryDocument {
     init(_ providers: [String: ProviderBacklog]) {
         self.init()
         self.ages = ProviderBacklog.ages.map { "<\($0.label)" } + ["older"]
-        let sorted = providers.sorted {
-            ($1.value.recipients, $0.key) < ($0.value.recipients, $1.key)
-        }
+        let sorted = providers.largestFirst(by: \.recipients)
         self.providers = sorted.prefix(Self.providersMax).map { Site($0.key, $0.value) }
         guard sorted.count > Self.providersMax else { return }
         var rest = ProviderBacklog()

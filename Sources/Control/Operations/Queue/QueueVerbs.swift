@@ -145,10 +145,7 @@ extension QueueService {
 
     private func notes(on stops: [DeliveryStop: Int]) async -> [StatusReason] {
         guard !stops.isEmpty else { return [] }
-        let settings = self.throttle
-        let throttle = await self.node.peek { queue, now in
-            ThrottleSnapshot(settings, queue, at: now)
-        }
+        let throttle = await self.throttleSnapshot()
         return stops.compactMap { stop, count in
             throttle.note(on: stop, deliveries: count).map { (note: $0, count: count) }
         }

@@ -58,10 +58,7 @@ extension QueueService {
         // A new rate also changes the mail that already carries the rule's id.
         if changesRate { result.changed = max(result.changed, result.matched - result.inFlight) }
         if case .pool(let name) = rule.order {
-            let settings = self.throttle
-            let throttle = await self.node.peek { queue, now in
-                ThrottleSnapshot(settings, queue, at: now)
-            }
+            let throttle = await self.throttleSnapshot()
             if throttle.lacks(pool: name) {
                 result.add(ReasonDocument(throttle.note(onPool: name)))
             }

@@ -4,17 +4,17 @@
 // Never     drops a recipient without a `delivered` event of the same queue id, address and time of
 //           acceptance. Another cluster may have used the same queue id.
 
-package import Cluster
-package import HTTPServer
+import Cluster
+import HTTPServer
 import History
 import MailQueue
 import Primitives
-package import QueueModel
+import QueueModel
 
 extension RecoveryService {
     /// - Returns: the recipients that were dropped, or would be; and whether the client has
     ///   stopped the work before its end.
-    package func dropDelivered(
+    func dropDelivered(
         _ filter: QueueFilter, dryRun: Bool, by: String, progress: WorkProgress
     ) async throws(NodeError) -> (count: Int, isStopped: Bool) {
         var (held, cursor, count) = (filter, QueueCursor(), 0)

@@ -20,17 +20,17 @@
 //
 // See       Docs/Internals/Secrets.md#versions; Adoption.
 
-package import API
+import API
 import Cluster
 import Networking
 import NodeAPI
 import Primitives
-package import QueueModel
+import QueueModel
 import Settings
-package import SettingsFiles
+import SettingsFiles
 import Tables
 
-package enum ConfigChange: Sendable {
+enum ConfigChange: Sendable {
     case apply(SettingsBundle)
     /// A refresh works like `apply`, but never reverts a file to an earlier content.
     case refresh(SettingsBundle)
@@ -39,11 +39,11 @@ package enum ConfigChange: Sendable {
     case adopt(again: Bool)
 }
 
-package struct ConfigPlan: Sendable {
+struct ConfigPlan: Sendable {
     /// The answer to a dry run.
-    package fileprivate(set) var document = ConfigChangeDocument()
+    fileprivate(set) var document = ConfigChangeDocument()
     /// The summary appears in the history and in the audit log.
-    package fileprivate(set) var summary = ""
+    fileprivate(set) var summary = ""
     fileprivate var earlier: [SettingsVersion] = []
     /// The bundle is nil if the settings are unchanged.
     fileprivate var bundle: SettingsBundle?
@@ -56,7 +56,7 @@ extension ConfigService {
     /// The maximum number of characters in a version's summary, and in its author's name.
     private static let charactersMax = SettingsVersion.textBytesMax / 4
 
-    package func plan(_ change: ConfigChange, _ options: ConfigChangeOptions) async throws
+    func plan(_ change: ConfigChange, _ options: ConfigChangeOptions) async throws
         -> ConfigPlan
     {
         try await self.node.awaitCurrentState()
@@ -89,7 +89,7 @@ extension ConfigService {
         }
         // This node's warnings represent all nodes. The check below reports a failure to load.
         let own = try? SettingsParser.load(self.reloader.path, over: bundle, version: nil).settings
-        let settings = await self.reloader.current.settings
+        let settings = await self.settings
         var inUse = (present?.bundle ?? SettingsBundle()).features(on: settings)
         if case .adopt = change { inUse = [] }
         try await self.checkLevel(of: bundle.features(on: own ?? settings), known: inUse)
@@ -156,7 +156,7 @@ extension ConfigService {
         if present.comments != bundle.comments { plan.document.changes.append(.comments) }
     }
 
-    package func store(_ plan: ConfigPlan, by: String, audit: AuditRow) async throws {
+    func store(_ plan: ConfigPlan, by: String, audit: AuditRow) async throws {
         guard let adoption = plan.adoption, !plan.document.adopted.isEmpty else {
             return try await self.storeVersion(plan, by: by, audit: audit)
         }
@@ -190,7 +190,7 @@ extension ConfigService {
     }
 
     /// Returns when every reachable node has tried the version.
-    package func outcome(of plan: ConfigPlan) async -> ConfigChangeDocument {
+    func outcome(of plan: ConfigPlan) async -> ConfigChangeDocument {
         var document = plan.document
         document.isStored = true
         if plan.bundle != nil { document.version += 1 }

@@ -28,6 +28,11 @@ package final class ConfigService: Sendable {
         return reloader
     }
 
+    /// The settings that this node uses now.
+    var settings: Settings {
+        get async { await self.reloader.current.settings }
+    }
+
     /// - Parameters:
     ///   - number: nil for the newest.
     ///   - withComments: the caller may read secrets, which a comment can hold.
@@ -58,7 +63,7 @@ package final class ConfigService: Sendable {
         return document
     }
 
-    package func difference(_ query: ConfigComparison) async throws -> ConfigDifferenceDocument {
+    func difference(_ query: ConfigComparison) async throws -> ConfigDifferenceDocument {
         let versions = try await self.recentVersions()
         let new = try Self.find(query.version, in: versions)
         var old = versions.last { $0.number < new.number }
@@ -88,7 +93,7 @@ package final class ConfigService: Sendable {
         return document
     }
 
-    package func effective() async -> EffectiveConfigDocument {
+    func effective() async -> EffectiveConfigDocument {
         let current = await self.reloader.current
         var document = EffectiveConfigDocument()
         document.node = self.reloader.started.node.name

@@ -136,8 +136,11 @@ package actor SettingsReloader {
         guard let consumer else { return nil }
         return await self.inTurn { [path] in
             do throws(SettingsRefusal) {
-                let layered = try SettingsRefusal.converting { () throws(SettingsFaults) in
-                    try SettingsParser.load(path, over: bundle, version: nil)
+                let layered: LayeredSettings
+                do throws(SettingsFaults) {
+                    layered = try SettingsParser.load(path, over: bundle, version: nil)
+                } catch {
+                    throw SettingsRefusal(error)
                 }
                 try await self.refuseHiding(by: layered)
                 do throws(SettingsRefusal) {
@@ -352,12 +355,6 @@ package actor SettingsReloader {
     }
 }
 
-extension SettingsRefusal {
-    static func converting<T>(_ body: () throws(SettingsFaults) -> T) throws(SettingsRefusal) -> T {
-        do { return try body() } catch { throw SettingsRefusal(error) }
-    }
-}
-
 extension NodeAccess {
     func open(_ row: SettingsVersion) throws(SettingsRefusal) -> OpenVersion {
         let rest: [UInt8]?
@@ -373,11 +370,6 @@ extension NodeAccess {
     }
 
     func lacksKey(for row: SettingsVersion) -> Bool {
-        do {
-            _ = try self.seal.open(row.rest, for: SettingsVersion.table, row.key)
-            return false
-        } catch {
-            return error == .noKeyYet
-        }
+        self.seal.fault(opening: row.rest, of: row) == .noKeyYet
     }
 }

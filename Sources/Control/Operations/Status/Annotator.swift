@@ -72,11 +72,10 @@ enum Annotator {
 
     /// Returns one annotation for each provider that pauses or blocks a source address.
     static func pauses(_ throttle: ThrottleSnapshot) -> [Annotation] {
-        var providers: Set<String> = []
-        return throttle.allTuners.map(\.record).filter {
+        throttle.allTuners.map(\.record).filter {
             $0.pausedUntil != .zero && $0.pausedUntil + Self.pauseEcho > throttle.now
-                && $0.key.senderDomain == nil && providers.insert($0.key.provider).inserted
-        }.map { record in
+                && $0.key.senderDomain == nil
+        }.withoutDuplicates(by: \.key.provider).map { record in
             let key = record.key
             let verb = throttle.tuner(key).isBlocked ? "blocks" : "pauses"
             let said = record.reason.map {

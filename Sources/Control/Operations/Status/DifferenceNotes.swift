@@ -16,7 +16,7 @@ extension Differences {
             guard !peers.isEmpty else { return [] }
             let sentence =
                 "the \(what) of \(peers.joined(separator: ", ")) differ from those of \(own)"
-            return [StatusReason(label, on: peers.count == 1 ? peers[0] : nil, sentence)]
+            return [StatusReason(label, on: peers.only, sentence)]
         }
         return note(.routesDiffer, "routes", self.routes)
             + note(.usersDiffer, "users", self.users) + self.soleKeys.map(Self.note(onSole:))
@@ -45,7 +45,7 @@ extension Differences {
         notes.append(
             StatusReason(
                 .retentionUnknown,
-                on: self.unknownRetention.count == 1 ? self.unknownRetention[0] : nil,
+                on: self.unknownRetention.only,
                 "the settings of \(nodes) are unknown, so kept content is not deleted by "
                     + settings,
                 remedy: "upgrade or start \(nodes)"
@@ -91,7 +91,7 @@ extension Differences {
             ).about(.webhook, name)
         }
         return StatusReason(
-            .webhooksDiffer, on: lacking.count == 1 ? lacking[0] : nil,
+            .webhooksDiffer, on: lacking.only,
             "webhook \(name) is missing on \(nodes): its events wait while such a node is the "
                 + "leader",
             remedy: remedy)

@@ -126,7 +126,7 @@ extension HealthInputs {
     private var drainReasons: [StatusReason] {
         let reached = self.members.filter(\.isReached)
         guard self.hasQuorum, !reached.isEmpty, reached.allSatisfy(\.isDraining) else { return [] }
-        let one = reached.count == 1 ? reached[0].name : nil
+        let one = reached.only?.name
         return [
             StatusReason(
                 .allDrained, on: one,
@@ -197,7 +197,7 @@ extension HealthInputs {
             let mayCopy = self.hasQuorum && copies.takers > copies.reached
             return [
                 StatusReason(
-                    .copiesUnreachable, on: copies.absent.count == 1 ? copies.absent[0] : nil,
+                    .copiesUnreachable, on: copies.absent.only,
                     "\(few); the other copies are on \(self.names(copies.absent))",
                     remedy: "start \(self.names(copies.absent))\(mayCopy ? later : "")")
             ]
@@ -232,7 +232,7 @@ extension HealthInputs {
         }
         let absent = self.names(copies.absent)
         return StatusReason(
-            .copiesUnreachable, on: copies.absent.count == 1 ? copies.absent[0] : nil,
+            .copiesUnreachable, on: copies.absent.only,
             "some mail has no reachable copy; its copies are on \(absent)",
             remedy: "start \(absent): until then that mail can be neither delivered nor copied; "
                 + "if the disks are lost: posthouse cluster remove NODE --force-dead")
@@ -243,7 +243,7 @@ extension HealthInputs {
     private var levelNotes: [StatusReason] {
         guard let readiness = self.levelReadiness else { return [] }
         guard readiness.lacking.isEmpty else {
-            let one = readiness.lacking.count == 1 ? readiness.lacking[0].name : nil
+            let one = readiness.lacking.only?.name
             return [
                 StatusReason(
                     .featureLevel, on: one,

@@ -36,10 +36,8 @@ struct ProblemList {
             reasons[index].waiting = counts.isEmpty ? nil : counts.reduce(0, +)
         }
         let reports = reasons + self.status.report.symptoms.map(\.problem)
-        var seen: Set<[String]> = []
-        let all = StatusReason.ranked(reasons).filter {
-            seen.insert([$0.name, $0.sentence]).inserted
-        }.map { self.entry(for: $0, among: reports) }
+        let all = StatusReason.ranked(reasons).withoutDuplicates { [$0.name, $0.sentence] }
+            .map { self.entry(for: $0, among: reports) }
         var document = ProblemsDocument()
         document.flow = .init(self.status.flow.state.rawValue, self.status.flow.sentence)
         document.safety = self.safety(all)

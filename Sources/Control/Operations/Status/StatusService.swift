@@ -13,17 +13,6 @@ package import Settings
 import Synchronization
 
 package final class StatusService: StatusServing {
-    /// What the service needs of the settings. A reload replaces it.
-    private struct Configuration {
-        let throttle: ThrottleSettings
-        let queueLimit: AccountLoad
-
-        init(_ settings: Settings) {
-            self.throttle = ThrottleSettings(settings)
-            self.queueLimit = settings.queueLimit
-        }
-    }
-
     let node: NodeAccess
     let providers: ProviderService
     let bottleneck = BottleneckMonitor()
@@ -32,7 +21,7 @@ package final class StatusService: StatusServing {
     let certificateEnds = Mutex(
         GaugeFamily(label: "posthouse_certificate_not_after_seconds", by: "use", "file"))
     private let prober = FlowProber()
-    private let configuration: Mutex<Configuration>
+    private let configuredQueueLimit: Mutex<AccountLoad>
 
     package init(
         _ node: NodeAccess, _ settings: Settings, providers: ProviderService,
@@ -41,12 +30,11 @@ package final class StatusService: StatusServing {
         self.node = node
         self.providers = providers
         self.statistics = statistics
-        self.configuration = Mutex(Configuration(settings))
+        self.configuredQueueLimit = Mutex(settings.queueLimit)
     }
 
     package func use(_ settings: Settings) {
-        let fresh = Configuration(settings)
-        self.configuration.withLock { $0 = fresh }
+        self.configuredQueueLimit.withLock { $0 = settings.queueLimit }
     }
 
     package func attach(filterProbe: @escaping FilterProbe) {
@@ -55,8 +43,8 @@ package final class StatusService: StatusServing {
 
     package var knownProviders: KnownProviders { self.prober.providers }
 
-    var throttle: ThrottleSettings { self.configuration.withLock { $0.throttle } }
-    var queueLimit: AccountLoad { self.configuration.withLock { $0.queueLimit } }
+    var throttle: ThrottleSettings { self.providers.throttle }
+    var queueLimit: AccountLoad { self.configuredQueueLimit.withLock { $0 } }
 
     /// See `NodeAccess.readiness`.
     package var readiness: Readiness { self.node.readiness }

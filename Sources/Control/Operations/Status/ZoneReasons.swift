@@ -41,7 +41,7 @@ extension HealthInputs {
             ]
         }
         guard tolerance.unzoned.isEmpty else {
-            let one = tolerance.unzoned.count == 1 ? tolerance.unzoned[0] : nil
+            let one = tolerance.unzoned.only
             return [
                 StatusReason(
                     .zoneMissing, on: one,

@@ -71,12 +71,7 @@ struct UserAdopter: Adopter {
         let rows = try await node.readRows(ClusterUser.self)
         return names.filter { name in
             guard let user = rows[RowKey(name)], user.isAdopted else { return false }
-            do throws(SealError) {
-                _ = try node.seal.open(user.hash, for: ClusterUser.table, user.key)
-                return false
-            } catch {
-                return error == .lost
-            }
+            return node.seal.fault(opening: user.hash, of: user) == .lost
         }
     }
 }

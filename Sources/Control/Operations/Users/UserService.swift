@@ -10,7 +10,7 @@ import Networking
 import NodeAPI
 import OpenSSL
 import Primitives
-package import QueueModel
+import QueueModel
 import SMTP
 package import Settings
 import Synchronization
@@ -110,9 +110,7 @@ package final class UserService: Sendable {
         let sorted = Set(names).map { (name: $0, key: RowKey($0)) }
             .filter { entry in after.map { $0 < entry.key } ?? true }.sorted { $0.key < $1.key }
         var answer = UsersDocument()
-        (answer.file, answer.warnings) = (
-            settings.path.isEmpty ? nil : settings.path, settings.warnings
-        )
+        (answer.file, answer.warnings) = (settings.path.nilIfEmpty, settings.warnings)
         for (name, key) in sorted.prefix(limit) {
             var (entry, own) = (UsersDocument.Entry(), file.hash(of: name))
             if own != nil, self.users.isAdopted(name) {
@@ -142,7 +140,7 @@ package final class UserService: Sendable {
     }
 
     /// Adds a user, or changes the password.
-    package func putUser(
+    func putUser(
         _ name: String, _ request: UserRequest, audit: AuditRow
     ) async throws -> UserChangeDocument {
         guard UserFile.isValid(name: name) else {
@@ -209,7 +207,7 @@ package final class UserService: Sendable {
         return stream
     }
 
-    package func removeUser(_ name: String, audit: AuditRow) async throws -> UserChangeDocument {
+    func removeUser(_ name: String, audit: AuditRow) async throws -> UserChangeDocument {
         try await self.node.awaitCurrentState()
         let doubts = try await self.refuseIfInFile(name)
         var answer = UserChangeDocument()
@@ -237,7 +235,7 @@ package final class UserService: Sendable {
             guard let settings = self?.signIn else { return [] }
             // A file that cannot be read is reported by this node's next reload.
             let file = try? await settings.file()
-            let name = String(decoding: request.bytes, as: UTF8.self)
+            let name = request.bytes.utf8Text
             return file?.hash(of: name) == nil ? [] : Array(settings.path.utf8)
         }
     }
@@ -251,7 +249,7 @@ package final class UserService: Sendable {
             .userInFile, Array(name.utf8), timeout: .seconds(1))
         let places = answers.compactMap { node, answer -> String? in
             guard case .success(let path) = answer, !path.isEmpty else { return nil }
-            return "\(String(decoding: path, as: UTF8.self)) on \(node)"
+            return "\(path.utf8Text) on \(node)"
         }
         guard !places.isEmpty else {
             return answers.filter { $0.answer != .success([]) }.map(\.node)

@@ -112,7 +112,7 @@ struct FlowEvidence {
 
     /// Returns whether any mail of this series has been delivered since the witness came.
     func hasMoved(since witness: FlowWitness) -> Bool {
-        self.series.sinceDelivery.map { $0 < witness.sample.age } ?? false
+        self.series.delivers(within: witness.sample.age)
     }
 
     /// Strangers choose what they send, so holding or refusing their mail is no outage.

@@ -186,8 +186,7 @@ struct FlowVerdict: Sendable {
         let rules = OutageRules(FlowEvidence(inputs.recent.incoming, of: .incoming, inputs), inputs)
         self.probes += rules.probes
         guard let outage = rules.outage else { return }
-        let sendsMail =
-            inputs.recent.all.sinceDelivery.map { $0 < outage.witnesses.oldest } ?? false
+        let sendsMail = inputs.recent.all.delivers(within: outage.witnesses.oldest)
         self.add(
             outage.finding, isTotal: outage.isTotal && !sendsMail,
             isByProbe: outage.probeFailure != nil, inputs)
@@ -241,6 +240,10 @@ struct FlowVerdict: Sendable {
 
 extension FlowSurvey {
     fileprivate func delivers(within time: Duration) -> Bool {
-        [self.all, self.incoming].contains { $0.sinceDelivery.map { $0 < time } ?? false }
+        self.all.delivers(within: time) || self.incoming.delivers(within: time)
     }
+}
+
+extension FlowSurvey.Series {
+    func delivers(within time: Duration) -> Bool { self.sinceDelivery.map { $0 < time } ?? false }
 }

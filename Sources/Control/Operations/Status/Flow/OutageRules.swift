@@ -29,10 +29,7 @@ struct OutageRules {
     init(_ evidence: FlowEvidence, _ inputs: FlowInputs) {
         self.evidence = evidence
         self.inputs = inputs
-        var seen: Set<String> = []
-        let controls = inputs.recent.controls.filter {
-            seen.insert(inputs.provider($0.destination)).inserted
-        }
+        let controls = inputs.recent.controls.withoutDuplicates { inputs.provider($0.destination) }
         // Customers may run all the other hosts, but not those of a well-known provider.
         let named = controls.filter { inputs.isNamedProvider($0.destination) }
         let others = controls.filter { !inputs.isNamedProvider($0.destination) }
@@ -269,9 +266,7 @@ struct OutageRules {
     /// Hosts answer but only defer, and nothing has been delivered although the first retry was
     /// due. Greylisting that calls itself so is no witness, because it lasts several minutes.
     private mutating func judgeDeferrals() {
-        guard self.evidence.series.sinceDelivery.map({ $0 >= Limit.lasting }) ?? true else {
-            return
-        }
+        guard !self.evidence.series.delivers(within: Limit.lasting) else { return }
         let waiting = self.late(self.evidence.witnesses).filter {
             let isDeferred = [.deferred, .postponed, .limited].contains($0.cause)
             return (isDeferred || $0.cause == .hanging && $0.isKnown)
@@ -291,7 +286,7 @@ struct OutageRules {
 
     /// Returns the witnesses that have had their time, and that no probe has refuted.
     private func late(_ witnesses: [FlowWitness]) -> [FlowWitness] {
-        let moves = self.evidence.series.sinceDelivery.map { $0 < FlowSurvey.patience } ?? false
+        let moves = self.evidence.series.delivers(within: FlowSurvey.patience)
         return witnesses.filter {
             // After the repair, the mail still waits for its retry, and new mail joins it until the
             // next probe. An older probe says nothing about this mail.
@@ -307,10 +302,9 @@ struct OutageRules {
 
     /// Returns the newest witness at each of a few destinations that a probe can test.
     private func suspects(among witnesses: [FlowWitness]) -> [FlowWitness] {
-        var seen: Set<String> = []
-        let suspects = witnesses.with(.unreached, .hanging).filter {
-            $0.sample.age >= Limit.probeAfter && seen.insert($0.sample.destination).inserted
-        }
+        let suspects = witnesses.with(.unreached, .hanging)
+            .filter { $0.sample.age >= Limit.probeAfter }.withoutDuplicates(
+                by: \.sample.destination)
         return Array(suspects.prefix(Limit.controls))
     }
 
