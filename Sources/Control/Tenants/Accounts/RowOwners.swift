@@ -25,9 +25,7 @@ extension NodeAccess {
     /// Returns nil unless `owner` is the `platform:NAME` of an existing platform.
     package func platform(owning owner: String) async throws(NodeError) -> Platform? {
         guard let name = Platform.name(ofOwner: owner) else { return nil }
-        return try await self.readLastKnown {
-            $0.records.tables.rows(Platform.self, at: $1)[RowKey(name)]
-        }
+        return try await self.lastKnownRows(Platform.self)[RowKey(name)]
     }
 }
 

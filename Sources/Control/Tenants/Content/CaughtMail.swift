@@ -118,18 +118,14 @@ final class TextSearch: Sendable {
         guard let words else { return true }
         let id = message.row.id
         if self.misses.withLock({ $0.contains(id) }) { return false }
-        var outline = MessageOutline()
+        let found: MessageOutline.Found
         do {
-            var pieces = try await service.open(message)
-            while let piece = try await pieces.next() {
-                outline.take(piece, isLast: pieces.isAtEnd)
-            }
+            found = try await service.open(message).outline()
         } catch {
             // Another test may have deleted the message during this search.
             guard try await service.keptRow(id) == nil else { throw error }
             return false
         }
-        let found = outline.found
         let subject = found.fields.first { $0.name.lowercased() == "subject" }?.value
         var texts: [String] = [subject ?? "", found.text?.text ?? ""]
         if let html = found.html { texts += SearchableHTML.forms(of: html.text) }

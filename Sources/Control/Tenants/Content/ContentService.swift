@@ -103,6 +103,14 @@ struct BodyPieces: Sendable {
             throw .bodyUnavailable
         }
     }
+
+    /// Reads the rest of the message, and returns its header, texts and attachments.
+    func outline() async throws(NodeError) -> MessageOutline.Found {
+        var pieces = self
+        var outline = MessageOutline()
+        while let piece = try await pieces.next() { outline.take(piece, isLast: pieces.isAtEnd) }
+        return outline.found
+    }
 }
 
 package final class ContentService: Sendable {
@@ -203,20 +211,12 @@ package final class ContentService: Sendable {
     }
 
     func inTurn<Value>(of call: Call, _ work: () async throws -> Value) async throws -> Value {
-        let name = call.account ?? ""
-        await self.turns.begin(name)
-        let result: Result<Value, any Error>
-        do { result = .success(try await work()) } catch { result = .failure(error) }
-        await self.turns.end(name)
-        return try result.get()
+        try await self.turns.holding([call.account ?? ""], work)
     }
 
     func document(of id: QueueID, for call: Call) async throws -> ContentDocument {
-        let (message, start) = try await self.read(id, for: call)
-        var pieces = start
-        var outline = MessageOutline()
-        while let piece = try await pieces.next() { outline.take(piece, isLast: pieces.isAtEnd) }
-        var document = ContentDocument(outline.found, of: message.document)
+        let (message, pieces) = try await self.read(id, for: call)
+        var document = ContentDocument(try await pieces.outline(), of: message.document)
         document.resendTo = message.obstacleToResending == nil ? message.finishedRecipients : []
         document.waiting = message.waitingRecipients
         if message.waits == nil {

@@ -7,14 +7,14 @@
 package import Cluster
 package import Feedback
 import Networking
-package import Primitives
+import Primitives
 import QueueModel
 import SMTP
 package import Settings
 import Synchronization
 import Tables
 
-package enum TokenFinding: Equatable, Sendable {
+enum TokenFinding: Equatable, Sendable {
     case valid(ReportToken)
     case expired
     /// It stands where only our tokens do, and is none.
@@ -27,7 +27,7 @@ package enum TokenFinding: Equatable, Sendable {
 
 package final class ReportTokens: Sendable {
     /// How many of a report's header fields, and of its addresses, are tried.
-    package static let triesMax = 16
+    static let triesMax = 16
 
     private struct State {
         var settings: FeedbackOptions
@@ -79,7 +79,7 @@ package final class ReportTokens: Sendable {
     /// Judges the recipient of a report. Ask about the fixed addresses of `feedback.domain` first.
     ///
     /// - Parameter address: with its domain in lower case.
-    package func find(inAddress address: String) -> TokenFinding {
+    func find(inAddress address: String) -> TokenFinding {
         let (settings, recipient) = (self.settings, Recipient(address: address))
         let isOperators = settings.isReturnDomain(recipient.domain)
         guard
@@ -94,7 +94,7 @@ package final class ReportTokens: Sendable {
     /// Ours is the first field that we have written: any that a client has brought is below it.
     ///
     /// - Parameter values: of the returned fields `ReportToken.fieldName`, from the top.
-    package func find(inFields values: [String]) -> TokenFinding {
+    func find(inFields values: [String]) -> TokenFinding {
         guard !values.isEmpty else { return .absent }
         guard let key = self.key else { return .notYet }
         let tokens = values.prefix(Self.triesMax).compactMap {
@@ -115,7 +115,7 @@ package final class ReportTokens: Sendable {
     // MARK: What a token stands for.
 
     /// Whether the token was made for this address, as it was queued. Test what the history says.
-    package func fits(_ token: ReportToken, address: String, of account: AccountID) -> Bool {
+    func fits(_ token: ReportToken, address: String, of account: AccountID) -> Bool {
         self.key?.fits(token, address: address, of: account) == true
     }
 
@@ -125,7 +125,7 @@ package final class ReportTokens: Sendable {
     /// - Parameters:
     ///   - values: as for `find(inFields:)`. Only they yield `list`, `original` and `sender`.
     ///   - addresses: those that the report names.
-    package func addressee(of token: ReportToken, fields values: [String], addresses: [String])
+    func addressee(of token: ReportToken, fields values: [String], addresses: [String])
         -> Addressee?
     {
         guard let key = self.key else { return nil }
@@ -161,7 +161,7 @@ package final class ReportTokens: Sendable {
     }
 
     /// False if the account has declined bounces by mail, or if the cluster has deleted it.
-    package func forwardsBounces(to account: AccountID) -> Bool {
+    func forwardsBounces(to account: AccountID) -> Bool {
         self.state.withLock { state in
             guard account.isManaged else {
                 let stated = state.settings.accounts[account.name]

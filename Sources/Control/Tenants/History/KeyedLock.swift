@@ -24,4 +24,15 @@ package actor KeyedLock {
         line.removeFirst().resume()
         self.lines[name] = line
     }
+
+    /// Runs `work` while the caller has the turns of all `names`, which it takes in that order.
+    nonisolated func holding<Value, Failure>(
+        _ names: [String], _ work: () async throws(Failure) -> Value
+    ) async throws(Failure) -> Value {
+        for name in names { await self.begin(name) }
+        let result: Result<Value, Failure>
+        do { result = .success(try await work()) } catch { result = .failure(error) }
+        for name in names.reversed() { await self.end(name) }
+        return try result.get()
+    }
 }

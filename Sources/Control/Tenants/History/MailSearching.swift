@@ -28,10 +28,9 @@ extension HistoryService {
         repeat {
             // Shorter slices bring the turn of a quick search sooner.
             let parts = min(Self.slicePartsMax, thread.countSearches(0, of: account))
-            for line in lines { await self.searchLock.begin(line) }
-            let result = await self.slice(of: search, MailSearch.sliceTime / parts, until: deadline)
-            for line in lines.reversed() { await self.searchLock.end(line) }
-            search = try result.get()
+            search = try await self.searchLock.holding(lines) { () throws(HistoryFailure) in
+                try await self.slice(of: search, MailSearch.sliceTime / parts, until: deadline)
+            }
         } while !search.isAtEnd && !search.isFull && !Task.isCancelled
             && SystemClock.bootTime() < deadline
         return search
@@ -39,17 +38,12 @@ extension HistoryService {
 
     private func slice(
         of search: MailSearch, _ time: Duration, until deadline: Instant
-    ) async -> Result<MailSearch, HistoryFailure> {
+    ) async throws(HistoryFailure) -> MailSearch {
         // On a disk that hangs, those in line must not wait for it one after another.
-        guard SystemClock.bootTime() < deadline else { return .success(search) }
-        do throws(HistoryFailure) {
-            let next: MailSearch = try await self.ask { store throws(HistoryFault) in
-                let end = min(deadline, SystemClock.bootTime() + time)
-                return try store.advance(search) { SystemClock.bootTime() >= end }
-            }
-            return .success(next)
-        } catch {
-            return .failure(error)
+        guard SystemClock.bootTime() < deadline else { return search }
+        return try await self.ask { store throws(HistoryFault) in
+            let end = min(deadline, SystemClock.bootTime() + time)
+            return try store.advance(search) { SystemClock.bootTime() >= end }
         }
     }
 

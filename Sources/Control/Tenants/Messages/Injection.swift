@@ -3,46 +3,46 @@
 package import API
 package import Admission
 package import MailPolicy
-package import NIOCore
+import NIOCore
 import OpenSSL
 package import Primitives
 import QueueModel
-package import SMTP
+import SMTP
 
 package struct Injection: Equatable, Sendable {
     /// "" is the null reverse-path.
-    package var sender: String
-    package var recipients: [String]
+    var sender: String
+    var recipients: [String]
     /// Header and body, each line ended by CRLF.
-    package var content: ByteBuffer
+    var content: ByteBuffer
     /// The application has chosen `sender` for its bounces, so nothing may replace it.
-    package var hasStatedReturnPath = false
+    var hasStatedReturnPath = false
     /// A JSON object, which events return.
-    package var meta: String?
-    package var tags = MessageTags()
-    package var list: String?
-    package var stream: StreamMark?
+    var meta: String?
+    var tags = MessageTags()
+    var list: String?
+    var stream: StreamMark?
     /// The facts that need no property, such as options and those of a resend's original.
     var facts = Facts<MessageFact>()
     /// A time in the past means now.
-    package var sendAt: WallTime?
-    package var expiresIn: Duration?
+    var sendAt: WallTime?
+    var expiresIn: Duration?
     /// A suppressed recipient costs only itself.
-    package var skipsSuppressed = false
+    var skipsSuppressed = false
     /// The content is empty until this entry composes it.
     var entry: TemplateEntry?
     /// See `WholeMessage.reservedID`.
     var reservedID: QueueID?
 
-    package var key: String?
+    var key: String?
     /// The account whose key it is; nil for an operator's.
-    package var keyOwner: String?
+    var keyOwner: String?
     /// Keys of one lifetime have a limit of their own. Only for a `keyOwner`.
-    package var keyLifetime = IdempotencyKey.lifetime
+    var keyLifetime = IdempotencyKey.lifetime
     /// The place in a batch, whose messages share `key`.
-    package var keyIndex: Int?
+    var keyIndex: Int?
     /// Stands for the request, if its way in has hashed it already.
-    package var requestHash: UInt64?
+    var requestHash: UInt64?
     /// The order within `meta` and `tags` counts for the key, as it does below feature level 5.
     var hashesOrder = false
 
@@ -146,9 +146,13 @@ package enum InjectionResult: Equatable, Sendable {
 
 extension Injection {
     /// - Parameter limit: bytes of the content.
-    package init(_ draft: MessageDraft, limit: Int) throws(DraftFault) {
-        let (sender, recipients, content) = try draft.compose(limit: limit)
-        self.init(sender: sender, recipients: recipients, content: content)
+    init(_ draft: MessageDraft, limit: Int) throws(APIError) {
+        do {
+            let (sender, recipients, content) = try draft.compose(limit: limit)
+            self.init(sender: sender, recipients: recipients, content: content)
+        } catch {
+            throw error.apiError
+        }
         self.hasStatedReturnPath = draft.returnPath != nil
     }
 }

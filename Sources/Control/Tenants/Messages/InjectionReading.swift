@@ -5,6 +5,7 @@
 import API
 import HTTPServer
 import NIOCore
+import NodeAPI
 import Primitives
 import SMTP
 
@@ -66,11 +67,7 @@ extension Injection {
                 throw .invalid(
                     "the request needs \"message\", \"text\", \"html\" or \"attachments\"")
             }
-            do {
-                try self.init(draft, limit: limit)
-            } catch {
-                throw error.apiError
-            }
+            try self.init(draft, limit: limit)
         }
         guard request.to != nil || !self.recipients.isEmpty || request.hasEntries else {
             throw .invalid("to is missing")
@@ -162,9 +159,8 @@ extension Injection {
 
 extension MessageDraft {
     init(_ request: InjectionRequest) throws(APIError) {
-        func stated(_ text: String?) -> String? { text?.isEmpty == false ? text : nil }
         self.init()
-        (self.from, self.returnPath) = (request.from ?? "", stated(request.returnPath))
+        (self.from, self.returnPath) = (request.from ?? "", request.returnPath?.nilIfEmpty)
         (self.to, self.replyTo) = (request.to?.all ?? [], request.replyTo?.all ?? [])
         (self.cc, self.bcc) = (request.cc?.all ?? [], request.bcc?.all ?? [])
         (self.subject, self.text, self.html) = (request.subject, request.text, request.html)
@@ -183,7 +179,7 @@ extension MessageDraft {
                     "attachments[\(index)].content is not base64 at byte \(error.offset)")
             }
             (file.filename, file.contentType) = (given.filename, given.contentType)
-            file.contentID = stated(given.contentID)
+            file.contentID = given.contentID?.nilIfEmpty
             self.attachments.append(file)
         }
         self.inlineShownFiles()

@@ -4,20 +4,20 @@
 //           a message that has left the queue, its events tell which did.
 // Never     tells an account whether another's message exists.
 
-package import Cluster
+import Cluster
 import Directories
 import History
 import MailQueue
-package import Primitives
+import Primitives
 import QueueModel
 
-package enum Withdrawal: Equatable, Sendable {
+enum Withdrawal: Equatable, Sendable {
     case cancelled
     case cancelledBefore
     case tooLate
 
     /// Whose mail a caller reaches.
-    package struct Reach: Sendable {
+    struct Reach: Sendable {
         /// Nil: everybody's.
         var account: String?
         var keyID: String?
@@ -31,7 +31,7 @@ package enum Withdrawal: Equatable, Sendable {
 
 extension MessageService {
     /// - Throws: `.noSuchMessage` also for one that is out of reach.
-    package func withdraw(
+    func withdraw(
         _ id: QueueID, within reach: Withdrawal.Reach, by: String
     ) async throws(NodeError) -> Withdrawal {
         try await self.node.awaitCurrentState()

@@ -64,12 +64,11 @@ extension ReportService {
 
 extension ReportDocument {
     package init(_ report: ReportForReview) {
-        func known(_ text: String) -> String? { text.nilIfEmpty }
         self.init()
         (self.id, self.time) = (Base32.text(report.id), report.receivedAt.rfc3339)
         (self.cause, self.kind, self.from) = (report.cause.label, report.kind, report.sender)
-        (self.client, self.size) = (known(report.client), Int(clamping: report.bytes))
-        self.account = report.pool == ReportForReview.strangers ? nil : known(report.pool)
-        (self.message, self.recipient) = (known(report.message), known(report.recipient))
+        (self.client, self.size) = (report.client.nilIfEmpty, Int(clamping: report.bytes))
+        self.account = report.pool == ReportForReview.strangers ? nil : report.pool.nilIfEmpty
+        (self.message, self.recipient) = (report.message.nilIfEmpty, report.recipient.nilIfEmpty)
     }
 }

@@ -10,10 +10,7 @@ import Tables
 extension ReportService {
     /// In the order of their keys.
     package func reportsForReview() async throws(NodeError) -> [ReportForReview] {
-        let view = try await self.node.readLastKnown {
-            $0.records.tables.view(of: ReportForReview.table, at: $1)
-        }
-        return ResidentRows<ReportForReview>(view).all()
+        try await self.node.lastKnownRows(ReportForReview.self).all()
     }
 
     func isStored(_ report: ReportForReview) async -> Bool {

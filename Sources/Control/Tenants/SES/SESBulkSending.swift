@@ -41,8 +41,7 @@ extension SESService {
     >] {
         let bulk = try Members.reading(call.members(), SESBulkMessage.init(reading:))
         let limit = call.rules.messageBytes
-        var mail: Injection
-        do { mail = try Injection(bulk.draft, limit: limit) } catch { throw error.apiError }
+        var mail = try Injection(bulk.draft, limit: limit)
         // As in `SendEmail`, bounces come to us first, and are passed on.
         mail.hasStatedReturnPath = false
         mail.facts.acceptingCluster = cluster
@@ -54,13 +53,11 @@ extension SESService {
         let defaults = try template.values(Self.values(bulk.data, "TemplateData"))
         return bulk.entries.map { entry in
             if let fault = entry.fault { return .failure(fault.apiError) }
-            do throws(APIError) {
+            return Result { () throws(APIError) in
                 let values = try Self.values(entry.data, "ReplacementTemplateData")
                 let checked = try TemplateEntry(
                     template, entry.draft, values, defaults: defaults, tags: entry.tags)
-                return .success(checked.injection)
-            } catch {
-                return .failure(error)
+                return checked.injection
             }
         }
     }
@@ -73,8 +70,7 @@ extension SESService {
         swap(&own.to, &shared.to)
         swap(&own.cc, &shared.cc)
         swap(&own.bcc, &shared.bcc)
-        var mail: Injection
-        do { mail = try Injection(shared, limit: limit) } catch { throw error.apiError }
+        var mail = try Injection(shared, limit: limit)
         mail.hasStatedReturnPath = false
         let template = try MessageTemplate(shared, composed: mail, limit: limit, isOfSES: true)
         let values = try Self.values(inline.data, "TemplateData")

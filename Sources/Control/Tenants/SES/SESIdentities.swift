@@ -32,6 +32,7 @@ extension SESService {
     // MARK: Version 2.
 
     func listIdentities(_ call: Call) async throws -> JSON {
+        call.changedNothing()
         var (part, type, status): (String?, String?, String?)
         let paging = try Members.reading(call.members()) { members throws(SESError) in
             try members.object("Filter") { filter throws(SESError) in

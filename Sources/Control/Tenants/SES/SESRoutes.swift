@@ -23,66 +23,51 @@ extension RouteList<SESService> {
 
     private mutating func addVersion2() {
         let (entries, entry) = ("suppression/addresses", "suppression/addresses/{name}")
-        self.add(v2: .post, "outbound-emails", "SendEmail", .send, testKeys: .allowed) {
-            service, call in
-            try await service.send(
-                call,
-                try Members.reading(call.members()) { members throws(SESError) in
-                    try SESMessage(v2: &members, limit: call.rules.messageBytes)
-                })
-        }
-        self.add(v2: .post, "outbound-bulk-emails", "SendBulkEmail", .send, testKeys: .allowed) {
-            service, call in
-            try await service.sendBulk(call)
-        }
-        self.add(v2: .get, "account", "GetAccount", .send, testKeys: .allowed) { service, call in
-            try await service.showAccount(call)
-        }
-        self.add(v2: .get, entries, "ListSuppressedDestinations", .readAccount, testKeys: .allowed)
-        { service, call in
-            try await service.listSuppressed(call)
-        }
-        self.add(v2: .put, entries, "PutSuppressedDestination", .operateAccount) { service, call in
-            try await service.putSuppressed(call)
-        }
-        self.add(v2: .get, entry, "GetSuppressedDestination", .readAccount, testKeys: .allowed) {
-            service, call in
-            try await service.showSuppressed(call)
-        }
-        self.add(v2: .delete, entry, "DeleteSuppressedDestination", .operateAccount) {
-            service, call in
-            try await service.deleteSuppressed(call)
-        }
+        self.add(
+            v2: .post, "outbound-emails", "SendEmail", .send, testKeys: .allowed,
+            SESService.sendEmail)
+        self.add(
+            v2: .post, "outbound-bulk-emails", "SendBulkEmail", .send, testKeys: .allowed,
+            SESService.sendBulk)
+        self.add(
+            v2: .get, "account", "GetAccount", .send, testKeys: .allowed, SESService.showAccount)
+        self.add(
+            v2: .get, entries, "ListSuppressedDestinations", .readAccount, testKeys: .allowed,
+            SESService.listSuppressed)
+        self.add(
+            v2: .put, entries, "PutSuppressedDestination", .operateAccount, SESService.putSuppressed
+        )
+        self.add(
+            v2: .get, entry, "GetSuppressedDestination", .readAccount, testKeys: .allowed,
+            SESService.showSuppressed)
+        self.add(
+            v2: .delete, entry, "DeleteSuppressedDestination", .operateAccount,
+            SESService.deleteSuppressed)
         // Newer SDKs use the second form.
         for (method, path) in [(Declaration.Method.get, "identities"), (.post, "list-identities")] {
-            self.add(v2: method, path, "ListEmailIdentities", .readAccount, testKeys: .allowed) {
-                service, call in
-                call.changedNothing()
-                return try await service.listIdentities(call)
-            }
-        }
-        self.add(v2: .post, "identities", "CreateEmailIdentity", .operateAccount) { service, call in
-            try await service.createIdentity(call)
+            self.add(
+                v2: method, path, "ListEmailIdentities", .readAccount, testKeys: .allowed,
+                SESService.listIdentities)
         }
         self.add(
-            v2: .get, "identities/{name}", "GetEmailIdentity", .readAccount, testKeys: .allowed
-        ) { service, call in
-            try await service.showIdentity(call)
-        }
-        self.add(v2: .delete, "identities/{name}", "DeleteEmailIdentity", .operateAccount) {
-            service, call in
-            try await service.deleteIdentity(call)
-        }
+            v2: .post, "identities", "CreateEmailIdentity", .operateAccount,
+            SESService.createIdentity)
+        self.add(
+            v2: .get, "identities/{name}", "GetEmailIdentity", .readAccount, testKeys: .allowed,
+            SESService.showIdentity)
+        self.add(
+            v2: .delete, "identities/{name}", "DeleteEmailIdentity", .operateAccount,
+            SESService.deleteIdentity)
     }
 
     private mutating func add(
         v2 method: Declaration.Method, _ path: String, _ name: String, _ permission: Permission,
         testKeys: TestKeyAccess = .refused("a test key changes nothing"),
-        _ handler: @escaping @Sendable (SESService, Call) async throws -> JSON
+        _ handler: @escaping @Sendable (SESService) -> (Call) async throws -> JSON
     ) {
         self.add(method, "/v2/email/" + path, name, permission, testKeys: testKeys) {
             service, call in
-            let result = try await handler(service, call)
+            let result = try await handler(service)(call)
             return Response { _ in SESAnswer(v2: result) }
         }
     }
@@ -113,6 +98,14 @@ private struct NamePath: Document {
 }
 
 extension SESService {
+    fileprivate func sendEmail(_ call: Call) async throws -> JSON {
+        try await self.send(
+            call,
+            try Members.reading(call.members()) { members throws(SESError) in
+                try SESMessage(v2: &members, limit: call.rules.messageBytes)
+            })
+    }
+
     fileprivate func answerForm(_ call: Call) async throws -> Response {
         var form = try FormReader.parameters(call.signedBody ?? ByteBuffer())
         form += try FormReader.parameters(ByteBuffer(string: call.request.uri.query ?? ""))

@@ -15,9 +15,10 @@ extension SuppressionService {
         let refusal = APIError(.forbidden, "this key removes only bounces' entries, by address")
         guard case .remove(let addresses, let scope) = edit else { throw refusal }
         try await self.node.readBarrier()
-        let names = await self.storedNames(of: try Self.canonical(addresses), in: list)
+        let given = try Self.canonical(addresses)
+        let names = await self.storedNames(of: given, account: list.accountName)
         if scope == .allLists,
-            try await !self.complaints(of: Self.canonical(addresses), account: list.accountName)
+            try await !self.complaints(of: given, account: list.accountName)
                 .isEmpty
         {
             throw refusal

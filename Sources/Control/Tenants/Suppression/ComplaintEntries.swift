@@ -66,7 +66,7 @@ extension SuppressionService {
         -> [Versioned<AccountSuppression>]
     {
         var found: [Versioned<AccountSuppression>] = []
-        for name in await self.storedNames(of: addresses, in: .account(account, keyID: "")) {
+        for name in await self.storedNames(of: addresses, account: account) {
             found += try await self.node.tables.rows(
                 AccountSuppression.self, prefix: AccountSuppression.key(account, name)
             ) { $0.author != nil }

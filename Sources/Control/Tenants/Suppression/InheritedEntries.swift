@@ -32,7 +32,7 @@ extension SuppressionService {
         }
         var entries: [SuppressionEntry] = []
         for former in formers {
-            for name in await self.storedNames(of: [address], in: .account(former, keyID: "")) {
+            for name in await self.storedNames(of: [address], account: former) {
                 let page = try await self.node.tables.page(
                     AccountSuppression.self, prefix: AccountSuppression.key(former, name),
                     after: nil, limit: Self.inheritedEntriesMax)

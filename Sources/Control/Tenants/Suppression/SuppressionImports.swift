@@ -36,7 +36,7 @@ extension SuppressionService {
     func pageWithoutAccount(
         _ filter: SuppressionFilter, limit: Int
     ) async throws(NodeError) -> SuppressionPage {
-        let (whole, hasSecondPart) = try await self.node.read { queue, _ in
+        var (page, hasSecondPart) = try await self.node.read { queue, _ in
             let second = queue.records.tables.count(of: AccountSuppression.table, owner: "")
             let page = SuppressionPage(
                 total: queue.records.suppressionCount + second,
@@ -44,7 +44,6 @@ extension SuppressionService {
             // Mail without an account may also inherit an account's entries.
             return (page, queue.records.tables.count(of: AccountSuppression.table) > 0)
         }
-        var page = whole
         var rest = filter
         if let after = filter.after, after.hasPrefix(Self.secondPart) {
             rest.after = after == Self.secondPart ? nil : String(after.dropFirst())

@@ -33,7 +33,7 @@ extension RouteList<SuppressionService> {
 extension SuppressionService {
     /// The list that a request is about. An operator who names a mail list and no account means
     /// the mail that has no account.
-    private func list(_ call: Call, account: String?, mailList: String?, cause: String?)
+    private func list(_ call: Call, account: String?, mailList: String? = nil, cause: String? = nil)
         async throws -> SuppressionList
     {
         guard let name = try call.account(named: account?.lowercased()) else {
@@ -55,7 +55,7 @@ extension SuppressionService {
         -> SuppressionsDocument
     {
         let list = try await self.list(
-            call, account: query.account, mailList: query.list, cause: nil)
+            call, account: query.account, mailList: query.list)
         var filter = SuppressionFilter(address: query.address, after: query.after)
         filter.scope = try query.list.map(parseScope)
         filter.causes = try query.cause.map { [try parseCause($0)] } ?? []
@@ -126,7 +126,7 @@ extension SuppressionService {
         guard request == plain else {
             throw APIError.invalid("import takes only account and after")
         }
-        let list = try await self.list(call, account: request.account, mailList: nil, cause: nil)
+        let list = try await self.list(call, account: request.account)
         var answer = SuppressedDocument()
         (answer.changed, answer.next) = try await self.undoImport(
             request.batch(), in: list, after: request.after ?? "")

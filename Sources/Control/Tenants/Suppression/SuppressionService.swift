@@ -63,7 +63,7 @@ package final class SuppressionService: Sendable {
         let entry = { (row: Suppression) in SuppressionEntry(row, queueStart: start) }
         if let address = filter.address {
             var row = legacy?[address]
-            for name in await self.storedNames(of: [address], in: .global)
+            for name in await self.storedNames(of: [address], account: "")
             where legacy == nil && row == nil {
                 row = try await self.node.tables.row(Suppression.self, Suppression.key(name))?.row
             }
@@ -100,7 +100,7 @@ package final class SuppressionService: Sendable {
         try await self.node.readBarrier()
         var prefixes = [RowKey(account)]
         if let address = filter.address {
-            let names = await self.storedNames(of: [address], in: .account(account, keyID: ""))
+            let names = await self.storedNames(of: [address], account: account)
             prefixes = names.map { AccountSuppression.key(account, $0) }.sorted()
         }
         let start = await self.node.wallTime(of: .zero)
@@ -248,7 +248,7 @@ package final class SuppressionService: Sendable {
     ) async throws(NodeError) -> Int {
         let given = try Self.canonical(addresses)
         // An address has a further name for each key with which the list has hashed addresses.
-        let names = await self.storedNames(of: given, in: list)
+        let names = await self.storedNames(of: given, account: list.accountName)
         var removed = 0
         for some in names.slices(of: TableBatch.changesMax / 2) {
             removed += try await self.remove(names: some, scope, from: list)
@@ -318,11 +318,11 @@ package final class SuppressionService: Sendable {
         }
     }
 
-    func storedNames(of addresses: [String], in list: SuppressionList) async -> [String] {
+    func storedNames(of addresses: [String], account: String) async -> [String] {
         await self.node.peek { queue, _ in
             var names: [String] = []
             for address in addresses {
-                names += queue.records.storedNames(of: address, account: list.accountName)
+                names += queue.records.storedNames(of: address, account: account)
             }
             return names
         }

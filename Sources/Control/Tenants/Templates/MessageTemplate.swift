@@ -113,8 +113,7 @@ final class MessageTemplate: Sendable {
             case .null: break
             case .text(let text): values[name] = PlaceholderValue(text)
             case .flag, .integer, .real, .number:
-                let text = member.value.bytes.utf8Text
-                values[name] = PlaceholderValue(text)
+                values[name] = PlaceholderValue(member.value.serialized)
             case .list, .object:
                 throw .invalid("the value for {{\(name)}} must be a string or a number")
             }
@@ -174,10 +173,8 @@ extension Injection {
         return (request.each ?? []).map { entry in
             var own = MessageDraft()
             own.to = [entry.to]
-            do throws(APIError) {
-                return .success(try TemplateEntry(template, own, entry.values?.all ?? []).injection)
-            } catch {
-                return .failure(error)
+            return Result { () throws(APIError) in
+                try TemplateEntry(template, own, entry.values?.all ?? []).injection
             }
         }
     }

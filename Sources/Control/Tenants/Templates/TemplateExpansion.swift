@@ -88,12 +88,12 @@ struct TemplateExpansion: Sendable {
         do throws(APIError) {
             try await self.checkQuota(for: open.map { batch[$0] })
             for (indexes, _) in windows {
-                for name in turns { await self.service.turns.begin(name) }
-                let done = await self.queue(indexes.map { batch[$0] }, indexes.map { keys[$0] })
-                for name in turns.reversed() { await self.service.turns.end(name) }
-                for (index, result) in zip(indexes, try done.get()) { results[index] = result }
+                let done = try await self.service.turns.holding(turns) { () throws(APIError) in
+                    try await self.queue(indexes.map { batch[$0] }, indexes.map { keys[$0] })
+                }
+                for (index, result) in zip(indexes, done) { results[index] = result }
                 // The remaining messages would be composed in vain, or would each time out.
-                for case .refused(.queue(let refusal), _) in try done.get()
+                for case .refused(.queue(let refusal), _) in done
                 where refusal != .accountQuota {
                     throw NodeError.refused(refusal == .timedOut ? .unavailable : refusal).apiError
                 }
@@ -173,19 +173,17 @@ struct TemplateExpansion: Sendable {
     /// A failure applies to the rest of the request too.
     private func queue(
         _ window: [Injection], _ keys: [IdempotencyKey?]
-    ) async -> Result<[InjectionResult], APIError> {
-        do { try self.call.checkKey() } catch { return .failure(error) }
+    ) async throws(APIError) -> [InjectionResult] {
+        try self.call.checkKey()
         let bytes = window.reduce(0) { $0 + ($1.entry?.bytes ?? 0) }
-        do { try self.call.countAsUpload(bytes) } catch { return .failure(error) }
+        try self.call.countAsUpload(bytes)
         defer { self.call.releaseUpload(bytes) }
         let admission = self.service.admission
         var window = window
         // Releasing has no effect on an id that a message has used.
         defer { for id in window.compactMap(\.reservedID) { admission.intake.release(id) } }
         for index in window.indices where window[index].entry?.needsLink == true {
-            guard let id = await admission.reserveID() else {
-                return .failure(NodeError.noQuorum.apiError)
-            }
+            guard let id = await admission.reserveID() else { throw NodeError.noQuorum.apiError }
             window[index].reservedID = id
         }
         let thread = bytes > Limit.windowBytes ? Self.threadForLargeMessages : Self.thread
@@ -198,10 +196,10 @@ struct TemplateExpansion: Sendable {
             }
         }
         do {
-            return .success(try await self.service.admit(window, keys, results, of: self.principal))
+            return try await self.service.admit(window, keys, results, of: self.principal)
         } catch {
             // Some of the messages may be queued.
-            return .failure(NodeError.timedOut.apiError)
+            throw NodeError.timedOut.apiError
         }
     }
 
@@ -249,8 +247,7 @@ extension APIError {
     /// A reason may quote a long text of a template, and the answer repeats it for each entry.
     var shortened: APIError {
         var error = self
-        let start = self.reason.utf8.prefix(Self.repeatedReasonBytesMax)
-        error.reason = start.utf8Text
+        error.reason = self.reason.utf8.prefix(Self.repeatedReasonBytesMax).utf8Text
         return error
     }
 }

@@ -32,8 +32,7 @@ struct AccountWebhookClient: Sendable {
     /// Nil while this node waits for the seal key.
     func post(_ request: WebhookRequest, to hook: AccountWebhook) async -> WebhookAttempt? {
         let began = SystemClock.bootTime()
-        var attempt = WebhookAttempt(time: SystemClock.wallTime())
-        attempt.describe(request)
+        var attempt = request.attempt(at: SystemClock.wallTime())
         let secrets: [[UInt8]]
         var basicAuth: [UInt8]?
         var loss = "the secret was lost with the cluster's seal key; rotate it"
@@ -53,8 +52,7 @@ struct AccountWebhookClient: Sendable {
                 request, to: hook.url, signedWith: secrets, basicAuth: basicAuth, &attempt)
         } catch {
             attempt.record(error)
-            let start = error.reason.utf8.prefix(WebhookProgress.failureBytesMax)
-            attempt.failure = start.utf8Text
+            attempt.failure = error.reason.utf8.prefix(WebhookProgress.failureBytesMax).utf8Text
         }
         attempt.duration = SystemClock.bootTime() - began
         return attempt

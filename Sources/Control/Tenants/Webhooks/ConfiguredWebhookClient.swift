@@ -24,8 +24,7 @@ struct ConfiguredWebhookClient: Sendable {
 
     func post(_ request: WebhookRequest) async -> WebhookAttempt {
         let began = SystemClock.bootTime()
-        var attempt = WebhookAttempt(time: SystemClock.wallTime())
-        attempt.describe(request)
+        var attempt = request.attempt(at: SystemClock.wallTime())
         attempt.reach = .unsent
         let url = self.settings.url
         do {

@@ -11,19 +11,11 @@ struct ConfiguredWebhookTransport: WebhookTransport {
     /// A read waits this long for its first event.
     private static let readWait = Duration.seconds(1)
 
-    private let settings: Settings.Webhook
-    private let client: ConfiguredWebhookClient
-    private let service: WebhookService
-    private let status: ConfiguredWebhookStatus
+    let client: ConfiguredWebhookClient
+    let service: WebhookService
+    let status: ConfiguredWebhookStatus
 
-    init(
-        _ client: ConfiguredWebhookClient, service: WebhookService, status: ConfiguredWebhookStatus
-    ) {
-        self.settings = client.settings
-        self.client = client
-        self.service = service
-        self.status = status
-    }
+    private var settings: Settings.Webhook { self.client.settings }
 
     var erasureVersion: Int { self.service.node.history?.erasureVersion ?? 0 }
 

@@ -7,25 +7,28 @@ import Cluster
 import Directories
 import History
 import Networking
-package import Primitives
-package import QueueModel
+import Primitives
+import QueueModel
 import Tables
 
 extension WebhookService {
     private static let webhookRacesMax = 2 * AccountWebhook.slotsMax
+    private static let noSuchWebhook = APIError(.noSuchWebhook, "no webhook has this id")
+    private static let tooManyRaces = APIError(
+        .conflict, "too many other changes came first; try again")
 
     /// - Parameter account: nil: any account's, which takes time in proportion to their number.
-    package func webhook(_ id: String, of account: String?) async throws -> AccountWebhook {
+    func webhook(_ id: String, of account: String?) async throws -> AccountWebhook {
         let rows = try await self.node.lastKnownRows(AccountWebhook.self)
         let prefix = account.map { RowKey($0) } ?? RowKey()
         guard let hook = rows.all(prefix: prefix).first(where: { $0.id == id }) else {
-            throw APIError(.noSuchWebhook, "no webhook has this id")
+            throw Self.noSuchWebhook
         }
         return hook
     }
 
     /// - Parameter fill: sets what the request has asked for.
-    package func createWebhook(
+    func createWebhook(
         _ id: String, of name: String, secret: [UInt8], audit: AuditRow,
         fill: (inout AccountWebhook) async throws -> Void
     ) async throws -> AccountWebhook {
@@ -53,19 +56,19 @@ extension WebhookService {
             batch.put(hook, if: .absent)
             if try await self.commitUnlessConflict(batch, audit) { return hook }
         }
-        throw APIError(.conflict, "too many other changes came first; try again")
+        throw Self.tooManyRaces
     }
 
     /// - Parameter edit: returns nil to delete the webhook.
     /// - Returns: the webhook as it is stored, or as it was before its deletion.
-    package func changeWebhook(
+    func changeWebhook(
         _ hook: AccountWebhook, audit: AuditRow,
         edit: (AccountWebhook) async throws -> AccountWebhook?
     ) async throws -> AccountWebhook {
         for _ in 0..<Self.webhookRacesMax {
             guard let found = try await self.node.tables.row(AccountWebhook.self, hook.key),
                 found.row.id == hook.id
-            else { throw APIError(.noSuchWebhook, "no webhook has this id") }
+            else { throw Self.noSuchWebhook }
             var batch = TableBatch()
             let changed = try await edit(found.row)
             if let changed { try await self.requireLevel(for: changed) }
@@ -74,7 +77,7 @@ extension WebhookService {
                 else: .refuseBatch)
             if try await self.commitUnlessConflict(batch, audit) { return changed ?? found.row }
         }
-        throw APIError(.conflict, "too many other changes came first; try again")
+        throw Self.tooManyRaces
     }
 
     private func requireLevel(for hook: AccountWebhook) async throws {
@@ -117,11 +120,11 @@ extension WebhookService {
 
     /// The position before the webhook's first event from `time` on, or before a gap that may have
     /// had some. It is never after an event that still waits.
-    package func replayStart(of hook: AccountWebhook, since time: WallTime) async throws
+    func replayStart(of hook: AccountWebhook, since time: WallTime) async throws
         -> EventPosition
     {
         guard let scope = self.accounts.scope(ofOwner: hook.account) else {
-            throw APIError(.noSuchWebhook, "no webhook has this id")
+            throw Self.noSuchWebhook
         }
         var filter = EventFilter()
         filter.confine(to: scope)

@@ -53,6 +53,13 @@ struct WebhookRequest: Sendable {
         self.formatHeaders = headers
     }
 
+    /// The record of an attempt to post this request, without its result yet.
+    func attempt(at time: WallTime) -> WebhookAttempt {
+        WebhookAttempt(
+            time: time, requestID: self.id, events: self.eventIDs.count,
+            eventID: self.eventIDs.count == 1 ? self.eventIDs.first : nil)
+    }
+
     /// Writes the request for another node. The event ids stay with the leader.
     func encode(into writer: inout ByteWriter) {
         writer.string(self.id)

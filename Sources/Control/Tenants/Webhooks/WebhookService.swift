@@ -96,7 +96,7 @@ package final class WebhookService: Sendable {
     }
 
     /// Why an account may not have this URL.
-    package func objection(to text: String) -> String? {
+    func objection(to text: String) -> String? {
         guard let url = WebURL(text, allowsUser: true) else { return Self.fault(ofURL: text) }
         return (self.client.withLock { $0?.addressPolicy } ?? WebhookAddressPolicy()).objection(
             to: url)

@@ -74,12 +74,6 @@ struct WebhookAttempt: Equatable, Sendable {
         [400, 403, 404, 406, 409, 422, 500].contains(self.status) && self.retryAfter == nil
     }
 
-    mutating func describe(_ request: WebhookRequest) {
-        self.requestID = request.id
-        self.events = request.eventIDs.count
-        self.eventID = self.events == 1 ? request.eventIDs.first : nil
-    }
-
     mutating func record(_ failure: HTTPFailure) {
         self.failure = failure.reason
         switch failure.kind {

@@ -59,7 +59,7 @@ package actor Webhooks {
                 webhook, configuredAt: self.configuredAt[webhook.name] ?? now,
                 service: self.service, status: status)
             let transport = ConfiguredWebhookTransport(
-                client, service: self.service, status: status)
+                client: client, service: self.service, status: status)
             let driver = WebhookDriver(
                 store: store, transport: transport, idleInterval: idleInterval)
             self.configuredTasks.append(Task.detached { await driver.run() })

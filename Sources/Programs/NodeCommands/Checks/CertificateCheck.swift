@@ -59,8 +59,7 @@ struct CertificateCheck {
                     self.peers(info, cluster, settings.node)
                 }
             } catch {
-                self.faults.append(
-                    SettingsFault(line: 0, what: "\(owner): \(error.detail)", remedy: error.remedy))
+                self.faults.append(SettingsFault(error, of: owner))
             }
         }
         self.warnings += UsageWarnings.chains(settings)
@@ -78,7 +77,6 @@ struct CertificateCheck {
         }
         self.warnings.append(
             SettingsFault(
-                line: 0,
                 what:
                     "\(ports.joined(separator: ", ")): the certificate is self-signed, so clients "
                     + "that verify will fail",
@@ -100,8 +98,7 @@ struct CertificateCheck {
             do throws(OpenSSLError) {
                 _ = try TLSClientContext(trust: trust, identity: identity)
             } catch {
-                self.warnings.append(
-                    SettingsFault(line: 0, what: "\(owner): \(error.detail)", remedy: error.remedy))
+                self.warnings.append(SettingsFault(error, of: owner))
             }
         }
     }
@@ -114,13 +111,11 @@ struct CertificateCheck {
         if info.commonName != node {
             self.faults.append(
                 SettingsFault(
-                    line: 0,
                     what: "cluster: \(cluster.certificate) is for \"\(info.commonName)\", and this "
                         + "node is \"\(node)\"",
                     remedy: "give the certificate that posthouse ca issue --node \(node) made"))
         } else if let fault = files.fault(with: cluster.ca) {
-            self.warnings.append(
-                SettingsFault(line: 0, what: "cluster: \(fault.detail)", remedy: fault.remedy))
+            self.warnings.append(SettingsFault(fault, of: "cluster"))
         }
     }
 
@@ -128,7 +123,7 @@ struct CertificateCheck {
         guard let phrase = Expiry.phrase(from: info.notBefore, to: info.notAfter, at: now) else {
             return
         }
-        let warning = SettingsFault(line: 0, what: "\(place) \(phrase)", remedy: "renew it")
+        let warning = SettingsFault(what: "\(place) \(phrase)", remedy: "renew it")
         self.warnings.append(warning)
         if info.notBefore > now || info.notAfter <= now { self.outOfDate.append(warning) }
     }
@@ -145,7 +140,6 @@ struct CertificateCheck {
         let named = names.prefix(3).filter { !$0.isEmpty }.joined(separator: ", ")
         self.warnings.append(
             SettingsFault(
-                line: 0,
                 what: "\(place) is for \(named.isEmpty ? "no name" : named), not for "
                     + settings.node.hostname,
                 remedy: "get one for the name that clients use"))
@@ -154,5 +148,14 @@ struct CertificateCheck {
     /// The last two labels.
     private static func parent(_ name: String) -> String {
         name.split(separator: ".").suffix(2).joined(separator: ".")
+    }
+}
+
+extension SettingsFault {
+    /// A fault of the settings as a whole.
+    init(what: String, remedy: String) { self.init(line: 0, what: what, remedy: remedy) }
+
+    fileprivate init(_ error: OpenSSLError, of owner: String) {
+        self.init(what: "\(owner): \(error.detail)", remedy: error.remedy)
     }
 }

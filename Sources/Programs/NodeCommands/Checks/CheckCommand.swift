@@ -9,7 +9,7 @@ import Primitives
 import Settings
 import SettingsFiles
 
-struct CheckCommand: ParsableCommand {
+struct CheckCommand: CommandWithExamples {
     static let configuration = CommandConfiguration(
         commandName: "check",
         abstract: "Test settings, relay rules, routes and DNS records.",
@@ -17,6 +17,17 @@ struct CheckCommand: ParsableCommand {
             CheckConfigCommand.self, CheckRelayCommand.self, CheckRouteCommand.self,
             CheckSenderCommand.self, CheckNotifyCommand.self,
         ])
+    static let examples = [
+        CommandExample("Check the settings before a reload.", "check config"),
+        CommandExample(
+            "Test the connection and authentication for mail to a domain.",
+            "check route example.org"),
+        CommandExample("Check SPF, DKIM, DMARC and reverse DNS.", "check sender example.com"),
+        CommandExample("Send a test notification.", "check notify"),
+        CommandExample(
+            "Check whether a client may relay.",
+            "check relay --from 10.0.0.7 app@example.com ann@example.org"),
+    ]
 }
 
 struct CheckConfigCommand: CLICommand {
@@ -64,18 +75,4 @@ struct CheckConfigCommand: CLICommand {
         }
         return value?.origin.hasPrefix("cluster version") == true
     }
-}
-
-extension CheckCommand: CommandWithExamples {
-    static let examples = [
-        CommandExample("Check the settings before a reload.", "check config"),
-        CommandExample(
-            "Test the connection and authentication for mail to a domain.",
-            "check route example.org"),
-        CommandExample("Check SPF, DKIM, DMARC and reverse DNS.", "check sender example.com"),
-        CommandExample("Send a test notification.", "check notify"),
-        CommandExample(
-            "Check whether a client may relay.",
-            "check relay --from 10.0.0.7 app@example.com ann@example.org"),
-    ]
 }

@@ -17,8 +17,12 @@ struct Finding {
     /// What to do; with `publish`, what to do with that record.
     var remedy: String?
 
-    init(_ level: Level, _ check: String, _ text: String, publish: String? = nil) {
+    init(
+        _ level: Level, _ check: String, _ text: String, publish: String? = nil,
+        remedy: String? = nil
+    ) {
         (self.level, self.check, self.text, self.publish) = (level, check, text, publish)
+        self.remedy = remedy
     }
 
     init(_ check: String, of subject: String, _ failure: DNSFailure) {

@@ -26,7 +26,6 @@ struct NextHostCheck {
         } catch {
             return [
                 SettingsFault(
-                    line: 0,
                     what: "the addresses of this machine cannot be read: \(error). Next hops are "
                         + "not checked", remedy: "look at the limits of open files and memory")
             ]
@@ -45,13 +44,12 @@ struct NextHostCheck {
             case .failed(let failure):
                 warnings.append(
                     SettingsFault(
-                        line: 0,
                         what: "the next hop \(name) cannot be looked up: \(failure.reason)",
                         remedy: "look at dns.servers, or at /etc/resolv.conf"))
             case .noDomain, .noRecords:
                 warnings.append(
                     SettingsFault(
-                        line: 0, what: "the next hop \(name) has no address in the DNS",
+                        what: "the next hop \(name) has no address in the DNS",
                         remedy: "look for a typo in route.via, or add the name to the DNS"))
             }
         }
@@ -67,18 +65,17 @@ struct NextHostCheck {
                 return nil
             } catch {
                 return SettingsFault(
-                    line: 0, what: "the folder of mailboxes \(root) \(error.text): its mail waits",
+                    what: "the folder of mailboxes \(root) \(error.text): its mail waits",
                     remedy: "create or mount it; see Docs/Guides/Maildir.md")
             }
         }
     }
 
     private func sources(_ own: [IPAddress]) -> [SettingsFault] {
-        return self.settings.delivery.source.compactMap { IPAddress($0) }
+        self.settings.delivery.source.compactMap { IPAddress($0) }
             .filter { !own.contains($0) && !$0.isLoopback }
             .map { source in
                 SettingsFault(
-                    line: 0,
                     what: "delivery.source \(source) is not an address of this machine: no mail "
                         + "can leave from it", remedy: "use a local address, or remove it")
             }
@@ -113,7 +110,6 @@ struct NextHostCheck {
                 })
             else { return nil }
             return SettingsFault(
-                line: 0,
                 what:
                     "mail for \(pair.0) would come back: its MX \(pair.1) is this machine, and no "
                     + "route says where it goes", remedy: "add a [[route]] for \(pair.0)")
@@ -133,7 +129,6 @@ struct NextHostCheck {
                 guard let own else { continue }
                 warnings.append(
                     SettingsFault(
-                        line: 0,
                         what: "the next hop \(host) is this machine, and port \(port) the listener "
                             + "\(own.address) of this file: the mail would go in a loop",
                         remedy: "name another host in route.via"))

@@ -8,6 +8,7 @@ import NIOPosix
 import Networking
 import NodeAPI
 import Settings
+import Tenants
 
 enum ProxyCheck {
     private static let timeout = Duration.seconds(3)
@@ -16,8 +17,8 @@ enum ProxyCheck {
 
     static func warnings(_ settings: Settings) -> [SettingsFault] {
         let proxies = settings.pools.flatMap(\.proxied).map(\.proxy).withoutDuplicates
-        return stride(from: 0, to: proxies.count, by: Self.batch).flatMap { start in
-            proxies[start...].prefix(Self.batch).map { ($0, Self.signIn(at: $0)) }
+        return proxies.slices(of: Self.batch).flatMap { batch in
+            batch.map { ($0, Self.signIn(at: $0)) }
                 .compactMap(Self.warning)
         }
     }
@@ -38,7 +39,7 @@ enum ProxyCheck {
             return nil
         } catch {
             return SettingsFault(
-                line: 0, what: "the proxy \(proxy) cannot be used: \(SOCKSFailure(error).detail)",
+                what: "the proxy \(proxy) cannot be used: \(SOCKSFailure(error).detail)",
                 remedy: "start it and let it allow this machine, or correct its [[pool]]")
         }
     }

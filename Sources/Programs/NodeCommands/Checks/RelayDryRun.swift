@@ -37,10 +37,8 @@ struct RelayDryRun: ~Copyable {
         let (caller, at) = (caller ?? Self.stranger, self.listener)
         let isTrusted = at.range(trusting: caller) != nil
         self.report = RelayReport(
-            settings, Principal(smtp: caller, user: nil, isTrusted: isTrusted, at: at))
-        (self.report.listener, self.report.hasTLS, self.report.managed) = (
-            listener, hasTLS, managed
-        )
+            principal: Principal(smtp: caller, user: nil, isTrusted: isTrusted, at: at),
+            managed: managed, settings: settings, listener: listener, hasTLS: hasTLS)
         self.session = ServerSession(
             options: at.options(
                 hostname: settings.node.hostname,
@@ -128,8 +126,7 @@ extension RelayReport {
         _ settings: Settings, _ admission: AdmissionTrial, whole principal: Principal,
         managed: RelayAccount?, sender: String, recipients: [String]
     ) {
-        self.init(settings, principal)
-        self.managed = managed
+        self.init(principal: principal, managed: managed, settings: settings)
         let address = Path.address(sender, .reverse)?.address
         let judged =
             address.map { self.begin(from: $0, of: principal, by: admission) }

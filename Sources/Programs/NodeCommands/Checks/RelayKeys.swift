@@ -84,13 +84,9 @@ struct RelayKeys {
     }
 
     private static func stored(_ domain: DomainDocument, checksDNS: Bool) -> [StoredKey] {
-        domain.records.compactMap { record in
+        domain.storedKeys.compactMap { record, key, _ in
             let state = DomainDocument.Record.State(rawValue: record.state)
-            guard state == .active || state == .pending && !checksDNS,
-                let name = KeyName(domain: domain.domain, selector: record.selector),
-                let own = KeyRecord.key(in: record.value)
-            else { return nil }
-            let key = KnownKey(name, kind: own.kind, fingerprint: own.fingerprint)
+            guard state == .active || state == .pending && !checksDNS else { return nil }
             return StoredKey(key, isConfirmed: true, hasFitted: true)
         }
     }

@@ -1,5 +1,6 @@
 // RelayReport.swift - what `posthouse check relay` has found, for people and for scripts.
 
+import API
 import CommandIO
 import MailPolicy
 import Primitives
@@ -45,10 +46,6 @@ struct RelayReport {
     var answers: [Answer] = []
     /// What sendmail does to the recipients before the node gets them.
     var localAliases: [RelayTrace.Step] = []
-
-    init(_ settings: Settings, _ principal: Principal) {
-        (self.settings, self.principal) = (settings, principal)
-    }
 
     private var client: IPAddress? { self.principal.caller?.counted }
 
@@ -129,8 +126,8 @@ struct RelayReport {
             let text = hasEnhanced ? words.dropFirst(2) : words.dropFirst()
             answers.append([
                 "recipient": .text(answer.recipient), "accepted": .flag(answer.isAccepted),
-                "rule": answer.rule.map { .text($0.kind) } ?? .null,
-                "value": answer.rule.map { .text($0.value) } ?? .null,
+                "rule": JSON(answer.rule?.kind),
+                "value": JSON(answer.rule?.value),
                 "code": .integer(words.first.flatMap { Int64($0) } ?? 0),
                 "enhanced": hasEnhanced ? .text(String(words[1])) : .null,
                 "text": .text(text.joined(separator: " ")), "place": JSON(answer.rule?.place),
@@ -146,13 +143,13 @@ struct RelayReport {
             "mode": JSON(self.listener?.mode.rawValue), "client": JSON(self.client?.description),
             "local_user": JSON(self.principal.localUser?.name),
             "account": JSON(self.principal.account?.name),
-            "filters": .list(self.filters.map { .text($0) }),
-            "user": self.user.map { .text($0) } ?? .null, "tls": .flag(self.hasTLS),
-            "sender": .text(self.sender), "sent_as": self.sentAs.map { .text($0) } ?? .null,
+            "filters": self.filters.json,
+            "user": JSON(self.user), "tls": .flag(self.hasTLS),
+            "sender": .text(self.sender), "sent_as": JSON(self.sentAs),
             "sender_answer": .text(self.entry),
             "recipients": .list(answers), "from": JSON(way.author), "reply_to": JSON(way.replyTo),
             "copies": .list(way.copies), "steps": way.json,
-            "settings_version": self.version.map { .integer(Int64(clamping: $0)) } ?? .null,
+            "settings_version": self.version.map { JSON($0) } ?? .null,
         ]
     }
 }

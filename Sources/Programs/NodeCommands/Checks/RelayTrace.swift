@@ -176,11 +176,11 @@ struct RelayTrace {
             _ = self.addKeys(for: address, on: fallback)
         }
         return [
-            "address": .text(address), "aliases": .list(aliases.map { .text($0) }),
+            "address": .text(address), "aliases": aliases.json,
             "via": .text(route?.viaText ?? "mx"), "route": JSON(route?.place),
-            "user": JSON(route.flatMap { $0.user.nilIfEmpty }),
-            "fallbacks": .list(fallbacks.map { .text($0.viaText) }),
-            "keys": .list((choice?.keys ?? []).map { .text($0.name.description) }),
+            "user": JSON(route?.user.nilIfEmpty),
+            "fallbacks": fallbacks.map(\.viaText).json,
+            "keys": (choice?.keys ?? []).map(\.name.description).json,
             "unsigned": JSON(choice?.reason?.rawValue),
         ]
     }
@@ -242,7 +242,7 @@ struct RelayTrace {
             self.steps.map { step in
                 [
                     "for": .text(step.address), "step": .text(step.kind),
-                    "result": .text(step.result), "rules": .list(step.rules.map { .text($0) }),
+                    "result": .text(step.result), "rules": step.rules.json,
                 ]
             })
     }

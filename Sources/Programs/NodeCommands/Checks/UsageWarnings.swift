@@ -64,7 +64,6 @@ package enum UsageWarnings {
             // `CertificateCheck` and the start of a node report files that cannot be loaded.
             guard let issuer = try? files.missingIssuer(trusting: authorities) else { return nil }
             return SettingsFault(
-                line: 0,
                 what: "the certificate of the issuer \(issuer.debugDescription) is missing from "
                     + "\(settings.withPaths(files.certificate)), so clients that verify will fail "
                     + "unless they have it",

@@ -72,12 +72,9 @@ struct DomainPlanner: Sendable {
         let adopted = stored?.files.filter(\.isAdopted).map(\.path) ?? []
         let own = files.files.filter { $0.name?.domain == domain && !adopted.contains($0.path) }
             .compactMap(\.content).map { DNSPlan.Key($0.dated.key.name, $0.key.publicKey) }
-        let kept = (stored?.records ?? []).compactMap { record -> DNSPlan.Key? in
-            guard let name = KeyName(domain: domain, selector: record.selector),
-                let key = KeyRecord.key(in: record.value)
-            else { return nil }
+        let kept = (stored?.storedKeys ?? []).map { record, key, publicKey in
             let isNext = record.state == DomainDocument.Record.State.next.rawValue
-            return DNSPlan.Key(name, key, isNext: isNext)
+            return DNSPlan.Key(key.name, publicKey, isNext: isNext)
         }
         return kept + own
     }

@@ -39,7 +39,7 @@ struct IncomingPlanner: Sendable {
         }
         let isListening = settings.listeners.contains {
             $0.mode == .relay
-                && ($0.proxyProtocol || IPAddress($0.address.host)?.isLoopback != true)
+                && ($0.proxyProtocol || !$0.isOnLoopback)
         }
         var seen: Set<String> = [settings.node.hostname]
         // A machine's own name needs no MX record, but the operator may ask about it.

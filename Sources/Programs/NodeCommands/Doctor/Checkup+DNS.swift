@@ -59,10 +59,10 @@ extension Checkup {
             let plan = try await self.compute(settings, isFresh: true) {
                 DomainPlanner.plan(of: [], and: planner, $0)
             }
-            var rest = Finding(
-                .warning, "mx", "only the first \(planner.domains.count) served domains are checked"
-            )
-            rest.remedy = "run posthouse dns DOMAIN"
+            let rest = Finding(
+                .warning, "mx",
+                "only the first \(planner.domains.count) served domains are checked",
+                remedy: "run posthouse dns DOMAIN")
             return plan.records.map { Finding($0) } + (planner.isComplete ? [] : [rest])
         } catch {
             return [Finding(.unknown, "mx", "the MX records of relay.domains are not checked")]

@@ -67,11 +67,10 @@ package final class Checkup: DoctorChecks {
         let routes = Task { await self.wayOut(settings, mayRepeatLogins: mayRepeatLogins) }
         let found = await Self.threads.run { () -> [Check] in
             let config = ConfigCheck(layers, now: SystemClock.wallTime(), isNode: true)
-            guard let loss = Volume.warning(for: settings.node.data) else {
-                return config.checks(settings)
+            let loss = Volume.warning(for: settings.node.data).map {
+                Check(.warning, "disk", $0.what, remedy: $0.remedy)
             }
-            return config.checks(settings)
-                + [Check(.warning, "disk", loss.what, remedy: loss.remedy)]
+            return config.checks(settings) + loss.asArray
         }
         return found + (await routes.value)
     }

@@ -55,11 +55,8 @@ struct KeyCheck {
     private mutating func check(_ domains: [DomainDocument], _ dns: DNSClient) {
         var stored: [String: [StoredKey]] = [:]
         for domain in domains {
-            for record in domain.records {
-                guard let name = KeyName(domain: domain.domain, selector: record.selector),
-                    let own = KeyRecord.key(in: record.value)
-                else { continue }
-                let key = KnownKey(name, kind: own.kind, fingerprint: own.fingerprint)
+            for (record, key, own) in domain.storedKeys {
+                let name = key.name
                 let state = DomainDocument.Record.State(rawValue: record.state)
                 var finding = self.check(key, own, dns)
                 if state == .lost {
@@ -104,14 +101,26 @@ struct KeyCheck {
         let user = isNode ? nil : RelayUser(settings)
         let unread = user?.faults(of: all.files, settings.dkim.keys) ?? []
         var warnings = (all.faults + unread + all.files.flatMap(\.warnings)).map {
-            SettingsFault(line: 0, what: $0, remedy: "see Docs/Guides/DKIM.md")
+            SettingsFault(what: $0, remedy: "see Docs/Guides/DKIM.md")
         }
         if !own.isEmpty, !all.keys.contains(where: { $0.key.name.domain == own }) {
             warnings.append(
                 SettingsFault(
-                    line: 0, what: "this node has no key for dkim.own",
+                    what: "this node has no key for dkim.own",
                     remedy: "unless the cluster has one, run posthouse dkim new \(own)"))
         }
         return warnings
+    }
+}
+
+extension DomainDocument {
+    /// The DKIM keys that the records describe.
+    var storedKeys: [(record: Record, key: KnownKey, publicKey: PublicKey)] {
+        self.records.compactMap { record in
+            guard let name = KeyName(domain: self.domain, selector: record.selector),
+                let own = KeyRecord.key(in: record.value)
+            else { return nil }
+            return (record, KnownKey(name, kind: own.kind, fingerprint: own.fingerprint), own)
+        }
     }
 }

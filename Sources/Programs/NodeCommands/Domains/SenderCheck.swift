@@ -32,9 +32,9 @@ struct SenderCheck {
         }
         // `KeyCheck` knows more about the keys, and the return path is optional.
         let judged = records.filter { !["dkim", "return_path"].contains($0.purpose) }
-        var none = Finding(
-            self.isNode ? .warning : .error, "dkim", "this node has no key; \(self.known.remedy)")
-        none.remedy = "run posthouse domain add \(self.domain)"
+        let none = Finding(
+            self.isNode ? .warning : .error, "dkim", "this node has no key; \(self.known.remedy)",
+            remedy: "run posthouse domain add \(self.domain)")
         return [Finding(.ok, "message", planner.message.summary)] + judged.map(Finding.init)
             + (keys.findings.isEmpty ? [none] : keys.findings.map { Self.guarded($0, records) })
             + alignment
@@ -47,9 +47,7 @@ struct SenderCheck {
                 && finding.publish?.hasPrefix("\($0.name). ") == true
         }
         guard let taken else { return finding }
-        var guarded = Finding(finding.level, finding.check, finding.text)
-        guarded.remedy = taken.advice
-        return guarded
+        return Finding(finding.level, finding.check, finding.text, remedy: taken.advice)
     }
 
     /// - Parameter signer: the domain whose DKIM key would sign the mail.
@@ -59,20 +57,23 @@ struct SenderCheck {
         if message.authorDomain != self.domain {
             let author = message.authorDomain
             guard !self.known.all.contains(where: { $0.domain == author }) else { return [] }
-            var finding = Finding(.warning, "alignment", "receivers judge \(author), as in From")
-            finding.remedy = "run posthouse check sender \(author)"
-            return [finding]
+            return [
+                Finding(
+                    .warning, "alignment", "receivers judge \(author), as in From",
+                    remedy: "run posthouse check sender \(author)")
+            ]
         }
         guard let signer else { return [] }
         guard message.isSigned else {
             let isDirect = message.route?.isDirect == true
-            var finding = Finding(
-                isDirect ? .error : .warning, "alignment",
-                "the route in \(message.route?.place ?? "") does not sign mail from \(self.domain)")
-            finding.remedy =
-                (isDirect ? "" : "unless the smart host signs, ")
-                + "remove sign = false with posthouse config edit"
-            return [finding]
+            let place = message.route?.place ?? ""
+            return [
+                Finding(
+                    isDirect ? .error : .warning, "alignment",
+                    "the route in \(place) does not sign mail from \(self.domain)",
+                    remedy: (isDirect ? "" : "unless the smart host signs, ")
+                        + "remove sign = false with posthouse config edit")
+            ]
         }
         let (lookup, failure) = zone.dmarc(of: self.domain, signers: [signer])
         let text = "mail from \(self.domain) is signed as \(signer)"
@@ -85,9 +86,11 @@ struct SenderCheck {
         let cause =
             lookup.isStrict(.dkim, by: failing)
             ? "which adkim=s forbids" : "which is another organization by \(method)"
-        var finding = Finding(.error, "alignment", "\(text), \(cause)")
-        finding.remedy = "run posthouse domain add \(self.domain)"
-        return [finding]
+        return [
+            Finding(
+                .error, "alignment", "\(text), \(cause)",
+                remedy: "run posthouse domain add \(self.domain)")
+        ]
     }
 }
 

@@ -212,7 +212,7 @@ package struct AutoJoin {
             var reply = BootstrapRule.Reply("\(address)", .obstacle(""))
             reply.isListed = listed.contains(address)
             do {
-                let answer = try JoinClient(address, secret: secret).ask(request)
+                let answer = try JoinClient(address: address, secret: secret).ask(request)
                 guard let peer = BootstrapRule.Candidate(line: answer.waiting.first ?? "") else {
                     return (replies, answer)
                 }

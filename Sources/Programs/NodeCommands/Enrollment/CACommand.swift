@@ -12,10 +12,16 @@ import OpenSSL
 import Primitives
 import Settings
 
-struct CACommand: ParsableCommand {
+struct CACommand: CommandWithExamples {
     static let configuration = CommandConfiguration(
         commandName: "ca", abstract: "Create the cluster's CA and node certificates.",
         subcommands: [CAInit.self, CAIssue.self, CAShow.self])
+    static let examples = [
+        CommandExample("Create a CA in the directory pki.", "ca init pki"),
+        CommandExample(
+            "Issue a certificate for node a.", "ca issue pki --node a --address 10.0.0.1"),
+        CommandExample("On a node, print the fingerprint to confirm during a login.", "ca show"),
+    ]
 }
 
 struct CAInit: CLICommand {
@@ -60,14 +66,9 @@ struct CAIssue: CLICommand {
     var address: [String] = []
 
     func validate() throws {
-        let isFine =
-            (1...63).contains(self.node.utf8.count) && self.node != "ca"
-            && self.node.utf8.first != UInt8(ascii: ".")
-            && self.node.utf8.allSatisfy {
-                (0x30...0x39).contains($0) || (0x61...0x7A).contains($0 | 0x20)
-                    || $0 == UInt8(ascii: "-") || $0 == UInt8(ascii: "_") || $0 == UInt8(ascii: ".")
-            }
-        guard isFine else {
+        guard Settings.isName(self.node), self.node != "ca",
+            self.node.utf8.first != UInt8(ascii: ".")
+        else {
             throw ValidationError("--node takes 1 … 63 letters, digits, \"-\", \"_\", \".\"")
         }
     }
@@ -145,13 +146,4 @@ private enum CertificateFolder {
                 "cannot write \(path): \(String(cString: strerror(error.code)))")
         }
     }
-}
-
-extension CACommand: CommandWithExamples {
-    static let examples = [
-        CommandExample("Create a CA in the directory pki.", "ca init pki"),
-        CommandExample(
-            "Issue a certificate for node a.", "ca issue pki --node a --address 10.0.0.1"),
-        CommandExample("On a node, print the fingerprint to confirm during a login.", "ca show"),
-    ]
 }

@@ -18,15 +18,7 @@ struct JoinClient {
     let address: Endpoint
     let secret: String
     /// Nil for the shared secret.
-    private let token: JoinToken?
-
-    init(address: Endpoint, token: JoinToken) {
-        (self.address, self.secret, self.token) = (address, token.secret, token)
-    }
-
-    init(_ address: Endpoint, secret: String) {
-        (self.address, self.secret, self.token) = (address, secret, nil)
-    }
+    var token: JoinToken?
 
     /// Throws unless the request is granted.
     func ask(_ request: JoinRequest) throws(CommandFailure) -> JoinAnswer {

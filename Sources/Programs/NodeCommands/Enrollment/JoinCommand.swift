@@ -48,9 +48,9 @@ struct JoinCommand: CLICommand {
 
     func perform(_ terminal: Terminal) throws(CommandFailure) {
         try Installation.change(self.options.config, terminal) { machine throws(CommandFailure) in
-            let client = JoinClient(
-                address: try NewNode.endpoint(self.address),
-                token: try JoinToken.read(self.tokenFile, terminal))
+            let address = try NewNode.endpoint(self.address)
+            let token = try JoinToken.read(self.tokenFile, terminal)
+            let client = JoinClient(address: address, secret: token.secret, token: token)
             let service = RelayService(machine, terminal)
             let data = try DataDirectory(machine)
             if let cluster = machine.settings.cluster {

@@ -11,11 +11,15 @@ import QueueModel
 import Settings
 import Storage
 
-struct TokenCommand: ParsableCommand {
+struct TokenCommand: CommandWithExamples {
     static let configuration = CommandConfiguration(
         commandName: "token", abstract: "Create and revoke tokens for joining the cluster.",
         discussion: "A join token is not the admin token, which is in admin.token_file.",
         subcommands: [TokenCreate.self, TokenRevoke.self])
+    static let examples = [
+        CommandExample("Create a join token for one new machine.", "token create > join.token"),
+        CommandExample("Revoke all join tokens after one has leaked.", "token revoke"),
+    ]
 }
 
 struct TokenCreate: APICommand {
@@ -114,11 +118,4 @@ struct TokenRevoke: APICommand {
                 + revoked.nodes.map { "revoked the key of \(Human.safe($0))\n" }.joined()
         }
     }
-}
-
-extension TokenCommand: CommandWithExamples {
-    static let examples = [
-        CommandExample("Create a join token for one new machine.", "token create > join.token"),
-        CommandExample("Revoke all join tokens after one has leaked.", "token revoke"),
-    ]
 }

@@ -6,7 +6,7 @@ import ArgumentParser
 import CLI
 import Primitives
 
-struct ClusterCommand: ParsableCommand {
+struct ClusterCommand: CommandWithExamples {
     static let configuration = CommandConfiguration(
         commandName: "cluster", abstract: "Inspect the cluster, and manage its nodes.",
         subcommands: [ClusterStatusCommand.self, ClusterHealthCommand.self]
@@ -14,9 +14,6 @@ struct ClusterCommand: ParsableCommand {
                 ClusterLeaveCommand.self, ClusterRecoverCommand.self, ClusterProblemsCommand.self,
                 ClusterAnnotationsCommand.self,
             ])
-}
-
-extension ClusterCommand: CommandWithExamples {
     static let examples = [
         CommandExample("Check whether the relay is healthy.", "cluster status"),
         CommandExample("Watch the cluster's traffic.", "cluster status --watch"),

@@ -13,7 +13,7 @@ import SMTP
 import Settings
 import Throttle
 
-struct ProviderCommand: ParsableCommand {
+struct ProviderCommand: CommandWithExamples {
     static let configuration = CommandConfiguration(
         commandName: "provider",
         abstract: "Inspect the limits and state of mailbox providers.",
@@ -21,6 +21,15 @@ struct ProviderCommand: ParsableCommand {
             ProviderListCommand.self, ProviderShowCommand.self, ProviderTestCommand.self,
             ProviderResumeCommand.self,
         ])
+    static let examples = [
+        CommandExample("Show the current state of each provider.", "provider list"),
+        CommandExample("Show the limits for a provider.", "provider show gmail.com"),
+        CommandExample(
+            "Show how Posthouse handles a reply.",
+            "provider test '421 4.7.28 Your mail has been rate limited' --provider gmail.com"),
+        CommandExample(
+            "Resume delivery after a provider has lifted its block.", "provider resume gmail.com"),
+    ]
 }
 
 /// Scripts may still use the former name of `posthouse provider`.
@@ -153,16 +162,4 @@ struct ProviderTestCommand: CLICommand {
         }
         return stage
     }
-}
-
-extension ProviderCommand: CommandWithExamples {
-    static let examples = [
-        CommandExample("Show the current state of each provider.", "provider list"),
-        CommandExample("Show the limits for a provider.", "provider show gmail.com"),
-        CommandExample(
-            "Show how Posthouse handles a reply.",
-            "provider test '421 4.7.28 Your mail has been rate limited' --provider gmail.com"),
-        CommandExample(
-            "Resume delivery after a provider has lifted its block.", "provider resume gmail.com"),
-    ]
 }

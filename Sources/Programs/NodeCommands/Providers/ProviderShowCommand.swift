@@ -1,5 +1,6 @@
 // ProviderShowCommand.swift - posthouse provider show: limits and rules, and their origins.
 
+import API
 import ArgumentParser
 import CLI
 import CommandIO
@@ -169,26 +170,25 @@ private struct ProviderDetails {
     }
 
     var json: JSON {
-        func text(_ value: String?) -> JSON { value.map(JSON.text) ?? .null }
         let limit = self.provider.connections
         let rules: [JSON] = self.rules.map {
             [
                 "site": .text($0.provider), "reply": .text($0.rule.reply.text),
-                "do": .text("\($0.rule.reaction)"), "class": text($0.rule.replyClass),
-                "scope": text($0.rule.scope),
+                "do": .text("\($0.rule.reaction)"), "class": JSON($0.rule.replyClass),
+                "scope": JSON($0.rule.scope),
             ]
         }
         return [
             "schema": "posthouse.site/1", "name": .text(self.provider.name),
-            "built_in": .flag(self.builtIn != nil), "date": text(self.builtIn?.date),
-            "source": text(self.builtIn?.source), "mx": .list(self.mx.map(JSON.text)),
-            "domains": .list(self.domains.map(JSON.text)),
-            "connections": .integer(Int64(limit.start)),
-            "connections_max": .integer(Int64(limit.most)),
-            "messages_per_connection": .integer(Int64(self.messagesPerConnection)),
-            "rate": text(self.provider.rate?.start.description),
+            "built_in": .flag(self.builtIn != nil), "date": JSON(self.builtIn?.date),
+            "source": JSON(self.builtIn?.source), "mx": self.mx.json,
+            "domains": self.domains.json,
+            "connections": JSON(limit.start),
+            "connections_max": JSON(limit.most),
+            "messages_per_connection": JSON(self.messagesPerConnection),
+            "rate": JSON(self.provider.rate?.start.description),
             "rate_is_max": .flag(self.provider.rate?.isCeiling == true),
-            "overridden": .list(self.overridden.map(JSON.text)), "rules": .list(rules),
+            "overridden": self.overridden.json, "rules": .list(rules),
             "built_in_rules_date": .text(BuiltInRules.date),
         ]
     }

@@ -12,10 +12,16 @@ import PeerProtocol
 import Primitives
 import Settings
 
-struct BackupCommand: ParsableCommand {
+struct BackupCommand: CommandWithExamples {
     static let configuration = CommandConfiguration(
         commandName: "backup", abstract: "Create, verify and restore backups.",
         subcommands: [BackupSave.self, BackupVerify.self, BackupRestore.self])
+    static let examples = [
+        CommandExample("Save the queue.", "backup save queue.backup"),
+        CommandExample("Check that a backup is intact.", "backup verify queue.backup"),
+        CommandExample(
+            "Show what would be restored.", "backup restore queue.backup --dry-run"),
+    ]
 }
 
 struct BackupSave: RecoveryCommand {
@@ -162,13 +168,4 @@ struct BackupRestore: RecoveryCommand {
             }
         }
     }
-}
-
-extension BackupCommand: CommandWithExamples {
-    static let examples = [
-        CommandExample("Save the queue.", "backup save queue.backup"),
-        CommandExample("Check that a backup is intact.", "backup verify queue.backup"),
-        CommandExample(
-            "Show what would be restored.", "backup restore queue.backup --dry-run"),
-    ]
 }

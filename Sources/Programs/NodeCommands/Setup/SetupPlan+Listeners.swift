@@ -27,7 +27,7 @@ extension SetupPlan {
     mutating func chooseListeners() throws(CommandFailure) {
         let networks = try self.chooseNetworks()
         let plain = self.settings.listeners.filter { $0.mode == .relay && $0.tls != .implicit }
-        let isOpen = plain.contains { IPAddress($0.address.host)?.isLoopback != true }
+        let isOpen = plain.contains { !$0.isOnLoopback }
         let opens = !isOpen && networks.contains { !$0.base.isLoopback }
         guard !self.hasOwnListeners else {
             if self.options.certificate != nil || opens { throw Self.hidden("listeners") }
@@ -109,4 +109,8 @@ extension SetupPlan {
                 Settings.line("certificate", certificate), Settings.line("key", key),
             ])
     }
+}
+
+extension Settings.Listener {
+    var isOnLoopback: Bool { IPAddress(self.address.host)?.isLoopback == true }
 }

@@ -125,7 +125,7 @@ extension SetupPlan {
         }
         let old = self.route?.oauth
         let url = tenant.map { SmartHostPreset.microsoftTokenURL(tenant: $0.text) }
-        let id = self.options.clientID ?? old.flatMap { $0.clientID.nilIfEmpty }
+        let id = self.options.clientID ?? old?.clientID.nilIfEmpty
         guard host.user != nil, let url = url ?? old?.tokenURL.map({ "\($0)" }),
             let id = id ?? self.ask("Application (client) id"), let file = try self.secretFile(url)
         else {
@@ -202,8 +202,8 @@ extension SetupPlan {
 
     /// Microsoft refuses every sender except the mailbox, so that mailbox becomes the sender.
     private mutating func chooseRewrite(for new: Settings.Route?) {
-        let mailbox = new.flatMap { $0.oauth.tokenURL == nil ? nil : $0.user }
-        let former = self.route.flatMap { $0.oauth.tokenURL == nil ? nil : $0.user }
+        let mailbox = new?.oauthUser
+        let former = self.route?.oauthUser
         guard mailbox != former, self.own("rewrite").isEmpty else { return }
         let rules = self.settings.rewrites
         let index = rules.firstIndex { $0.from == "*@*" && $0.to == former }
@@ -246,7 +246,7 @@ extension SetupPlan {
         settings.routes = [route]
         let message = ImaginaryMessage(from: self.domain, settings)
         var request = message.request
-        if route.oauth.tokenURL != nil { request.from = route.user }
+        if let user = route.oauthUser { request.from = user }
         self.terminal.tell("trying \(route.viaText)")
         guard let host = try CheckRouteCommand.trial(request, settings).hosts.first else { return }
         guard !host.works else { return self.terminal.tell(Human.safe(host.result)) }
@@ -268,4 +268,9 @@ extension SetupPlan {
         }
         self.terminal.tell(Human.safe("warning: the route does not work yet: \(fault)"))
     }
+}
+
+extension Settings.Route {
+    /// The mailbox that the route signs in as, if it uses OAuth.
+    var oauthUser: String? { self.oauth.tokenURL == nil ? nil : self.user }
 }

@@ -67,9 +67,7 @@ struct SetupPlan {
             let (layers, version) = try NodeSettings.layered(machine.file, terminal)
             self.stated = layers.values.filter { $0.origin != "default" }
             self.version = version
-            let isClosed = self.settings.listeners.allSatisfy {
-                IPAddress($0.address.host)?.isLoopback == true
-            }
+            let isClosed = self.settings.listeners.allSatisfy(\.isOnLoopback)
             self.isNew = version == nil && isClosed
         }
         try self.chooseRoute()
@@ -115,7 +113,7 @@ struct SetupPlan {
         var wanted = self.options.postmaster
         if wanted == nil, present.isEmpty, self.isNew {
             // A mailbox may send only as itself, and the relay's reports come from this address.
-            let mailbox = self.route.flatMap { $0.oauth.tokenURL == nil ? nil : $0.user }
+            let mailbox = self.route?.oauthUser
             let usual = mailbox ?? "postmaster@\(self.domain)"
             wanted = self.ask("Who gets mail about problems [\(usual)]") ?? usual
         }

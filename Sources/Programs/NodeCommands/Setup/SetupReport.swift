@@ -61,7 +61,7 @@ struct SetupReport {
     private var deviceLines: [String] {
         let open = self.settings.listeners.first {
             $0.mode == .relay && $0.tls != .implicit
-                && IPAddress($0.address.host)?.isLoopback != true
+                && !$0.isOnLoopback
         }
         guard let open, !self.plan.options.allow.isEmpty else { return [] }
         let own = SetupPlan.ownAddresses.filter(\.isV4)
@@ -186,7 +186,7 @@ struct SetupReport {
         return [
             "schema": "posthouse.setup/1", "domain": .text(self.plan.domain),
             "records": .list(records), "smtp": smtp ?? .null, "console": console,
-            "plan": self.dns.json, "next": .list((self.steps + self.omissions).map { .text($0) }),
+            "plan": self.dns.json, "next": (self.steps + self.omissions).json,
         ]
     }
 }

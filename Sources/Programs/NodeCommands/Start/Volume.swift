@@ -30,7 +30,7 @@ enum Volume {
         guard isInMemory || mount.point.isEmpty && isContainer else { return nil }
         let end = isInMemory ? "the next reboot" : "the container"
         return SettingsFault(
-            line: 0, what: "\(data) is on no volume, so queued mail is lost with \(end)",
+            what: "\(data) is on no volume, so queued mail is lost with \(end)",
             remedy: "mount one there, as with docker run -v posthouse:\(data)")
     }
 }

@@ -118,8 +118,7 @@ final class WebhookDetours: Sendable {
                 return nil
             }
             let began = SystemClock.bootTime()
-            var attempt = WebhookAttempt(time: SystemClock.wallTime())
-            attempt.describe(request)
+            var attempt = request.attempt(at: SystemClock.wallTime())
             guard let answer = await self.ask(peer, writer.bytes, target.timeout + Limit.margin),
                 attempt.record(answer, of: peer)
             else { continue }
