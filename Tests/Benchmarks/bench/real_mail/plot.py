@@ -2,14 +2,12 @@
 
 import math
 
+from svg import BLUE, GRID, ORANGE, document, text
+
 from real_mail import report
 
 WIDTH, HEIGHT, LEFT, RIGHT, TOP, BOTTOM = 640, 400, 70, 600, 90, 345
-INK, GRID, MEASURED, COMPUTED = "#24292f", "#d8dee4", "#0969da", "#bc4c00"
-
-
-def text(x: float, y: float, words: str, anchor: str = "middle", colour: str = INK) -> str:
-    return f'<text x="{x:.0f}" y="{y:.0f}" text-anchor="{anchor}" fill="{colour}">{words}</text>'
+MEASURED, COMPUTED = BLUE, ORANGE
 
 
 def line(points: list[tuple[float, float]], colour: str) -> list[str]:
@@ -38,9 +36,7 @@ def draw(results: report.Results, sizes: list[int], cores: int) -> str:
     def place(size: int, rate: float) -> tuple[float, float]:
         return LEFT + (RIGHT - LEFT) * size / max(sizes), BOTTOM - (BOTTOM - TOP) * rate / top
 
-    parts = ["<title>Messages a second against the number of nodes</title>",
-             '<rect width="100%" height="100%" fill="white"/>',
-             text(12, TOP - 16, "messages a second", "start"),
+    parts = [text(12, TOP - 16, "messages a second", "start"),
              text((LEFT + RIGHT) / 2, BOTTOM + 44, "nodes")]
     for mark in range(0, top + 1, step):
         y = place(0, mark)[1]
@@ -55,6 +51,4 @@ def draw(results: report.Results, sizes: list[int], cores: int) -> str:
         parts.append(text(LEFT + 54, y + 4, legend, "start"))
         parts += [text(point[0], point[1] - 10, f"{rate:,.0f}", colour=colour)
                   for point, rate in zip(points, rates, strict=True)]
-    return (f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {WIDTH} {HEIGHT}" role="img" '
-            f'width="{WIDTH}" font-family="sans-serif" font-size="13">\n'
-            + "\n".join(parts) + "\n</svg>\n")
+    return document(WIDTH, HEIGHT, "Messages a second against the number of nodes", parts)
