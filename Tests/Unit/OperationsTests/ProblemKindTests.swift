@@ -91,6 +91,17 @@ import Testing
         #expect(DoctorService.health(cluster).map(\.text) == ["stuck"])
     }
 
+    @Test func `an account that is paused for its bounces is one problem with one figure`() {
+        let reported = StatusReason(.accountReported, "33%").about(.account, "shop")
+        let paused = StatusReason.paused(account: "shop", reason: "28%")
+        let held = StatusReason(.accountFailing, "held", remedy: DeliveryOutage.heldRemedy)
+            .about(.account, "shop").quoting("28%").advising(pausedAccounts: ["shop"])
+        let shown = StatusReason.linkingCauses([reported, paused, held]).filter { $0.cause == nil }
+        #expect(shown.map(\.sentence) == ["33%"])
+        #expect(shown.first?.effects == ["account shop is paused", "held"])
+        #expect(StatusReason.linkingCauses([paused, held]).allSatisfy { $0.cause == nil })
+    }
+
     @Test func `the declared remedy names the node`() {
         let remedy = StatusReason(.draining, on: "b", "").remedy
         #expect(remedy == "after the maintenance: posthouse cluster undrain b")
