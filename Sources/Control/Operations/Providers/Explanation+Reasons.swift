@@ -79,7 +79,9 @@ extension Explanation {
         if reasons.isEmpty {
             reasons = [
                 isBusy
-                    ? self.sendingReason
+                    ? self.silence
+                        ?? ReasonDocument(
+                            "flowing", "mail is being sent within the limits", "nothing")
                     : ReasonDocument("idle", "no mail is waiting for this destination", "nothing")
             ]
         }
@@ -93,11 +95,9 @@ extension Explanation {
     }
 
     /// A silent host causes no failure for minutes, so only the lack of deliveries shows it.
-    private var sendingReason: ReasonDocument {
-        let count = self.waiting.count { $0.cause == .sending }
-        guard count > 0, !self.hasDelivered else {
-            return ReasonDocument("flowing", "mail is being sent within the limits", "nothing")
-        }
+    private var silence: ReasonDocument? {
+        let count = self.own.reduce(0) { $0 + $1.leased }
+        guard count > 0, !self.hasDelivered else { return nil }
         let advice: Advice = self.isRoute ? .connection : .port25
         return ReasonDocument(
             "flowing", "attempts are in progress, but have no result yet (deliveries: \(count))",
@@ -299,13 +299,14 @@ extension Explanation {
                 continue
             }
             let name = isAtRate ? "rate" : "connections"
+            let remedy =
+                (isAtRate ? rate : source.connections).isMax
+                ? "wait; if the provider accepts more mail, raise \(name) in its [[provider]]"
+                : "wait: the limit rises automatically while the provider accepts mail"
             reasons.append(
                 ReasonDocument(
                     name, "\(who) is at its limit of \(isAtRate ? "messages per hour" : name)",
-                    (isAtRate ? rate : source.connections).isMax
-                        ? "wait; if the provider accepts more mail, raise \(name) in its "
-                            + "[[provider]]"
-                        : "wait: the limit rises automatically while the provider accepts mail"))
+                    isAtRate ? remedy : self.silence?.remedy ?? remedy))
         }
         return reasons
     }

@@ -41,7 +41,8 @@ extension ClusterDocument.Node {
         self.state = node.state.rawValue
         self.zone = status.zones?.first { $0.nodes.contains(node.name) }?.name
         let own = (status.reasons + status.warnings).filter { $0.node == node.name }
-        self.symptoms = Set(own.map(\.name)).sorted()
+        // A host's failure is no symptom of the node that has happened to see it.
+        self.symptoms = Set(own.filter { $0.label.subject != .host }.map(\.name)).sorted()
         self.adminURL = node.vitals?.adminURL
         self.figures = node.vitals.map { vitals in
             var figures = vitals.figures

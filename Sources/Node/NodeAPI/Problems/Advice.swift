@@ -55,6 +55,7 @@ package enum Advice: Sendable {
             case ("7.25", _): .addressRecords
             case (_, .policyAuth): .senderRecords
             case (_, .mailboxFull), (_, .badMailbox), (_, .inactiveMailbox): .recipient
+            case _ where isRoute && text.hasPrefix("421"): .connection
             case _: .other
             }
     }

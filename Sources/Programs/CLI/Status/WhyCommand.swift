@@ -35,6 +35,11 @@ private struct WhyPage {
         for (place, cause) in self.why.causes.enumerated() {
             lines.append((place == 0 ? "Causes" : "", self.text(cause)))
         }
+        let queue = self.why.queue
+        let explained = self.why.causes.reduce(0) { $0 + $1.deliveries }
+        if explained > 0, explained < queue.due + queue.leased + queue.deferred + queue.held {
+            lines.append(("", "(of the mail for this domain only, or of a sample)"))
+        }
         lines += self.why.sources.flatMap { self.lines(of: $0, "Source") }
         lines += self.why.senderDomains.flatMap { self.lines(of: $0, "Sender") }
         if !self.why.silentNodes.isEmpty {

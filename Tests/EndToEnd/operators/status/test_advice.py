@@ -111,7 +111,25 @@ def test_why_while_attempts_hang(rig: Rig) -> None:
         if "no result yet (deliveries: 3)" in one["sentence"]])
     rig.equal("the label", reason["label"], "flowing")
     rig.check("advice on the host", "check that the host is running" in reason["remedy"], reason)
+    for _ in range(30):
+        rig.relay.send(rig.recipient("far.test"))
+    [reason] = wait_for("all connections to be in use", lambda: [
+        one for one in rig.relay.ask("why far.test")["reasons"] if one["label"] == "connections"])
+    rig.check("the same advice", "check that the host is running" in reason["remedy"], reason)
     silent.close()
+
+
+def test_host_that_is_not_available(rig: Rig) -> None:
+    rig.host.script = lambda stage, _: "421 4.3.2 Not available" if stage == "connect" else None
+    rig.leaves_mail_queued = True
+    rig.start()
+    for domain in "far.test", "other.test":
+        rig.relay.send(rig.recipient(domain))
+    page = status_with(rig.relay, "cannot be used")
+    rig.check("advice on the host", "check that the host is running" in page, page)
+    rig.equal("the node's symptoms", rig.relay.get("/v1/cluster")["nodes"][0]["symptoms"], [])
+    page = rig.relay.run("why", "far.test").stdout
+    rig.check("causes that cover less than the route", "for this domain only" in page, page)
 
 
 def test_why_while_other_attempts_succeed(rig: Rig) -> None:
