@@ -116,19 +116,33 @@ extension Node {
             self.planTurn()
         } else if self.mesh != nil, let queueID = self.context.machine.allocateQueueID() {
             self.note(queueID, action)
-            let purpose = outcome.endsLease ? .nothing : self.keepLease(of: outcome.delivery)
-            self.propose(queueID, action, purpose)
+            if !outcome.endsLease {
+                self.propose(queueID, action, self.keepLease(of: outcome.delivery))
+            } else if self.partialOutcomes.mayEnd(outcome.delivery, by: .outcome(queueID, action)) {
+                self.propose(queueID, action, .nothing)
+            }
         } else {
             self.propose(action, .nothing)
         }
     }
 
-    /// Keeps a lease from being given back until the command with this purpose has its result.
+    /// Keeps a lease from ending until the command with this purpose has its result. The end of
+    /// the node session is a result too.
     private func keepLease(of delivery: DeliveryID) -> Purpose {
         self.partialOutcomes.proposed(for: delivery)
         return .answer { _ in
-            guard self.partialOutcomes.answered(for: delivery) else { return }
-            self.propose(.giveBack(deliveries: [delivery], reports: []), .nothing)
+            for end in self.partialOutcomes.answered(for: delivery) {
+                switch end {
+                case .giveBack:
+                    self.propose(.giveBack(deliveries: [delivery], reports: []), .nothing)
+                case .outcome(let queueID, let action)
+                where queueID.session == self.context.machine.session:
+                    self.propose(queueID, action, .nothing)
+                case .outcome(_, let action):
+                    self.context.machine.submitLate(action)
+                    self.planTurn()
+                }
+            }
         }
     }
 
@@ -160,7 +174,7 @@ extension Node {
     /// Gives back leases of the open node session. Those of a closed session are already void.
     func giveBack(_ deliveries: [LeasedDelivery], after facts: Facts<AttemptFact> = Facts()) {
         let own = deliveries.filter { $0.session == self.context.machine.session }.map(\.id)
-            .filter { self.partialOutcomes.mayGiveBack($0) }
+            .filter { self.partialOutcomes.mayEnd($0, by: .giveBack) }
         if !own.isEmpty {
             self.propose(.giveBack(deliveries: own, reports: [], facts: facts), .nothing)
         }

@@ -1,35 +1,43 @@
 // PartialOutcomes.swift - keeps a lease until its outcomes are in the log.
 //
-// A delivery to many recipients has an outcome for each transaction. If the node then gives the
-// rest of the lease back, sending the commands in order is not enough:
+// A delivery to many recipients has an outcome for each transaction. The last outcome ends the
+// lease, or the node gives the rest back. Sending these commands in order is not enough:
 // 1 A leader that is handing over, or is not ready, declines an outcome.
-// 2 A moment later, the leader accepts the command that gives the lease back.
-// 3 Another node gets the lease, and delivers to the outcome's recipients again.
+// 2 A moment later, the leader accepts the command that ends the lease.
+// 3 A node gets a new lease, and delivers to the outcome's recipients again.
 //
 // See       NodeWork (the driver); PartialOutcomesTests.
 
+import Primitives
 import QueueModel
 
 /// The open session's outcomes that do not end their leases, and have no result yet.
 struct PartialOutcomes {
-    private var pending: [DeliveryID: (outcomes: Int, isGivenBack: Bool)] = [:]
+    enum End: Equatable {
+        case giveBack
+        /// The journal already has a note of this outcome, so a crash does not lose it.
+        case outcome(QueueID, Command.Action)
+    }
+
+    private var pending: [DeliveryID: (outcomes: Int, ends: [End])] = [:]
 
     mutating func proposed(for delivery: DeliveryID) {
-        self.pending[delivery, default: (0, false)].outcomes += 1
+        self.pending[delivery, default: (0, [])].outcomes += 1
     }
 
-    /// Returns false if the lease must be kept until `answered` returns true.
-    mutating func mayGiveBack(_ delivery: DeliveryID) -> Bool {
-        self.pending[delivery]?.isGivenBack = true
-        return self.pending[delivery] == nil
-    }
-
-    /// Returns whether the lease must be given back now.
-    mutating func answered(for delivery: DeliveryID) -> Bool {
-        guard var entry = self.pending.removeValue(forKey: delivery) else { return false }
-        entry.outcomes -= 1
-        guard entry.outcomes > 0 else { return entry.isGivenBack }
-        self.pending[delivery] = entry
+    /// Returns false if the command must wait until `answered` returns it.
+    mutating func mayEnd(_ delivery: DeliveryID, by end: End) -> Bool {
+        guard self.pending[delivery] != nil else { return true }
+        self.pending[delivery]?.ends.append(end)
         return false
+    }
+
+    /// Returns the commands that have waited for this result.
+    mutating func answered(for delivery: DeliveryID) -> [End] {
+        guard var entry = self.pending.removeValue(forKey: delivery) else { return [] }
+        entry.outcomes -= 1
+        guard entry.outcomes > 0 else { return entry.ends }
+        self.pending[delivery] = entry
+        return []
     }
 }

@@ -403,7 +403,6 @@ extension Node {
     func sessionClosed() {
         self.endOverlaps()
         self.heldBack = HeldBackWork()
-        self.partialOutcomes = PartialOutcomes()
         for number in self.waiters.numbers {
             guard let waiter = self.waiters[number] else { continue }
             if case .submission(_, _, let id) = waiter.purpose, self.overlaps.contains(id) {

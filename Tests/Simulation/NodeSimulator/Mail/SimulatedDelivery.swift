@@ -276,6 +276,13 @@ final class SimulatedDelivery: LeaseConsumer, @unchecked Sendable {
             delivery: attempt.delivery.id, session: attempt.delivery.session,
             attempt: attempt.delivery.attempt, verdicts: attempt.verdicts, endsLease: true)
         outcome.facts = attempt.facts
+        // A recipient may have a transaction of its own, and then has an outcome of its own.
+        if outcome.verdicts.count > 1, outcome.verdicts[0].verdict.kind == .delivered {
+            var first = outcome
+            first.verdicts = [outcome.verdicts.removeFirst()]
+            first.endsLease = false
+            self.leases.settle(first)
+        }
         self.leases.settle(outcome)
         self.pump()
     }

@@ -10,19 +10,28 @@ struct PartialOutcomesTests {
     private let list = DeliveryID(message: Self.message, index: 0)
     private let other = DeliveryID(message: Self.message, index: 1)
 
-    @Test func `a lease is given back only after the result of its last outcome`() {
+    private static let last = PartialOutcomes.End.outcome(
+        Self.message,
+        .outcome(
+            Outcome(
+                delivery: DeliveryID(message: Self.message, index: 0), attempt: 1, lines: [],
+                endsLease: true)))
+
+    @Test(arguments: [false, true])
+    func `a lease ends only after the results of its earlier outcomes`(isGivenBack: Bool) {
+        let end = isGivenBack ? .giveBack : Self.last
         var outcomes = PartialOutcomes()
         for _ in 0..<2 { outcomes.proposed(for: self.list) }
-        #expect(outcomes.mayGiveBack(self.list) == false)
-        #expect(outcomes.mayGiveBack(self.other) == true)
-        #expect(outcomes.answered(for: self.list) == false)
-        #expect(outcomes.answered(for: self.list) == true)
+        #expect(outcomes.mayEnd(self.list, by: end) == false)
+        #expect(outcomes.mayEnd(self.other, by: end) == true)
+        #expect(outcomes.answered(for: self.list) == [])
+        #expect(outcomes.answered(for: self.list) == [end])
     }
 
-    @Test func `a result does not give back a lease that is still in use`() {
+    @Test func `a result does not end a lease that is still in use`() {
         var outcomes = PartialOutcomes()
         outcomes.proposed(for: self.list)
-        #expect(outcomes.answered(for: self.list) == false)
-        #expect(outcomes.mayGiveBack(self.list) == true)
+        #expect(outcomes.answered(for: self.list) == [])
+        #expect(outcomes.mayEnd(self.list, by: Self.last) == true)
     }
 }
