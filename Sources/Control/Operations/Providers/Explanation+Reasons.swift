@@ -156,7 +156,7 @@ extension Explanation {
         guard let first = sources.min() else { return "" }
         let word = sources.count == 1 ? SourceStates.word(first) : "ADDRESS"
         return " from \(SourceStates.list(sources.sorted())), in case the provider greylists "
-            + "(it moves to another address of its pool if the node fails, or after "
+            + "(the mail moves to another address of its pool if the node fails, or after "
             + "posthouse source pause \(word))"
     }
 

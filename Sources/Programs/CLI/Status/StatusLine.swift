@@ -22,7 +22,7 @@ struct StatusLine: Equatable {
     /// Two indented lines, for the end of a page.
     var note: String { "  Note: \(self.sentence)\n  Next: \(self.remedy)\n" }
 
-    /// What several nodes say alike is told once.
+    /// A line that several nodes report is listed only once.
     static func list(_ reasons: [ReasonDocument]) -> [StatusLine] {
         var seen: Set<[String]> = []
         return ReasonDocument.folded(reasons).map { reason in
