@@ -76,3 +76,19 @@ def test_pool_on_one_node(rig: Senders) -> None:
     rig.callback(rig.hosts[1].close)
     rig.start()
     rig.greylist([rig.submit_deferred(rig.relay, reply) for reply in DEFERRALS * 4])
+
+
+def test_why_says_how_to_move_deferred_mail(rig: Senders) -> None:
+    addresses = {"127.0.0.11", "127.0.0.12"}
+    rig.relay.settings["pool"] = [{"name": "default", "addresses": sorted(addresses)}]
+    rig.start()
+    to = rig.submit_deferred(rig.relay, DEFERRALS[0])
+    sentence = wait_for("the reason", lambda: [
+        reason["sentence"] for reason in rig.relay.get("/v1/why?domain=far.test")["reasons"]
+        if reason["label"] == "deferred"])[0]
+    first = rig.host.refusals[0].session.source
+    rig.check("the advised command", f"posthouse source pause {first}" in sentence, sentence)
+    rig.relay.command("source", "pause", first)
+    rig.host.replies.clear()
+    rig.relay.retry()
+    rig.equal("the next address", {rig.host.mail_for(to).session.source}, addresses - {first})
