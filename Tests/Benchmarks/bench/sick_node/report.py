@@ -1,4 +1,4 @@
-"""Judges the scenes' results, and makes the manual's table of them."""
+"""Judges the scenes' results, and makes a table of them."""
 
 import dataclasses
 import math
