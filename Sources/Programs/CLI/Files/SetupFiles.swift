@@ -72,6 +72,16 @@ package enum SetupFiles {
         try Self.move(path + ".new", to: path)
     }
 
+    /// The file gets the mode of `model`, and also the owner of `model` if root writes the file.
+    package static func write(_ path: String, _ text: String, like model: String)
+        throws(CommandFailure)
+    {
+        var facts = stat()
+        guard stat(model, &facts) == 0 else { throw Self.failure("read", model) }
+        let owner = geteuid() == 0 ? (facts.st_uid, facts.st_gid) : nil
+        try Self.write(path, text, mode: facts.st_mode & 0o777, owner: owner)
+    }
+
     package static func move(_ path: String, to target: String) throws(CommandFailure) {
         guard rename(path, target) == 0 else { throw Self.failure("write", target) }
         try Self.syncParent(of: target)

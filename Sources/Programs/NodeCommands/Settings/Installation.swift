@@ -197,12 +197,11 @@ struct Installation {
             !(dissolves && $0.file == former)
                 && !Reading([$0], mainFile: "", isLayer: true).settings.node.hostname.isEmpty
         }
-        var path = naming?.file ?? self.file
-        var status = stat()
-        guard stat(path, &status) == 0, let target = realpath(path, nil) else {
-            throw SetupFiles.failure("read", path)
+        let original = naming?.file ?? self.file
+        guard let target = realpath(original, nil) else {
+            throw SetupFiles.failure("read", original)
         }
-        path = String(cString: target)
+        var path = String(cString: target)
         free(target)
         var text = SavedText.readLeniently(Array((try SetupFiles.read(path) ?? "").utf8))
         // The next start would overwrite a file that is made from variables.
@@ -217,9 +216,7 @@ struct Installation {
         } catch {
             throw CommandFailure(.configuration, "\(path): \(error)")
         }
-        try SetupFiles.write(
-            path, text, mode: status.st_mode & 0o777,
-            owner: geteuid() == 0 ? (status.st_uid, status.st_gid) : nil)
+        try SetupFiles.write(path, text, like: original)
         if dissolves { try SetupFiles.removeTree(former) }
         terminal.tell("wrote \(path)")
     }

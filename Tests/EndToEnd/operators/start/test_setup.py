@@ -197,8 +197,10 @@ def test_names_and_addresses(rig: StartRig):
     former = rig.config.parent / "posthouse.d/hostname.toml"
     former.write_text('# Written by posthouse setup.\n[node]\nhostname = "old.shop.test"\n')
     rig.ends(0, "check", "config", "--config", str(rig.config), says="hostname.toml hides")
+    rig.config.chmod(0o664)
     rig.ends(0, *words, "--hostname", "mail.shop.test", says="warning: mail.shop.test is the mail")
     assert 'hostname = "mail.shop.test"' in rig.config.read_text() and not former.exists()
+    assert rig.config.stat().st_mode & 0o777 == 0o664
     rig.ends(0, "setup", "hsop.test", *words[2:], says="hsop.test does not exist")
 
 
