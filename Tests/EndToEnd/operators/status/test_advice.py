@@ -219,6 +219,11 @@ def test_problems_cross_releases(rig: Rig) -> None:
     for port in ports:
         rig.deliver(port)
     wait_for("the end", lambda: not any(node.notes("filter_failing") for node in rig.relays))
-    wait_for("each node's own rate", lambda: [
-        bool(one["figures"].get("queued_per_minute")) for one in new.get("/v1/cluster")["nodes"]
-    ] == [True, False, False])
+
+    def nodes_with_rate() -> list[bool]:
+        # A rate omits the mail that arrives before a node's first sample, so more mail is sent.
+        rig.deliver(ports[0])
+        nodes = new.get("/v1/cluster")["nodes"]
+        return [bool(one["figures"].get("queued_per_minute")) for one in nodes]
+
+    wait_for("each node's own rate", lambda: nodes_with_rate() == [True, False, False])
