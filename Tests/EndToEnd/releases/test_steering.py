@@ -127,6 +127,35 @@ class Feature:
         self.node.command("queue", "retry", "--domain", self.domain, "--yes")
 
 
+class KnownRecipients(Feature):
+    """This feature is stored first, while no other feature changes the used memory."""
+
+    def configure(self) -> None:
+        self.node.settings["relay"]["domains"].append(self.domain)
+
+    def answer(self, name: str) -> int:
+        with Client(self.node.port, STRANGER) as client:
+            client.hello()
+            return client.offer(f"{name}@{self.domain}", sender="ann@stranger.test").code
+
+    def store(self) -> None:
+        self.host.replies[f"gone@{self.domain}"] = "550 5.1.1 No such user"
+        self.learn("gone", 550)
+        self.learn("jo", 250)
+        self.host.script = lambda *_: "421 4.3.2 Down"
+        wait_for("the deferral of a new name", lambda: self.answer("new") == 450)
+
+    def learn(self, name: str, code: int) -> None:
+        """An answer is stored in the background, and its row then takes memory."""
+        before = self.node.metric("queue_memory_used_ratio")
+        self.rig.equal("the server's answer", self.answer(name), code)
+        wait_for("the stored answer", lambda: self.node.metric("queue_memory_used_ratio") > before)
+
+    def check(self) -> None:
+        self.rig.equal("the answers while the server is down",
+                       [self.answer(name) for name in ("jo", "gone", "new")], [250, 550, 450])
+
+
 class Lookup(Feature):
     def configure(self) -> None:
         rows = [f"row{number}@{self.domain} box{number}@{self.domain}\n" for number in range(ROWS)]
@@ -223,27 +252,6 @@ class WarmUp(Feature):
     def check(self) -> None:
         self.rig.equal("the source beyond the limit", self.source_of_new_mail(), SPARE_SOURCE)
         self.rig.equal("the progress", self.progress(), [(ALLOWANCE, ALLOWANCE)])
-
-
-class KnownRecipients(Feature):
-    def configure(self) -> None:
-        self.node.settings["relay"]["domains"].append(self.domain)
-
-    def answer(self, name: str) -> int:
-        with Client(self.node.port, STRANGER) as client:
-            client.hello()
-            return client.offer(f"{name}@{self.domain}", sender="ann@stranger.test").code
-
-    def store(self) -> None:
-        self.host.replies[f"gone@{self.domain}"] = "550 5.1.1 No such user"
-        self.rig.equal("the server's answers", [self.answer("gone"), self.answer("jo")], [550, 250])
-        self.host.script = lambda *_: "421 4.3.2 Down"
-        # Answers are stored in order, and new names pass until the domain has a stored recipient.
-        wait_for("stored answers", lambda: self.answer("new") == 450)
-
-    def check(self) -> None:
-        self.rig.equal("the answers while the server is down",
-                       [self.answer(name) for name in ("jo", "gone", "new")], [250, 550, 450])
 
 
 class Transcript(Feature):
