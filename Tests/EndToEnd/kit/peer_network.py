@@ -2,13 +2,14 @@
 
 import contextlib
 import os
+import select
 import socket
 import threading
 from functools import partial
 from pathlib import Path
 
 from kit.node import Node
-from kit.system import LOOPBACK, Listener, free_port, in_background
+from kit.system import LOOPBACK, Listener, free_port, in_background, wait_for
 
 # In a quiet cluster, only bodies make a node write this much at once.
 BODY_BYTES = 8192
@@ -28,6 +29,12 @@ def owns(relay: Node, names: set[str]) -> bool:
                 if os.readlink(path) in names:
                     return True
     return False
+
+
+def has_hung_up(connection: socket.socket) -> bool:
+    poll = select.poll()
+    poll.register(connection, select.POLLRDHUP)
+    return bool(poll.poll(0))
 
 
 class PeerNetwork(contextlib.ExitStack):
@@ -72,9 +79,22 @@ class PeerNetwork(contextlib.ExitStack):
         for event in self.connected.values():
             event.set()
 
+    def _callers(self, client: socket.socket) -> list[Node]:
+        """The node that has opened the connection, or no node if the caller has hung up."""
+        port = client.getpeername()[1]
+        callers: list[Node] = []
+
+        def is_known() -> bool:
+            names = sockets_at(port)
+            callers.extend(r for r in self.relays if r.is_running and owns(r, names))
+            return bool(callers) or has_hung_up(client)
+
+        # A new process can connect before `Node.launch` has recorded the process.
+        wait_for("the caller", is_known)
+        return callers
+
     def _serve(self, target: Node, port: int, client: socket.socket) -> None:
-        caller = sockets_at(client.getpeername()[1])
-        ends = [target, *(r for r in self.relays if r.is_running and owns(r, caller))]
+        ends = [target, *self._callers(client)]
         self._connections[client] = ends
         with socket.create_connection((LOOPBACK, port)) as server:
             in_background(self._copy, server, client, ends[::-1])
