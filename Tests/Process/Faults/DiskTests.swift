@@ -38,7 +38,9 @@ extension ProcessTests {
             #expect(refusal?.description.contains("4.3.1") == true)
             #expect(try relay.queued() == accepted + 1)
             #expect(relay.process?.isRunning == true)
-            #expect(try relay.get("/readyz").status == 503)
+            // The largest owner is refused first. The node refuses everybody once it has measured
+            // the free space again, which it does every second.
+            #expect(try eventually(within: 10) { try relay.get("/readyz").status == 503 })
 
             // A start with no free block succeeds, and nothing is missing.
             relay.kill()
