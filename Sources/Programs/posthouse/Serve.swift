@@ -192,6 +192,7 @@ struct Serve: AsyncParsableCommand {
         do {
             server = try await Server.open(start, loops: loops, sink: sink)
         } catch {
+            sink.flush()
             say("posthouse: \(error.remedy)", .critical)
             if start.loaded.hasVersion, error.status != .internalFault {
                 say(

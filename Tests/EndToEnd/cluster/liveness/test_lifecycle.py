@@ -170,3 +170,17 @@ def test_sigterm_with_a_full_log_pipe(rig: Rig) -> None:
     rig.deliver(node.port)
     process.terminate()
     rig.equal("the exit code", process.wait(PATIENCE_SECONDS), 0)
+
+
+def test_the_cause_of_a_failed_start_is_the_last_line(rig: Rig) -> None:
+    """Another thread writes the log, and may be late with the warning about open files."""
+    node = rig.relay
+    node.settings["node"]["data"] = str(node.path / "data")
+    node.path.write_text(toml(node.settings))
+    command = ["prlimit", "--nofile=4096", rig.program, "serve", "--config", str(node.path)]
+    for _ in range(20):
+        ended = subprocess.run(command, text=True, capture_output=True, timeout=PATIENCE_SECONDS,
+                               check=False)
+        lines = ended.stderr.splitlines()
+        rig.check("the warning", "open files leave room" in ended.stderr, lines)
+        rig.check("the cause at the end", "Not a directory" in lines[-1], lines)
