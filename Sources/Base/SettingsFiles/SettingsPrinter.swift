@@ -76,7 +76,7 @@ package enum SettingsPrinter {
         settings. `Config/posthouse.toml` is a complete example.
 
         The column *change* shows whether a change takes effect after a reload (SIGHUP), or only \
-        after a restart. Certificates and keys are reloaded whenever their files change.
+        after a restart.
 
         After the main file, Posthouse reads the files `posthouse.d/*.toml` beside it, in the \
         order of their names. This lets you use a separate file for each customer.

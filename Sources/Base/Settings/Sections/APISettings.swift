@@ -59,9 +59,9 @@ extension Catalogue {
             ).since(.v5),
             Key(
                 "certificate", .file, \.certificate,
-                "A PEM file with the certificate and its chain, which is reloaded when it "
-                    + "changes. If empty, the certificate of [acme] or of another port is used, "
-                    + "or else a self-signed certificate."),
+                "A PEM file with the certificate and its chain. If empty, the certificate of "
+                    + "[acme] or of another port is used, or else a self-signed certificate. For "
+                    + "renewals, see Docs/Guides/Configure.md#renew-a-certificate."),
             Key(
                 "key", .file, \.key,
                 "PEM file with the certificate's private key."),

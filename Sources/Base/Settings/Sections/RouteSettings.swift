@@ -352,9 +352,9 @@ extension Catalogue {
                     + "speeds up delivery."),
             Key(
                 "certificate", .file, \.certificate,
-                "A PEM file with a client certificate and its chain, which is reloaded when it "
-                    + "changes. With a client certificate, TLS is required even with tls = "
-                    + "\"may\"."),
+                "A PEM file with a client certificate and its chain. With a client certificate, "
+                    + "TLS is required even with tls = \"may\". For renewals, see "
+                    + "Docs/Guides/Configure.md#renew-a-certificate."),
             Key(
                 "key", .file, \.key,
                 "PEM file with the certificate's private key."),

@@ -10,7 +10,7 @@ extension API {
         errors: [.noSuchMessage, .tooLate] + .ofChanging,
         details: """
             After 200, no recipient has got [the \
-            message](../Guides/Scheduling.md#expiry), and none will. After \
+            message](../Guides/Scheduling.md#cancelling), and none will. After \
             `too_late`, nothing has changed. The request is safe to repeat: as long as the node \
             has the message's events, it gets the same answer.
 
