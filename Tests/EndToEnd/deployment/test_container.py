@@ -134,11 +134,17 @@ def add_network(rig: ContainerRig) -> int:
 
 
 def add_bridge(rig: ContainerRig, *containers: int) -> None:
-    """Docker's default bridge. The containers get the addresses from 172.17.0.2 on."""
+    """Docker's default bridge. The containers get the addresses from 172.17.0.2 on.
+
+    The host gets no IPv6 addresses on the bridge. They would become valid seconds later, and
+    Chromium aborts its requests whenever an address changes.
+    """
     rig.shell("""ip link add docker0 type bridge; ip address add 172.17.0.1/16 dev docker0
-        ip link set docker0 up; sysctl -q net.ipv4.ip_forward=1""")
+        ip link set docker0 addrgenmode none; ip link set docker0 up
+        sysctl -q net.ipv4.ip_forward=1""")
     for number, container in enumerate(containers, 2):
         rig.shell(f"""ip link add veth{number} type veth peer eth0 netns {container}
+            ip link set veth{number} addrgenmode none
             ip link set veth{number} master docker0 up""")
         rig.shell(f"""ip address add 172.17.0.{number}/16 dev eth0; ip link set eth0 up
             ip route add default via 172.17.0.1""", container)
