@@ -43,6 +43,7 @@ extension NodeContext {
     {
         guard self.mesh != nil else { return }
         let name = self.identity.node
+        let isLeader = self.machine.replica.raft.role == .leader
         var problems: [StatusReason] = []
         for index in self.slowness.indices {
             let cause = self.slowness[index].cause
@@ -55,6 +56,9 @@ extension NodeContext {
                 }
             let others = peers.compactMap { self.usualDelay(cause, of: $0.name) }.sorted()
             self.slowness[index].record(own, peers: others, at: now)
+            if isLeader, cause == .distance, self.slowness[index].isSlow {
+                self.ledFromAfarAt = now
+            }
             self.vitals.figures[cause.figure] = own.map { UInt64($0.inNanoseconds / 1000) }
             if let problem = self.problem(self.slowness[index], own, others, at: now) {
                 problems.append(problem)
@@ -64,9 +68,7 @@ extension NodeContext {
         let wasSlow = self.slowness.contains { $0.wasSlow(at: now) }
         self.vitals.figures[LivenessFigure.slowerDisk] = slow.contains(.disk) ? 1 : nil
         self.vitals.figures[LivenessFigure.wasSlow] = wasSlow ? 1 : nil
-        let isLeader = self.machine.replica.raft.role == .leader
         self.slowLeadership.record(isLeader: isLeader, isSlow: !slow.isEmpty, at: now)
-        if isLeader, slow.contains(.distance) { self.ledFromAfarAt = now }
         let candidates = self.bodyHolders(now)
         for peer in self.speeds.review(candidates, at: now)
         where !self.isExplained(peer.node) {
