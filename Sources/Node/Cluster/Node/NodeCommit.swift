@@ -112,6 +112,7 @@ extension Node {
         self.snapshots.sender.compactLog()
         self.checkQuota()
         self.throttle.showIfChanged()
+        if !news.work.isEmpty { self.throttle.showTime() }
         self.current.isUnderWay = false
         if !news.foreign.isEmpty || !news.work.isEmpty {
             self.deliverVerdicts(news.foreign, news.work)

@@ -49,6 +49,14 @@ final class NodeThrottle: @unchecked Sendable {
         self.context.consumer?.sharesChanged()
     }
 
+    /// Call before leases are handed out. An older reading may lag behind the time of their grant,
+    /// and Delivery would then return mail whose wait has just ended.
+    func showTime() {
+        let now = SystemClock.bootTime()
+        let time = self.context.machine.queueTime(at: now)
+        self.board.withLock { ($0.time, $0.readAt) = (time, now) }
+    }
+
     /// A new session adds source addresses. Delivery must know them before its next lease, because
     /// a refusal for SPF bounces a message that seems to have no other address.
     func noteNewSession() { self.shown = (0, 0) }
