@@ -112,7 +112,6 @@ extension Node {
         self.snapshots.sender.compactLog()
         self.checkQuota()
         self.throttle.showIfChanged()
-        if !news.work.isEmpty { self.throttle.showTime() }
         self.current.isUnderWay = false
         if !news.foreign.isEmpty || !news.work.isEmpty {
             self.deliverVerdicts(news.foreign, news.work)
@@ -233,7 +232,10 @@ extension Node {
         guard let consumer = self.context.consumer else {
             unreachable("a node is started without a taker")
         }
-        if !work.isEmpty { self.signingKeys.tellHolder() }
+        if !work.isEmpty {
+            self.signingKeys.tellHolder()
+            self.throttle.showTime()
+        }
         if self.options.isClustered { self.connectionQuota.request(work) }
         guard !foreign.isEmpty else {
             self.hand(work, to: consumer)

@@ -49,8 +49,8 @@ final class NodeThrottle: @unchecked Sendable {
         self.context.consumer?.sharesChanged()
     }
 
-    /// Call before leases are handed out. An older reading may lag behind the time of their grant,
-    /// and Delivery would then return mail whose wait has just ended.
+    /// Gives Delivery the current queue time before new leases arrive. If Delivery's time were
+    /// earlier than the grant of a lease, Delivery would return mail whose wait has just ended.
     func showTime() {
         let now = SystemClock.bootTime()
         let time = self.context.machine.queueTime(at: now)
