@@ -47,7 +47,7 @@ class Sender:
 
 
 @pytest.mark.parametrize("version", [
-    pytest.param(version, marks=pytest.mark.release(version)) for version in ("0.4.0", "0.5.0")])
+    pytest.param(version, marks=pytest.mark.release(version)) for version in ("0.4.0", "0.6.0")])
 def test_upgrade_under_load(rig: Rig, version: str) -> None:
     last = releases.program(version)
     rig.cluster()

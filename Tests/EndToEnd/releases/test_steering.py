@@ -1,7 +1,7 @@
-"""What feature level 6 stores: in this release, back in release 0.5.0, and after finalize.
+"""What feature level 6 stores: in this release, back in release 0.6.0, and after finalize.
 
 Each program reads the other's log and checkpoint, and delivers the mail that the other has queued.
-So the test also fails if this release writes anything at level 6 that release 0.5.0 cannot read.
+So the test also fails if this release writes anything at level 6 that release 0.6.0 cannot read.
 Certificates from ACME are not covered.
 """
 
@@ -391,10 +391,10 @@ def use_up(rig: Rig, features: list[Feature]) -> None:
             feature.use_up()
 
 
-@pytest.mark.release("0.5.0")
+@pytest.mark.release("0.6.0")
 def test_steering(rig: Rig) -> None:
     node = rig.relay
-    released = node.program = releases.program("0.5.0")
+    released = node.program = releases.program("0.6.0")
     node.add_api()
     node.settings["delivery"]["retry"] = ["1h"]
     node.settings["route"].insert(

@@ -12,9 +12,10 @@ struct Release: Sendable, CustomTestStringConvertible {
     static let third = Release(version: "0.3.0", level: 4)
     static let fourth = Release(version: "0.4.0", level: 5)
     static let fifth = Release(version: "0.5.0", level: 6)
-    static let all = [Self.first, Self.second, Self.third, Self.fourth, Self.fifth]
+    static let sixth = Release(version: "0.6.0", level: 6)
+    static let all = [Self.first, Self.second, Self.third, Self.fourth, Self.fifth, Self.sixth]
     /// The releases whose programs the tests run. Only a long run includes the oldest ones.
-    static let running = Campaign.isLong ? Self.all : [Self.fourth, Self.fifth]
+    static let running = Campaign.isLong ? Self.all : [Self.fourth, Self.sixth]
     /// The highest feature level of today's program.
     static let newestLevel = 6
     /// Why a test is skipped without the programs.

@@ -36,6 +36,13 @@ extension AdminClient {
         return failure
     }
 
+    /// Whether the node answers, and runs another release than this command, as during an upgrade.
+    package var runsOtherRelease: Bool {
+        // A node that does not answer has no mail that an upgrade could stop.
+        let answer = try? self.send(HTTPClient.Request("GET", "/livez", bytesMax: 4096))
+        return answer.map { $0.release != Version.text } ?? false
+    }
+
     /// Before 0.4.0, a node ignores the field that names an account, and would act on all mail.
     func checkThatAccountApplies() throws(CommandFailure) {
         guard self.account != nil,

@@ -52,8 +52,10 @@ struct CheckConfigCommand: CLICommand {
             self.config, withCluster: !self.withoutClusterSettings, terminal)
         let check = ConfigCheck(layers, now: terminal.wallTime)
         let certificates = check.certificates
+        let upgrade = UpgradeCheck(layers.settings, running: AdminClient.running(self.config))
         let faults =
             access.faults + certificates.faults + layers.hidingFaults(where: self.isFromCluster)
+            + upgrade.faults
         for fault in faults { terminal.tell(fault.text(in: self.config)) }
         if !faults.isEmpty { throw CommandFailure(.configuration) }
         for warning in access.warnings + check.warnings + certificates.warnings {
