@@ -80,6 +80,8 @@ package enum VerdictFact: UInt8, Sendable {
     case domainRecall = 177
     /// Text: the recipient's provider. The standing rules have seen the mail under that name.
     case provider = 185
+    /// Number: a `HoldCause`.
+    case heldBy = 186
     /// Bytes: the `SpamRuling`s for which this reply was the missing evidence.
     case spamRulings = 210
 }

@@ -115,15 +115,16 @@ extension AdmissionSession {
     }
 
     /// An account must not learn of the recipients that the operator's rules have made, and its
-    /// suppression list must not stop them.
+    /// suppression list must not stop them. Copies of any mail are held if they fail.
     func markRoles(in pending: inout PendingMessage) {
-        guard pending.envelope.isScreened, pending.envelope.recipients != pending.givenRecipients
-        else { return }
+        guard pending.envelope.recipients != pending.givenRecipients else { return }
+        let isScreened = pending.envelope.isScreened
         // Copies are recognized by position, since a copy may have the address of a recipient.
         let (given, own) = (Set(pending.givenRecipients.map(\.address)), pending.ownCount ?? .max)
         let roles = pending.envelope.recipients.enumerated().map {
             index, recipient -> RecipientRoles.Role in
-            index >= own ? .copy : given.contains(recipient.address) ? .given : .alias
+            index >= own
+                ? .copy : isScreened && !given.contains(recipient.address) ? .alias : .given
         }
         let bytes = RecipientRoles(roles).bytes
         if !bytes.isEmpty { pending.envelope.facts[bytes: .recipientRoles] = bytes }

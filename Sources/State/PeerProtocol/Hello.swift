@@ -13,7 +13,7 @@ package struct Hello: Hashable, Sendable {
     package static let spoken: ClosedRange<UInt16> = 1...1
     /// This program's feature level: which kinds of log entries it can read. A test checks that it
     /// matches MailQueue's `FeatureLevel`.
-    package static let featureLevel: UInt32 = 6
+    package static let featureLevel: UInt32 = 7
     /// The lowest level of any log. A peer below it could apply nothing and would exit on every
     /// start. Once a cluster raises its level, it also refuses peers below the new level.
     package static let featureLevelLeast: UInt32 = 2

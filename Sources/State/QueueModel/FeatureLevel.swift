@@ -19,7 +19,7 @@ package enum FeatureLevel {
     /// The first release. Its encoding has not changed since.
     package static let released: UInt8 = 2
     /// The highest that this program reads and writes.
-    package static let newest: UInt8 = 6
+    package static let newest: UInt8 = 7
     /// The highest that an existing cluster reaches by itself. Only `cluster finalize` raises it
     /// further.
     package static let settled: UInt8 = 3
@@ -219,6 +219,8 @@ package enum FeatureLevel {
     package static let placement: UInt8 = 5
     /// An Enqueue can commit while its copies are made. The command `copies` settles them.
     package static let overlappedCopies: UInt8 = 6
+    /// A hold of queued mail records its `HoldCause`.
+    package static let holdCauses: UInt8 = 7
     /// Checkpoint files have a format number that release 0.2.0 refuses.
     package static let laterCheckpoints: UInt8 = 4
 }

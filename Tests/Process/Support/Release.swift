@@ -17,7 +17,7 @@ struct Release: Sendable, CustomTestStringConvertible {
     /// The releases whose programs the tests run. Only a long run includes the oldest ones.
     static let running = Campaign.isLong ? Self.all : [Self.fourth, Self.sixth]
     /// The highest feature level of today's program.
-    static let newestLevel = 6
+    static let newestLevel = 7
     /// Why a test is skipped without the programs.
     static let absence: Comment = "needs the earlier releases from Tests/EndToEnd/releases/build"
 

@@ -85,6 +85,8 @@ final class FakeNode: AdminNode, StatusServing, MessageServing, QueueServing, Pr
 
     func resolve(_ filter: QueueFilter) async throws -> QueueFilter { filter }
 
+    var hasAccounts: Bool { false }
+
     var showsStaleQueue: Bool { false }
 
     func view(_ id: QueueID) async throws -> MessageView {

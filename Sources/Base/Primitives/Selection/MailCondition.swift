@@ -13,8 +13,8 @@ package enum MailCondition: UInt8, CaseIterable, Sendable {
     case id = 1
     case from, to, domain, account, user, client, provider, pool, source, larger
     case stream, list, tag, incoming
-    /// These three describe a place in the queue, so only the queue can test them.
-    case older, newer, state
+    /// These four describe a place in the queue, so only the queue can test them.
+    case older, newer, state, heldBy
 
     package enum Place: Sendable {
         /// A listing of the queue, or an action on queued mail.
@@ -42,19 +42,19 @@ package enum MailCondition: UInt8, CaseIterable, Sendable {
     package static let stateAliases = ["due": "queued", "sending": "leased", "waiting": "leased"]
 
     /// The name of the command's option.
-    package var name: String { "\(self)" }
+    package var name: String { self == .heldBy ? "held-by" : "\(self)" }
 
     package var declaration: Declaration { Self.declarations.filter { $0.condition == self }[0] }
 
     /// Returns the value in the form that is matched and stored, or nil if it is not valid.
-    /// Addresses, domains and states need the queue's types; `QueueFilter.read` completes those.
+    /// Addresses, domains, states and holds need the queue's types; see `QueueFilter.read`.
     package func normalized(_ text: String) -> String? {
         guard text.utf8.count <= Self.textBytesMax, !text.isEmpty || self == .from else {
             return nil
         }
         let lower = text.lowercased()
         switch self {
-        case .from, .to, .domain, .account, .user, .tag, .state: return text
+        case .from, .to, .domain, .account, .user, .tag, .state, .heldBy: return text
         case .id: return QueueID(text: text)?.text
         case .client: return AddressRange(text)?.description
         case .provider: return Self.providerAliases[lower] ?? lower
@@ -78,14 +78,16 @@ package enum MailCondition: UInt8, CaseIterable, Sendable {
         // New mail meets every `newer`, so that condition only narrows the queued mail.
         case (.rule, .older): "a rule cannot select older mail: it sees mail on arrival"
         case (.rule, .state): "a rule cannot select by state: it sees mail on arrival"
+        case (.rule, .heldBy): "a rule cannot select by held-by: only commands for held mail can"
         case (.rule, .source):
             "a rule cannot select by source: each attempt chooses its address. "
                 + "Next: select by pool, or run posthouse source pause ADDRESS"
-        case (.transcript, .older), (.transcript, .newer), (.transcript, .state):
+        case (.transcript, .older), (.transcript, .newer), (.transcript, .state),
+            (.transcript, .heldBy):
             "a transcript cannot be selected by \(self.name), which describes waiting mail"
-        case (.history, .older), (.history, .newer), (.history, .state):
+        case (.history, .older), (.history, .newer), (.history, .state), (.history, .heldBy):
             "the history cannot be selected by \(self.name), which describes waiting mail"
-        case (.account, .provider), (.account, .pool), (.account, .source):
+        case (.account, .provider), (.account, .pool), (.account, .source), (.account, .heldBy):
             "only an operator selects by \(self.name)"
         case _: nil
         }
@@ -134,6 +136,10 @@ extension MailCondition {
             phrase: "in the state",
             help: "mail that is `due` (or `queued`), `sending` (or `waiting` or `leased`), "
                 + "`deferred`, `held`, `scheduled` or `held-report`"),
+        Declaration(
+            condition: .heldBy, form: "the number of a rule, recovery or archive",
+            phrase: "held by",
+            help: "mail that the rule with this number has held, or `recovery` or `archive`"),
         Declaration(
             condition: .account, form: "the name of an account", phrase: "of the account",
             help: "mail from this account"),

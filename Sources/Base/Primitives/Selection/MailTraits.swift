@@ -91,7 +91,7 @@ package struct MailTraits: Hashable, Sendable {
         case .stream: self.stream
         case .list: self.facts[text: .list]
         case .incoming: self.isIncoming ? "true" : "false"
-        case .tag, .client, .larger, .older, .newer, .state: nil
+        case .tag, .client, .larger, .older, .newer, .state, .heldBy: nil
         }
     }
 

@@ -12,7 +12,9 @@ package struct FilterRequest: Document, MailFilter {
     package mutating func visitMembers(_ visitor: inout MemberVisitor) {
         self.visitConditions(of: .queue, &visitor)
         visitor.visitIfPresent(
-            "all", &self.all, "Everything. A verb needs this if its filter has no other member.")
+            "all", &self.all,
+            "Everything. A verb needs this if its filter has no other member, and to drop or "
+                + "bounce a tag or list of several accounts.")
     }
 
     package mutating func visitConditions(
@@ -24,7 +26,9 @@ package struct FilterRequest: Document, MailFilter {
             var about = "Selects \(declared.help)\(declared.kind == .size ? ", in bytes" : "")."
             if condition.obstacle(in: .account) != nil { about += " Only for operators." }
             switch declared.kind {
-            case .text: visitor.visitIfPresent(condition.name, &self[condition], about)
+            case .text:
+                let member = String(condition.name.map { $0 == "-" ? "_" : $0 })
+                visitor.visitIfPresent(member, &self[condition], about)
             case .flag: visitor.visitIfPresent(condition.name, &self[condition, Bool.self], about)
             case .age: visitor.visitAge("\(condition)_ms", &self[condition, Int64.self], about)
             case .size:

@@ -123,6 +123,7 @@ package struct QueuedMail: Document {
         package var recipients: [String] = []
         package var state: String?
         package var cause: String?
+        package var heldBy: String?
         package var attempts = 0
         package var nextAttempt: String?
         package var node: String?
@@ -138,6 +139,9 @@ package struct QueuedMail: Document {
                 "state", &self.state, "`queued`, `leased`, `deferred`, `held` or `scheduled`.")
             visitor.visitIfPresent(
                 "cause", &self.cause, "[Why it waits](Search.md#why-mail-waits).")
+            visitor.visitIfPresent(
+                "held_by", &self.heldBy,
+                "For operators: the rule's number, `recovery` or `archive`, if one holds the mail.")
             visitor.visit("attempts", &self.attempts)
             visitor.visit(
                 "next_attempt", &self.nextAttempt, "An estimate if the mail is due or leased.")

@@ -83,6 +83,7 @@ extension QueuedMail.Delivery {
         self.recipients = delivery.recipients
         self.state = QueueState(delivery.state)?.rawValue
         self.cause = delivery.cause?.rawValue
+        self.heldBy = delivery.heldBy?.text
         self.attempts = Int(delivery.attempts)
         self.nextAttempt = delivery.nextAttempt.map { (queueStart + ($0 - .zero)).rfc3339 }
         self.node = delivery.node

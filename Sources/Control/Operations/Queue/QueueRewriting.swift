@@ -144,7 +144,11 @@ private struct DeliveryRewrite {
         {
             copy.envelope.setTiming(expiresIn: max(.seconds(left), Self.lastChance))
         }
-        let reason = self.view.lastReply?.lines.first ?? "Held by an operator"
+        // The copy takes its cause from this text.
+        let last = (self.view.lastReply?.lines.first).flatMap {
+            HoldCause(reply: $0) == nil ? $0 : nil
+        }
+        let reason = self.view.heldBy?.reply().lines.first ?? last ?? "Held by an operator"
         let id = try await copy.enqueue(holdReason: mail.isHeld ? reason : nil)
         for rule in self.view.rules {
             try await self.act(rule.order.target == nil ? .limit : .move, onCopy: id, rule: rule.id)

@@ -22,6 +22,7 @@ package protocol QueueServing: AnyObject, Sendable {
     func resolve(_ filter: QueueFilter) async throws -> QueueFilter
     func checkNames(in filter: QueueFilter) async throws
     func check(_ rule: StandingRule) async throws
+    var hasAccounts: Bool { get }
     var showsStaleQueue: Bool { get async }
     func view(_ id: QueueID) async throws -> MessageView
     func signing(of id: QueueID) async throws -> String?
@@ -171,6 +172,9 @@ extension QueueServing {
         }
         let filter = try await self.resolve(given)
         try await self.refuseAmbiguousUser(filter)
+        if verb == .drop || verb == .bounce, request.filter.all != true {
+            try await self.refuseSharedLabel(filter, isRule: rule != nil)
+        }
         var answer: ActionDocument
         if let rule {
             let set = try await self.set(rule, queued: filter, dryRun: isDryRun, progress: progress)
@@ -241,6 +245,29 @@ extension QueueServing {
     /// Customers choose the names of their keys, so one name can select several customers' mail.
     private func refuseAmbiguousUser(_ filter: QueueFilter) async throws {
         guard let user = filter[.user], filter.account == nil, !KeyToken.isID(user) else { return }
+        guard let names = try await self.severalAccounts(in: filter) else { return }
+        throw APIError.invalid(
+            "the user \(user.debugDescription) has mail in several accounts (\(names)); "
+                + "give the id of an API key, or add an account to the filter")
+    }
+
+    /// Customers also choose their tags and lists, so ending such mail could end another's too.
+    private func refuseSharedLabel(_ filter: QueueFilter, isRule: Bool) async throws {
+        guard filter.account == nil,
+            let label = [MailCondition.tag, .list].first(where: { filter[$0] != nil })
+        else { return }
+        let remedy = "add an account to the filter, or add `all` if you mean every account"
+        if let names = try await self.severalAccounts(in: filter) {
+            throw APIError.invalid(
+                "this \(label) has mail in several accounts (\(names)); \(remedy)")
+        }
+        let namesSender = [MailCondition.from, .user, .client].contains { filter[$0] != nil }
+        guard isRule, !namesSender, self.hasAccounts else { return }
+        throw APIError.invalid("any account could send mail with this \(label); \(remedy)")
+    }
+
+    /// Returns some names of the accounts that the filter selects, if there is more than one.
+    private func severalAccounts(in filter: QueueFilter) async throws -> String? {
         var accounts: Set<String> = []
         var cursor = QueueCursor()
         while !cursor.isDone, accounts.count < 2 {
@@ -248,11 +275,7 @@ extension QueueServing {
             for message in slice.messages { accounts.insert(message.account ?? "(none)") }
             cursor = slice.next
         }
-        guard accounts.count > 1 else { return }
-        let names = accounts.sorted().prefix(5).joined(separator: ", ")
-        throw APIError.invalid(
-            "the user \(user.debugDescription) has mail in several accounts (\(names)); "
-                + "give the id of an API key, or add an account to the filter")
+        return accounts.count > 1 ? accounts.sorted().prefix(5).joined(separator: ", ") : nil
     }
 
     private static func fault(of rule: StandingRule, _ filter: QueueFilter) -> String? {
@@ -263,6 +286,7 @@ extension QueueServing {
         if rule.appliesToFuture, let obstacle = filter.obstacle(in: rule.action.place) {
             return obstacle
         }
+        if filter.heldBy != nil { return MailCondition.heldBy.obstacle(in: .rule) }
         return rule.isWellFormed
             ? nil : "a rule's texts take \(StandingRule.textBytesMax) bytes each"
     }

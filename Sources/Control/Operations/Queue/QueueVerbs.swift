@@ -56,6 +56,8 @@ extension QueueService {
             try await self.node.awaitCurrentState()
         }
         try await self.refuseParts(filter)
+        var filter = filter
+        filter.sparesRules = verb == .release && (filter.heldBy != nil || filter.isConfined)
         var result = ActionDocument(isDryRun: dryRun)
         var expiring = 0
         var due = 0
@@ -76,8 +78,10 @@ extension QueueService {
                     if let stop = view.stop { stops[stop, default: 0] += 1 }
                     if view.stop == nil, view.cause == .sourcePaused { charged = view.destination }
                 }
-                let batches = dryRun ? [] : QueueAction.batches(verb, found, reason: reason, by: by)
-                for var batch in batches {
+                // A rule leaves held mail to whoever has held it, which may be the mail's account.
+                let changing = found.filter { rule?.verb != .hold || !$0.isOnHold }
+                let batches = QueueAction.batches(verb, changing, reason: reason, by: by)
+                for var batch in batches where !dryRun {
                     batch.isBySender = filter.isConfined
                     batch.rule = action.rule
                     try await self.carryOut(batch, &result)
@@ -102,6 +106,7 @@ extension QueueService {
         if let charged, !filter.isConfined {
             result.add(ReasonDocument(Self.note(onCharged: charged)))
         }
+        if filter.heldBy != nil, verb == .release, !dryRun { result.add(await self.noteOnHeld()) }
         if expiring > 0 { result.add(Self.note(onExpiring: expiring, of: result.recipients ?? 0)) }
         return result
     }
@@ -133,6 +138,19 @@ extension QueueService {
             "at this rate, about \(count) of the \(all) queued "
                 + "recipients cannot leave before their mail expires, and may bounce",
             "choose a higher rate or a shorter time, or raise the mail's expiry")
+    }
+
+    private func noteOnHeld() async -> ReasonDocument? {
+        let (count, level) = await self.node.peek { queue, _ in
+            (queue.core.counts.held, queue.level)
+        }
+        guard count > 0 else { return nil }
+        let stay = count == 1 ? "1 other delivery stays" : "\(count) other deliveries stay"
+        let earlier =
+            level < FeatureLevel.holdCauses
+            ? "; until the upgrade is finalized, so does mail that was queued before a rule" : ""
+        return ReasonDocument(
+            "held", "\(stay) on hold\(earlier)", "review them: posthouse queue list --state held")
     }
 
     private static func note(onCharged destination: String) -> StatusReason {

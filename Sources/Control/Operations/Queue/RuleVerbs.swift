@@ -26,6 +26,7 @@ extension QueueService {
         try await self.check(rule)
         var filter = filter
         var id: UInt64 = 0
+        var by = rule.by
         var shown = RuleDocument(rule, left: rule.duration)
         var changesRate = false
         if !dryRun {
@@ -40,18 +41,19 @@ extension QueueService {
             guard answer.isDone else { throw await self.node.error(for: answer) }
             let found = await self.node.peek { queue, now in
                 queue.records.standingRules(at: now).first { $0.rule.isRenewed(by: rule) }
-                    .map { (id: $0.id, setAt: $0.setAt, shown: RuleDocument($0, at: now)) }
+                    .map { (row: $0, shown: RuleDocument($0, at: now)) }
             }
             // A very short rule may have ended already.
-            if let found { (filter.enqueuedBefore, shown) = (found.setAt, found.shown) }
-            if let found, rule.order != nil { id = found.id }
+            if let found { (filter.enqueuedBefore, shown) = (found.row.setAt, found.shown) }
+            if let found, rule.order != nil { id = found.row.id }
+            if let found, rule.verb == .hold { by = found.row.actor }
         }
         guard let verb = rule.verb else { return (ActionDocument(), shown) }
         // Mail for further domains may have come before the rule was set.
         if !dryRun { filter = await self.withProviderGroups(filter) }
         filter.steers = rule.filter.steers
         let action = QueueAction(
-            verb: verb, deliveries: [], reason: rule.reason, by: rule.by, rule: id)
+            verb: verb, deliveries: [], reason: rule.reason, by: by, rule: id)
         var result = try await self.act(
             action, on: filter, dryRun: dryRun, progress: progress, rule: rule)
         result.add(self.warning(about: rule.order))
@@ -77,6 +79,10 @@ extension QueueService {
     func requireAccount(of filter: QueueFilter) throws(NodeError) {
         guard let name = filter.account else { return }
         guard self.accounts.knows(name.lowercased()) else { throw .noSuchAccount(name) }
+    }
+
+    package var hasAccounts: Bool {
+        !self.accounts.isEmpty || !self.accounts.configuredNames.isEmpty
     }
 
     package func rules() async throws(NodeError) -> [RuleDocument] {
@@ -141,6 +147,7 @@ extension RuleDocument {
         self.init(row.rule, left: row.until - now)
         self.id = String(row.id)
         self.cancel = "posthouse queue rule cancel \(row.id)"
+        if row.rule.verb == .hold { self.release = "posthouse queue release --held-by \(row.id)" }
         (self.messages, self.recipients) = (row.messages, row.recipients)
     }
 
@@ -154,6 +161,5 @@ extension RuleDocument {
         self.leftMilliseconds = left.inMilliseconds
         if let order = rule.order { self.steering = SteeringDocument(order: order) }
         if !rule.appliesToFuture { self.isQueuedOnly = true }
-        if rule.verb == .hold { self.release = "posthouse queue release \(self.options)" }
     }
 }

@@ -1,6 +1,7 @@
 // FormerDeliveries.swift - drops held recipients that the cluster before a recovery had delivered.
 //
-// Why       a backup is older than the history that a surviving disk may hold.
+// Why       a restore leaves out what its own node's history shows (DeliveredMail.swift), but a
+//           newer history may be found afterwards, on another disk.
 // Never     drops a recipient without a `delivered` event of the same queue id, address and time of
 //           acceptance. Another cluster may have used the same queue id.
 
@@ -46,8 +47,7 @@ extension RecoveryService {
     }
 
     private static func deliveries(of message: MessageView, in events: [Event]) -> [DeliveryView] {
-        let addresses = Set(
-            events.filter { $0.message.acceptedAt == message.acceptedAt }.map(\.address))
+        let addresses = Event.addresses(in: events, acceptedAt: message.acceptedAt)
         return message.deliveries.compactMap { whole in
             var view = whole
             view.indexes = zip(whole.indexes, whole.recipients).filter { addresses.contains($1) }
@@ -55,5 +55,12 @@ extension RecoveryService {
             view.isWhole = whole.isWhole && view.indexes.count == whole.indexes.count
             return view.indexes.isEmpty ? nil : view
         }
+    }
+}
+
+extension Event {
+    /// The recipients of those events of one queue id that belong to the message of this time.
+    static func addresses(in events: [Event], acceptedAt: WallTime) -> Set<String> {
+        Set(events.filter { $0.message.acceptedAt == acceptedAt }.map(\.address))
     }
 }

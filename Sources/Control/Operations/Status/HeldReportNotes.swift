@@ -1,4 +1,4 @@
-// HeldReportNotes.swift - what the status says about reports that have reached nobody.
+// HeldReportNotes.swift - what the status says about reports and copies that have reached nobody.
 
 import MailQueue
 import NodeAPI
@@ -19,5 +19,12 @@ extension StatusReason {
             .reportsDropped,
             "held reports are dropped at their limit of \(limit): \(held.dropped) so far")
         return [note, drops]
+    }
+
+    static func onHeldCopies(_ held: HeldCopies) -> [Self] {
+        guard held.count > 0 else { return [] }
+        let count = held.count == 1 ? "1 archive copy is" : "\(held.count) archive copies are"
+        let full = held.isFull ? "; that is the limit, so further copies can expire" : ""
+        return [Self(.copiesHeld, "\(count) held: the archive did not take the mail\(full)")]
     }
 }

@@ -108,6 +108,7 @@ extension Node {
             self.hold(held, of: outcome.delivery)
             settled.lines = settled.lines(deferring: held)
         }
+        if outcome.session == self.context.machine.session { self.spareCopies(in: &settled) }
         let action = Command.Action.outcome(settled)
         if outcome.session != self.context.machine.session {
             // The lease's node session is closed, but the outcome still counts. Never use the
@@ -124,6 +125,17 @@ extension Node {
         } else {
             self.propose(action, .nothing)
         }
+    }
+
+    /// See MailQueue's HeldCopies.swift.
+    private func spareCopies(in outcome: inout Outcome) {
+        let mayEndCopy = outcome.lines.contains {
+            $0.verdict.kind == .failed || $0.verdict.kind == .deferred
+        }
+        guard mayEndCopy else { return }
+        let now = self.context.machine.queueTime(at: self.clocks.now)
+        let hold = self.context.read { $0.queue.spareCopies(in: &outcome, at: now) }
+        if let hold { self.propose(.admin(hold), .nothing) }
     }
 
     /// Keeps a lease from ending until the command with this purpose has its result. The end of

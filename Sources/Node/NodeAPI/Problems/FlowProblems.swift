@@ -18,6 +18,7 @@ extension ProblemKind {
         .keySurge,
         .reportsHeld,
         .reportsDropped,
+        .copiesHeld,
         .accountPaused,
         .accountMissing,
         .refusalsIgnored,
@@ -52,8 +53,8 @@ extension ProblemKind {
         "mail_held", .warning, .critical, about: .cluster, traits: [.outage], settings: ["access"],
         meaning: "New mail is held, or its account is paused. See [Mail flow](MailFlow.md).",
         remedy: """
-            cancel a hold that `posthouse queue rule list` shows; see `posthouse queue list \
-            --state held`; then run `posthouse queue release --state held`
+            cancel a hold that `posthouse queue rule list` shows, and run `posthouse queue release \
+            --held-by NUMBER`; review other mail with `posthouse queue list --state held`
             """)
 
     package static let accountRefused = ProblemKind(
@@ -117,6 +118,17 @@ extension ProblemKind {
             `posthouse queue list --state held-report`; read one with `posthouse message cat ID`; \
             correct delivery.postmaster or its route, then `posthouse queue release --state \
             held-report`; or `posthouse queue drop --state held-report`
+            """)
+
+    package static let copiesHeld = ProblemKind(
+        "copies_held", .warning, about: .cluster, traits: [.needsAttention], settings: ["copy"],
+        meaning: """
+            Some [archive copies](../Guides/Aliases.md#archive-a-copy-of-all-mail-always-bcc) were refused or have \
+            expired, and are held in the queue.
+            """,
+        remedy: """
+            `posthouse queue list --held-by archive` shows the replies; repair the archive, then \
+            `posthouse queue release --held-by archive`
             """)
 
     package static let reportsDropped = ProblemKind(

@@ -30,7 +30,13 @@ struct FilterOptions: ParsableArguments {
     @Option(help: "Select deliveries in this state.")
     var state: QueueState?
 
-    @Flag(help: "Select all messages.")
+    @Option(
+        help: ArgumentHelp(
+            "Select mail that the rule with this number has held, or `recovery` or `archive`.",
+            valueName: "cause"))
+    var heldBy: String?
+
+    @Flag(help: "Select all messages, or with --tag or --list, those of all accounts.")
     var all = false
 
     var id: String? {
@@ -63,6 +69,7 @@ struct FilterOptions: ParsableArguments {
         request[.older] = self.older?.duration.inMilliseconds.description
         request[.newer] = self.newer?.duration.inMilliseconds.description
         request[.state] = self.state?.rawValue
+        request[.heldBy] = self.heldBy
         if self.all { request.all = true }
         return request
     }

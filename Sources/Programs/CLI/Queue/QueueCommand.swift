@@ -114,6 +114,7 @@ struct QueueShow: APICommand {
             fields += [
                 ("  State", QueueState.text(delivery.state, cause: delivery.cause)),
                 ("  Cause", delivery.cause),
+                ("  Held by", delivery.heldBy),
             ]
             for rule in delivery.rules ?? [] {
                 let label = rule.steering.rate == nil ? "  Moved" : "  Limited"
@@ -222,6 +223,7 @@ extension QueueCommand: CommandWithExamples {
         CommandExample(
             "Hold a sender's queued mail, and its new mail for the next hour.",
             "queue hold --from news@example.com --for 1h"),
+        CommandExample("Release the mail that rule 32 has held.", "queue release --held-by 32"),
         CommandExample("Release a sender's held mail.", "queue release --from news@example.com"),
         CommandExample(
             "Bounce old mail for a domain that no longer exists.",

@@ -253,8 +253,8 @@ struct QueueRelease: CLICommand {
     @OptionGroup var options: QueueActionOptions
     @Flag(
         help: """
-            After a recovery, first drop the recipients that this node's history records as \
-            delivered.
+            First drop the recipients that a history from before a recovery records as delivered. \
+            Use this if you have copied that history to this node after the recovery.
             """)
     var skipDelivered = false
     func perform(_ terminal: Terminal) throws(CommandFailure) {

@@ -34,7 +34,7 @@ struct NewClusterOptions: ParsableArguments {
 
     /// - Parameter refusal: what to do about other nodes that run.
     func create(
-        _ cluster: ClusterID, from source: @escaping BackupSource, replacing node: OfflineNode,
+        _ cluster: ClusterID, from saved: @escaping BackupSource, replacing node: OfflineNode,
         _ local: LocalNode, keys: GivenSealKeys?, _ terminal: Terminal,
         ifBodiesLack advice: String? = nil,
         refusal: ([Hello]) -> String
@@ -44,13 +44,13 @@ struct NewClusterOptions: ParsableArguments {
             guard peers.isEmpty else { throw CommandFailure(.tryAgain, refusal(peers)) }
         }
         try checkPeers(terminal.tell)
+        let delivered = try DeliveredMail(in: saved, local.settings)
+        let source = delivered.filter(saved)
         var inventory = try BackupSummary(of: source)
         let restored = try RestoredSecrets(inventory.secrets, given: keys, local.settings)
         inventory.use(restored.secrets)
         inventory.show(self.output.format, terminal)
-        terminal.tell(
-            "Mail accepted after that log index is lost. Mail delivered, dropped or bounced after "
-                + "it is sent when you release it, perhaps for the second time.")
+        Self.tellLosses(besides: delivered, terminal)
         if let advice, !inventory.document.noBody.isEmpty { terminal.tell(advice) }
         if let key = inventory.document.sealKey, restored.secrets.sealKey == nil {
             terminal.tell(
@@ -86,6 +86,19 @@ struct NewClusterOptions: ParsableArguments {
         Self.tellNextSteps(local.settings, inventory.document, archive: archive, terminal)
     }
 
+    private static func tellLosses(besides delivered: DeliveredMail, _ terminal: Terminal) {
+        if let fault = delivered.fault {
+            terminal.tell("Not all of this node's history can be read: \(Human.safe(fault))")
+        }
+        terminal.tell(
+            "Recipients left out, because this node's history shows them as delivered: "
+                + Human.count(delivered.recipientCount))
+        terminal.tell(
+            "Mail accepted after that log index is lost, as are later changes of keys and lists. "
+                + "Other mail that has ended after it is sent when you release it, perhaps for the "
+                + "second time.")
+    }
+
     private static func tellNextSteps(
         _ settings: Settings, _ restored: BackupDocument, archive: String, _ terminal: Terminal
     ) {
@@ -101,7 +114,7 @@ struct NewClusterOptions: ParsableArguments {
                 "Start the other nodes with empty data directories, or join new ones. "
                     + "Until then, \(meanwhile).")
         }
-        steps.append("Check posthouse queue list, then: posthouse queue release --all")
+        steps.append("Check posthouse queue list, then: posthouse queue release --held-by recovery")
         steps.append("Delete the old data when you no longer need it: \(archive)")
         terminal.tell("\(settings.node.name) is now a new cluster, and all its mail is held. Next:")
         for (place, step) in steps.enumerated() { terminal.tell("  \(place + 1). \(step)") }

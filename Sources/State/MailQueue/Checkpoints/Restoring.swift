@@ -65,10 +65,7 @@ extension MailQueue {
     /// Nil if an operator has dropped the recipient.
     private func savedState(of recipient: UInt16, in slot: UInt32) -> SavedMessage.State? {
         let row = self.core[slot]
-        let actions = self.core.deferredActions[slot] ?? []
-        let action =
-            actions.first { $0.recipients.contains(recipient) }
-            ?? actions.first { $0.recipients.isEmpty }
+        let action = self.deferredAction(for: recipient, of: slot)
         switch action?.verb ?? row.deferredVerb {
         case .drop: return nil
         case .hold: return .held
@@ -139,25 +136,30 @@ extension MailQueue {
         let steering: Steering?
     }
 
-    /// Operators see the former state as the last reply.
+    /// Operators see the former state as the last reply. Mail that was held keeps its own cause.
     private mutating func hold(_ slot: UInt32, _ indexes: [UInt16], as state: SavedMessage.State) {
         self.enter(slot, .held)
-        let verdict: Verdict
+        var verdict: Verdict
+        var cause: HoldCause? = .recovery
         switch state {
-        case .waiting: return
+        case .waiting: verdict = Verdict(.deferred, HoldCause.recovery.reply())
         case .inFlight:
             self.core[slot].flags.insert(.mayRepeat)
             verdict = Self.remark("May have been delivered before the recovery")
-        case .held: verdict = Self.remark(Self.wasHeld)
+        case .held:
+            verdict = Self.remark(Self.wasHeld)
+            cause = nil
         case .heldAfter(let last):
             let text = last.reply.lines.first ?? ""
             verdict = text.hasPrefix(Self.wasHeld) ? last : Self.remark("\(Self.wasHeld): \(text)")
+            cause = last.holdCause
         case .failed(let reason):
             self.core[slot].deferredVerb = .bounce
             let number = self.core.verdicts.retain(reason)
             self.core.setReason(number, of: slot)
             verdict = reason
         }
+        verdict.holdCause = cause
         for index in indexes {
             let number = self.core.verdicts.retain(verdict)
             self.core.setVerdict(number, for: Int(index), of: self.core[slot].message)
@@ -187,6 +189,22 @@ extension MailQueue {
             steering = self.adding(one.rule, to: steering)
         }
         return steering
+    }
+}
+
+extension SavedMessage {
+    /// Returns the message without the recipients at these positions.
+    package func removing(_ positions: Set<Int>) -> SavedMessage {
+        guard !positions.isEmpty else { return self }
+        let kept = self.states.indices.filter { !positions.contains($0) }
+        var rest = self
+        rest.states = kept.map { self.states[$0] }
+        rest.message.destinations = kept.map { self.message.destinations[$0] }
+        rest.message.envelope.recipients = kept.map { self.message.envelope.recipients[$0] }
+        rest.message.envelope.renumberFacts(from: self.message.envelope, pending: kept)
+        rest.steerings = [:]
+        for (new, old) in kept.enumerated() { rest.steerings[new] = self.steerings[old] }
+        return rest
     }
 }
 

@@ -110,6 +110,7 @@ package struct QueueCore {
     var turns = Turns()
     var verdicts = VerdictTable()
     package internal(set) var heldReports = HeldReports()
+    package internal(set) var heldCopies = HeldCopies()
 
     // See CheckpointSlices.swift.
     /// Messages whose rows the next checkpoint must write, without duplicates.

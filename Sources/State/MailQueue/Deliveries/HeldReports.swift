@@ -128,6 +128,7 @@ extension MailQueue {
         guard self.core[slot].state == .held else { return }
         let message = self.core[slot].message
         self.core.heldReports.count(message, self.core.messages[message], change)
+        self.countHeldCopy(slot, change)
     }
 
     /// The report that a limit drops next. Reports about strangers' mail go first, and then the

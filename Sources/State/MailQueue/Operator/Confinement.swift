@@ -34,6 +34,7 @@ enum Confinement {
         let isPaused = view.state == .held && core[slot].state != .held
         (view.node, view.stop) = (nil, nil)
         view.rules = []
+        view.heldBy = nil
         if isPaused { return }
         if view.state == .held {
             let isOwn = core[slot].flags.contains(.heldBySender)

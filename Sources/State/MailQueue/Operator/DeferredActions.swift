@@ -89,6 +89,13 @@ extension MailQueue {
         }
     }
 
+    /// The action that applies to this recipient when the delivery's lease ends.
+    func deferredAction(for recipient: UInt16, of slot: UInt32) -> DeferredAction? {
+        let actions = self.core.deferredActions[slot] ?? []
+        return actions.first { $0.recipients.contains(recipient) }
+            ?? actions.first { $0.recipients.isEmpty }
+    }
+
     /// Whether the delivery is leased and has a deferred operator action.
     package func hasDeferredAction(_ id: DeliveryID) -> Bool {
         let slot = self.core.slot(of: id)
@@ -141,7 +148,10 @@ extension MailQueue {
             if !chosen.isEmpty, action.verb != .nothing { isDone = true }
             switch action.verb {
             case .nothing: break
-            case .hold: (held, self.events.by) = (held + chosen, action.by)
+            case .hold:
+                held += chosen
+                self.events.by = action.by
+                self.recordHold(of: chosen, in: slot, by: action.by)
             case .drop: self.end(chosen, of: slot, .dropped(by: action.by), &lines)
             case .bounce:
                 let verdict = action.verdict ?? Self.bounced("")

@@ -133,6 +133,12 @@ extension MailQueue {
         case .release:
             action.recipients = self.recipients(of: slot, among: chosen) { $0 == .hold }
             if action.recipients.isEmpty { return }
+        case .hold
+        where self.entryLevel >= FeatureLevel.holdCauses && HoldCause(actor: admin.by) != nil:
+            // The first cause keeps the mail.
+            action.verb = .hold
+            action.recipients = self.recipients(of: slot, among: chosen) { $0 == .nothing }
+            if action.recipients.isEmpty { return }
         case .hold: action.verb = .hold
         case .drop: action.verb = .drop
         case .bounce:
@@ -165,6 +171,10 @@ extension MailQueue {
         _ collector: inout ReportCollector
     ) -> Bool {
         let state = self.core[whole].state
+        if admin.verb == .hold, state == .held {
+            let recipients = chosen ?? self.core.pendingRecipients(of: whole)
+            self.recordRepeatedHold(of: recipients, in: whole, by: admin.by)
+        }
         guard admin.verb.changes(state) else { return false }
         // An operator who retries or releases mail expects an attempt, so end the suspension.
         let letsGo =
@@ -182,6 +192,7 @@ extension MailQueue {
         case .retry: self.enter(slot, .queued)
         case .hold:
             if admin.isBySender { self.core[slot].flags.insert(.heldBySender) }
+            self.recordHold(of: self.core.pendingRecipients(of: slot), in: slot, by: admin.by)
             self.enter(slot, .held)
         case .release
         where self.core[whole].deferredVerb == .bounce
@@ -190,6 +201,7 @@ extension MailQueue {
             self.endOnAccount(slot, end, &collector, from: .none)
         case .release:
             self.record(.released, all: slot)
+            self.recordRelease(of: slot)
             self.core[slot].suspect = 0
             self.enter(slot, .queued)
         case .bounce:

@@ -106,14 +106,13 @@ extension MailQueue {
         for position in indexes {
             chosen[Int(self.core.messages[slot].delivery(of: Int(position)))].append(position)
         }
-        let by = "rule \(row.id)" + (row.rule.by.isEmpty ? "" : " of \(row.rule.by)")
         return chosen.indices.filter { !chosen[$0].isEmpty }.map { index in
             QueueAction(
                 verb: verb,
                 deliveries: [
                     DeliveryID(message: self.core.messages[slot].queueID, index: UInt16(index))
                 ],
-                reason: row.rule.reason, by: by,
+                reason: row.rule.reason, by: row.actor,
                 parts: [QueueAction.Part(index: 0, recipients: chosen[index])],
                 rule: verb.steers ? row.id : 0)
         }
@@ -121,9 +120,7 @@ extension MailQueue {
 
     /// Operators see the rule as each recipient's last reply, unless a quarantine gave one.
     private mutating func explainHold(of indexes: [UInt16], in slot: UInt32, by row: RuleRow) {
-        let text =
-            "Held by rule \(row.id)" + (row.rule.reason.isEmpty ? "" : ": \(row.rule.reason)")
-        let held = Verdict(.deferred, Reply(451, EnhancedCode(4, 7, 1), text)).asKept
+        let held = Verdict(.deferred, HoldCause.rule(row.id).reply(reason: row.rule.reason)).asKept
         let provider = row.rule.filter.provider
         self.core.touch(slot)
         for index in indexes.map(Int.init) {

@@ -66,10 +66,16 @@ package struct DeliveryView: Equatable, Sendable {
     package var lastReply: Reply?
     package var stop: DeliveryStop?
     package var cause: WaitCause?
+    /// What holds its first recipient.
+    package var heldBy: HoldCause?
     /// Only the samples of `posthouse why` have this value.
     package var deferral: Deferral?
     /// The move and the limits that apply to it.
     package var rules: [Rule] = []
+    /// False for mail that only shows as held, because its account is paused.
+    package var isOnHold: Bool {
+        if case .account = self.stop { false } else { self.state == .held }
+    }
     /// `lastReply` as one line for people.
     package var lastReplyText: String? { self.lastReply?.summary }
 
@@ -117,7 +123,7 @@ package enum MailListing {
     ) -> (messages: [MessageView], total: Int) {
         var views: [MessageView] = []
         var total = 0
-        let selection = Selection(filter)
+        let selection = Selection(filter, in: queue)
         queue.core.walk(filter, &cursor, steps: steps) { slot in
             if views.count < limit {
                 if let view = Self.view(slot, selection, in: queue) {
@@ -139,7 +145,7 @@ package enum MailListing {
         in queue: MailQueue
     ) -> [DeliveryView] {
         var found: [DeliveryView] = []
-        let selection = Selection(filter)
+        let selection = Selection(filter, in: queue)
         queue.core.walk(filter, &cursor, steps: steps) { slot in
             guard let view = Self.view(slot, selection, in: queue) else { return true }
             found += view.deliveries
@@ -149,7 +155,7 @@ package enum MailListing {
     }
 
     static func matches(_ slot: UInt32, _ selection: Selection, in queue: MailQueue) -> Bool {
-        if selection.selector.conditions.isEmpty, selection.filter.state == nil,
+        if selection.selector.conditions.isEmpty, !selection.selectsDeliveries,
             !selection.filter.steers
         {
             return Self.matchesAge(slot, selection.filter, in: queue.core, time: queue.time)
@@ -189,6 +195,7 @@ package enum MailListing {
             !selection.filter.steers || selection.selector.maySteer(mail)
         else { return nil }
         let filter = selection.filter
+        let spared = selection.spared.filter { $0.selector.matches(mail, ignoring: .ofRecipient) }
         var ended = 0
         var chosen = [[UInt16]](repeating: [], count: row.deliveryCount)
         let shown = Confinement.shownRecipients(of: contents.envelope, filter)
@@ -196,7 +203,11 @@ package enum MailListing {
             guard let recipient else { continue }
             if row.status(index) != .pending {
                 ended += 1
-            } else if queue.selects(recipient, at: index, of: slot, selection) {
+            } else if queue.selects(recipient, at: index, of: slot, selection),
+                !spared.contains(where: {
+                    queue.selects(contents.envelope.recipients[index], at: index, of: slot, $0)
+                })
+            {
                 chosen[Int(row.delivery(of: index))].append(UInt16(index))
             }
         }
@@ -236,6 +247,7 @@ package enum MailListing {
             id: queue.core.id(of: slot), destination: destination.name, recipients: [],
             indexes: indexes,
             isWhole: indexes.count == Int(row.pending), state: row.state, attempts: row.attempts)
+        view.heldBy = indexes.first.flatMap { queue.holdCause(of: $0, in: slot) }
         // What stops its destination today says nothing about its day.
         if row.state == .scheduled { return view }
         let now = queue.time.milliseconds

@@ -10,14 +10,22 @@ struct Selection {
 
     let filter: QueueFilter
     let selector: MailSelector
+    /// The mail of these selections is left out.
+    var spared: [Selection] = []
 
     init(_ filter: QueueFilter) {
         self.filter = filter
         self.selector = filter.selector(in: MailSelector.Dialect(folding: .runtime))
     }
 
+    init(_ filter: QueueFilter, in queue: MailQueue) {
+        self.init(filter)
+        if filter.sparesRules { self.spared = queue.holdingRules(besides: filter.heldBy) }
+    }
+
     var selectsDeliveries: Bool {
-        self.filter.state != nil || !self.selector.conditions.isDisjoint(with: .ofRecipient)
+        self.filter.state != nil || self.filter.heldBy != nil
+            || !self.selector.conditions.isDisjoint(with: .ofRecipient)
     }
 }
 
@@ -55,6 +63,10 @@ extension MailQueue {
     {
         guard selection.selectsDeliveries else { return true }
         let slot = self.core.messages[message].deliverySlot(of: index)
+        if let cause = selection.filter.heldBy, self.holdCause(of: UInt16(index), in: slot) != cause
+        {
+            return false
+        }
         var mail = MailTraits()
         mail.recipient = recipient.address
         self.describe(recipient: index, of: slot, for: selection.selector.conditions, in: &mail)

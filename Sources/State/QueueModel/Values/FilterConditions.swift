@@ -21,6 +21,7 @@ extension QueueFilter: MailFilter {
             case .older: self.older.map { String($0.inMilliseconds) }
             case .newer: self.newer.map { String($0.inMilliseconds) }
             case .state: self.isHeldReport ? Self.heldReport : self.state.map { "\($0)" }
+            case .heldBy: self.heldBy?.text
             case _: self.further[condition]
             }
         }
@@ -38,6 +39,7 @@ extension QueueFilter: MailFilter {
                 self.isHeldReport = text == Self.heldReport
                 let name = text.map { MailCondition.stateAliases[$0] ?? $0 }
                 self.state = self.isHeldReport ? .held : Self.states.first { "\($0)" == name }
+            case .heldBy: self.heldBy = text.flatMap { HoldCause(text: $0) }
             case _: self.further[condition] = text.flatMap(condition.normalized)
             }
         }
@@ -70,13 +72,13 @@ extension QueueFilter: MailFilter {
         return condition == .to ? fault + "; use the domain filter for a domain" : fault
     }
 
-    /// The conditions other than the age and the state.
+    /// The conditions other than the age, the state and the hold.
     package var selector: MailSelector { self.selector(in: MailSelector.Dialect()) }
 
     package func selector(in dialect: MailSelector.Dialect) -> MailSelector {
         var selector = MailSelector(dialect)
         for (condition, text) in self.conditions
-        where condition != .older && condition != .newer && condition != .state {
+        where ![.older, .newer, .state, .heldBy].contains(condition) {
             selector.require(condition, anyOf: [text])
         }
         return selector

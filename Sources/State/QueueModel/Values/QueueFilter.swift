@@ -26,6 +26,9 @@ package struct QueueFilter: Hashable, Sendable {
     package var state: DeliveryState?
     /// Only `HeldReports`.
     package var isHeldReport = false
+    package var heldBy: HoldCause?
+    /// Leaves out the mail that a rule in force holds, unless `heldBy` names that rule.
+    package var sparesRules = false
     /// The name of the client's `[[account]]`, any case.
     package var account: String?
     /// The account itself asks; see `confine`.

@@ -177,7 +177,8 @@ def test_standing_rules(rig: SelectorRig) -> None:
     options = ("--user app --client ::1/128 --provider big --pool news --larger 9 --stream bulk "
                "--list weekly --tag a --no-incoming")
     rule = node.ask(f"queue hold {options} --for 1h --yes")["rule"]
-    rig.equal("the command's options", rule["release"], f"posthouse queue release {options}")
+    listed = node.call("queue rule list").stdout
+    rig.check("the command's options", f"{rule['id']}: hold {options} " in listed, listed)
 
 
 def test_moves_limits_and_transcripts(rig: SelectorRig) -> None:

@@ -64,7 +64,7 @@ def test_retention(rig: HistoryRig) -> None:
 
 
 def test_restore(rig: HistoryRig) -> None:
-    """One recipient is delivered between the backup and the crash."""
+    """One recipient is delivered after the backup, and the history is found after the restore."""
     rig.expect_mail("done@x.test", "waits@x.test")
     node, backup = rig.relay, str(rig.folder / "backup")
     node.settings["delivery"]["enabled"] = False
@@ -79,7 +79,9 @@ def test_restore(rig: HistoryRig) -> None:
     node.run("queue", "drop", "--all", "--yes")
     cursor = node.page()[1]["next"]
     node.stop()
+    history = (node.data / "history").rename(rig.folder / "history")
     run(rig.folder, node.program, "backup", "restore", backup, "--config", str(node.path), "--yes")
+    history.rename(node.data / "history")
     node.start()
     rig.equal("the old cursor", node.page(after=cursor)[0], 409)
     release = ("queue", "release", "--all", "--skip-delivered")

@@ -207,6 +207,11 @@ package struct RuleRow: Hashable, Sendable {
     /// What it has caught.
     package var messages: UInt64 = 0
     package var recipients: UInt64 = 0
+
+    /// The `QueueAction.by` of the rule's actions, from which a hold takes its cause.
+    package var actor: String {
+        HoldCause.rule(self.id).actor + (self.rule.by.isEmpty ? "" : " of \(self.rule.by)")
+    }
 }
 
 extension RuleRow {

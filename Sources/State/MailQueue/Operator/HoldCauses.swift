@@ -1,0 +1,78 @@
+// HoldCauses.swift - records why mail is held, and finds the mail that one cause holds.
+//
+// The first cause keeps the mail, so a pause takes over neither a quarantine nor an earlier hold.
+// Only an operator's own hold replaces a cause. For example:
+// 1. An operator pauses the queue, because spam is leaving. Rule 32 holds all mail.
+// 2. The operator finds the stolen key, and holds its mail. That mail loses its cause.
+// 3. `queue release --held-by 32` releases all other mail.
+//
+// Since     `FeatureLevel.holdCauses`. Below it, a hold of queued mail records no cause.
+// See       QueueModel's HoldCause.swift; HoldCauseTests.
+
+import Primitives
+import QueueModel
+import SMTP
+
+extension MailQueue {
+    /// Records a hold of recipients that were not held. Call before the delivery enters `held`.
+    mutating func recordHold(of recipients: [UInt16], in slot: UInt32, by actor: String) {
+        guard self.entryLevel >= FeatureLevel.holdCauses else { return }
+        self.setHoldCause(HoldCause(actor: actor), of: recipients, in: slot)
+    }
+
+    /// Records a further hold of recipients that are held already.
+    mutating func recordRepeatedHold(of recipients: [UInt16], in slot: UInt32, by actor: String) {
+        guard self.entryLevel >= FeatureLevel.holdCauses, HoldCause(actor: actor) == nil else {
+            return
+        }
+        let others = recipients.filter { self.holdCause(of: $0, in: slot) != .archive }
+        self.setHoldCause(nil, of: others, in: slot)
+    }
+
+    /// Removes verdicts that only state a hold, so that no bounce quotes them later.
+    mutating func recordRelease(of slot: UInt32) {
+        guard self.entryLevel >= FeatureLevel.holdCauses else { return }
+        let message = self.core[slot].message
+        for recipient in self.core.pendingRecipients(of: slot).map(Int.init) {
+            // A rule for a provider recognizes the mail that it has seen by that fact.
+            guard let verdict = self.core.verdict(recipient, of: message),
+                verdict.statedHoldCause != nil, !verdict.facts.has(.provider)
+            else { continue }
+            self.core.setVerdict(0, for: recipient, of: message)
+        }
+    }
+
+    private mutating func setHoldCause(
+        _ cause: HoldCause?, of recipients: [UInt16], in slot: UInt32
+    ) {
+        let message = self.core[slot].message
+        for recipient in recipients.map(Int.init) {
+            let last = self.core.verdict(recipient, of: message)
+            guard last?.holdCause != cause,
+                var verdict = last ?? cause.map({ Verdict(.deferred, $0.reply()) })
+            else { continue }
+            verdict.holdCause = cause
+            self.core.keep(
+                verdict, for: recipient, of: message, time: self.time, entryLevel: self.entryLevel)
+        }
+    }
+
+    /// The cause of a recipient that is held, or that will be held when its lease ends.
+    func holdCause(of recipient: UInt16, in slot: UInt32) -> HoldCause? {
+        let row = self.core[slot]
+        if row.state == .held {
+            return self.core.verdict(Int(recipient), of: row.message)?.holdCause
+        }
+        guard row.state == .leased, let action = self.deferredAction(for: recipient, of: slot),
+            action.verb == .hold
+        else { return nil }
+        return HoldCause(actor: action.by)
+    }
+
+    /// The rules in force that hold mail, except for the rule of `cause`.
+    func holdingRules(besides cause: HoldCause?) -> [Selection] {
+        self.records.standingRules(at: self.time)
+            .filter { $0.rule.verb == .hold && HoldCause.rule($0.id) != cause }
+            .map { Selection($0.rule.filter) }
+    }
+}

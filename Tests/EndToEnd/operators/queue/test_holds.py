@@ -1,0 +1,174 @@
+"""The end of a pause or a restore releases only its own mail, and no filter ends other mail."""
+
+import re
+
+import pytest
+
+from kit import releases
+from kit.application import Application
+from kit.node import Node
+from kit.rig import Rig
+from kit.system import LOOPBACK, run, wait_for
+
+LATER = "451 4.2.0 Try later"
+INTERN, SPAMMER, LOOPER = "intern@client.test", "spam@client.test", "cron@client.test"
+
+
+def start(rig: Rig) -> Node:
+    rig.relay.add_api()
+    for node in rig.relays:
+        node.settings["delivery"]["retry"] = ["1h"]
+        node.settings["access"] = [{"from": [INTERN], "do": "hold", "reply": "To be reviewed"}]
+    rig.start()
+    return rig.relay
+
+
+def deferred(rig: Rig, to: str) -> str:
+    """Leaves mail in the queue that the host accepts at the next attempt."""
+    rig.host.replies[to] = LATER
+    rig.relay.send(to)
+    wait_for("the deferral", lambda: LATER in rig.relay.last_replies("deferred").get(to, ""))
+    del rig.host.replies[to]
+    return to
+
+
+def post(app: Application, to: str, **members: object) -> None:
+    mail = {"from": f"app@{next(iter(app.domains))}", "to": [to], "text": "Hi.", **members}
+    assert app.request("/v1/messages", mail).status == 202
+
+
+def end_pause(node: Node, rule: dict[str, str]) -> str:
+    """Cancels the rule, and runs the command that the program then advises."""
+    advice = re.search("posthouse queue release.*", node.call(rule["cancel"]).stdout)
+    assert advice
+    return node.call(f"{advice[0]} --yes").stdout
+
+
+@pytest.mark.parametrize("is_cluster", [False, True])
+def test_pause_releases_only_its_own_mail(rig: Rig, is_cluster: bool) -> None:
+    if is_cluster:
+        rig.cluster()
+    node = start(rig)
+    shop = rig.customer()
+    waiting = deferred(rig, "waiting@x.test")
+    node.ask(f"queue hold --to {deferred(rig, 'manual@x.test')} --yes")
+    node.send("review@x.test", sender=INTERN)
+    rig.host.replies["own@x.test"] = LATER
+    post(shop, "own@x.test")
+    wait_for("the deferral", lambda: "own@x.test" in node.last_replies("deferred"))
+    del rig.host.replies["own@x.test"]
+    shop.request("/v1/queue/hold", {"filter": {"all": True}})
+
+    pause = node.ask("queue hold --all --for 2h --yes")["rule"]
+    node.send("new@x.test")
+    node.send("late-review@x.test", sender=INTERN)
+    node.send("spam@x.test", sender=SPAMMER)
+    node.ask(f"queue hold --from {SPAMMER} --yes")
+    loop = node.ask(f"queue hold --from {LOOPER} --for 2h --yes")["rule"]
+    node.send("loop@x.test", sender=LOOPER)
+    answer = shop.request("/v1/queue/release", {"filter": {"all": True}})
+    rig.equal("an account's release during the pause", answer.json["changed"], 0)
+    rig.equal("the reply beside the cause", node.held()[waiting], LATER)
+
+    said = end_pause(rig.relays[-1], pause)
+    for to in (waiting, "new@x.test"):
+        rig.arrived(to)
+    others = {f"{name}@x.test" for name in ("manual", "review", "own", "late-review", "spam", "loop")}
+    wait_for("the node to apply the release", lambda: node.held().keys() == others)
+    rig.check("a count of the rest", "6 other deliveries stay on hold" in said, said)
+    shop.request("/v1/queue/release", {"filter": {"all": True}})
+    rig.arrived("own@x.test")
+    node.ask(loop["cancel"])
+    node.ask("queue release --all --yes")
+    rig.host.wait_for(others)
+
+
+def test_held_by_is_only_for_held_mail(rig: Rig) -> None:
+    rig.relay.settings["pool"] = [{"name": "default", "addresses": [LOOPBACK]}]
+    node = start(rig)
+    for line in ("queue list --held-by pause", "queue hold --held-by 3 --for 1h --yes",
+                 "queue move --held-by 3 --to-pool default --yes"):
+        ended = node.call(line)
+        rig.check(line, ended.returncode == 65 and "held-by" in ended.stderr, ended.stderr)
+    rig.refused(rig.customer().request("/v1/queue?held_by=3"), 400, "only an operator")
+
+
+@pytest.mark.release("0.6.0")
+def test_pause_across_an_upgrade(rig: Rig) -> None:
+    """Release 0.6.0 records no cause for queued mail. That mail stays, and the command says so."""
+    node = rig.relay
+    node.program = releases.program("0.6.0")
+    start(rig)
+    waiting = deferred(rig, "waiting@x.test")
+    pause = node.ask("queue hold --all --for 2h --yes")["rule"]
+    node.send("new@x.test")
+    node.send("review@x.test", sender=INTERN)
+    node.program = rig.program
+    node.restart()
+    said = end_pause(node, pause)
+    rig.arrived("new@x.test")
+    rig.equal("the rest", node.held().keys(), {waiting, "review@x.test"})
+    rig.check("the reason", "until the upgrade is finalized" in said, said)
+    node.ask(f"queue release --to {waiting} --yes")
+    rig.arrived(waiting)
+
+    node.command("cluster", "finalize")
+    waiting = deferred(rig, "later@x.test")
+    end_pause(node, node.ask("queue hold --all --for 2h --yes")["rule"])
+    rig.arrived(waiting)
+    rig.equal("the quarantine", node.ask("queue drop --all --yes")["recipients"], 1)
+
+
+@pytest.mark.parametrize(
+    "release", ["", pytest.param("0.6.0", marks=pytest.mark.release("0.6.0"))])
+def test_restore_releases_only_its_own_mail(rig: Rig, release: str) -> None:
+    node, backup = rig.relay, str(rig.folder / "backup")
+    node.program = releases.program(release) if release else rig.program
+    start(rig)
+    done, waiting = deferred(rig, "done@x.test"), deferred(rig, "waiting@x.test")
+    both = ["first@y.test", "second@y.test"]
+    rig.host.replies |= dict.fromkeys(both, LATER)
+    node.send(*both)
+    wait_for("the deferrals", lambda: set(both) <= node.last_replies("deferred").keys())
+    rig.host.replies.clear()
+    node.ask(f"queue hold --to {deferred(rig, 'manual@x.test')} --yes")
+    node.send("review@x.test", sender=INTERN)
+    node.command("backup", "save", backup)
+    for to in (done, both[0]):
+        node.ask(f"queue retry --to {to} --yes")
+        node.wait_for_event(event="delivered", to=to)
+    node.ask("queue drop --all --yes")
+    node.stop()
+
+    node.program = rig.program
+    said = run(rig.folder, "sh", "-c", '"$@" 2>&1', "sh", node.program, "backup", "restore", backup,
+               "--config", str(node.path), "--yes")
+    rig.check("a count of delivered mail", "shows them as delivered: 2" in said, said)
+    advice = re.search("posthouse queue release.*", said)
+    assert advice
+    node.start()
+    node.ask(f"{advice[0]} --yes")
+    rig.host.wait_for([done, waiting, *both])
+    rig.equal("the rest", node.held().keys(), {"manual@x.test", "review@x.test"})
+    node.ask("queue drop --state held --yes")
+    rig.wait_until_empty()
+    rig.equal("the copies", dict(rig.host.copies), dict.fromkeys([done, waiting, *both], 1))
+
+
+def test_label_of_several_accounts(rig: Rig) -> None:
+    node = start(rig)
+    apps = [rig.customer(name) for name in ("shop", "cafe")]
+    pause = node.ask("queue hold --all --for 2h --yes")["rule"]
+    for app in apps:
+        post(app, f"{app.account}@x.test", tags={"campaign": "spring"}, list="news")
+    for line in ("drop --tag campaign=spring", "drop --list news", "bounce --tag campaign"):
+        ended = node.call(f"queue {line} --yes")
+        rig.check(line, ended.returncode == 65 and "(cafe, shop)" in ended.stderr, ended.stderr)
+    ended = node.call("queue drop --tag campaign=autumn --for 1h --yes")
+    rig.check("a rule", ended.returncode == 65 and "any account" in ended.stderr, ended.stderr)
+    rig.equal("the mail after the refusals", len(node.held()), 2)
+    rig.equal("all accounts", node.ask("queue drop --list news --all --dry-run")["recipients"], 2)
+    node.ask("queue drop --account shop --tag campaign=spring --for 1h --yes")
+    rig.equal("the other account's mail", node.held().keys(), {"cafe@x.test"})
+    rig.equal("the only account", node.ask("queue drop --list news --yes")["recipients"], 1)
+    node.ask(pause["cancel"])
