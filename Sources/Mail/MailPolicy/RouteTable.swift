@@ -480,7 +480,7 @@ private struct HopNames {
         var name = route.namesHost ? "\(route.scheme.rawValue):\(route.via)" : route.viaText
         if let url = route.posting.url { name = "\(route.scheme.rawValue):\(url.server)" }
         if route.scheme == .refuse || route.scheme == .discard { name += ":route" }
-        if route.tls != .may { name += ";tls=\(route.tls.rawValue)" }
+        if route.comparedTLS != .may { name += ";tls=\(route.comparedTLS.rawValue)" }
         if !route.user.isEmpty { name += ";user=\(route.user)" }
         if !route.certificate.isEmpty { name += ";certificate=\(route.certificatePath)" }
         return name

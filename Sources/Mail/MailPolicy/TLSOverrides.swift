@@ -51,9 +51,14 @@ package struct TLSOverrides: Sendable {
     func suffix(for domain: String) -> String {
         let rules = self.rules(for: domain)
         guard rules.contains(where: \.demandsTLS) else { return "" }
-        guard rules.contains(where: { !$0.until.isEmpty }) else { return Self.mark + "tls" }
+        guard rules.contains(where: { !$0.until.isEmpty }) else {
+            return Self.mark + (rules[0].tls == .verify ? "tls-verify" : "tls")
+        }
         var dates = StableHash()
-        for rule in rules { dates.add("\(rule.demandsTLS) \(rule.until)") }
+        for rule in rules {
+            let demand = rule.tls == .verify ? "verify" : "\(rule.demandsTLS)"
+            dates.add("\(demand) \(rule.until)")
+        }
         return Self.mark + "dated-" + Base32.text(dates.value).lowercased()
     }
 

@@ -11,11 +11,19 @@ from kit.system import ROOT
 FILES = {"aliases": "sales: bob@example.com\n", "blocked-networks.txt": "192.0.2.99\n", "users": "",
          "postfix_domains": "lists.example.com OK\n",
          "postfix_lmtp": "staff@lists.example.com lmtp:[127.0.0.1]:8024\n"}
+CERTIFICATE = Certificate("relay.example.com")
 
 
-def examples(folder: Path) -> Iterator[tuple[str, str]]:
-    """Yields the page's name and the text. Single keys without a table are left out."""
-    pem = Certificate("relay.example.com").pem().decode()
+def blocks(pages: str) -> Iterator[tuple[str, str]]:
+    """Yields the page's name and the text, for each TOML block of the pages that match."""
+    for page in sorted(ROOT.glob(pages)):
+        for block in re.findall(r"```toml\n(.*?) *```", page.read_text(), re.S):
+            yield page.stem, textwrap.dedent(block)
+
+
+def with_files(text: str, folder: Path) -> str:
+    """Creates the files that the text names in the folder, and names those instead."""
+    pem = CERTIFICATE.pem().decode()
 
     def create(match: re.Match[str]) -> str:
         path = folder / Path(match[1]).name
@@ -23,8 +31,11 @@ def examples(folder: Path) -> Iterator[tuple[str, str]]:
         path.write_text(FILES.get(path.name, secret))
         return f'"{path}"'
 
-    for page in sorted(ROOT.glob("Docs/Guides/*.md")):
-        for block in re.findall(r"```toml\n(.*?) *```", page.read_text(), re.S):
-            text = textwrap.dedent(block)
-            if re.search(r"^\[", text, re.M):
-                yield page.stem, re.sub(r'"(/(?:etc|var/lib/mailman3)/[^"]+)"', create, text)
+    return re.sub(r'"(/(?:etc|var/lib/mailman3)/[^"]+)"', create, text)
+
+
+def examples(folder: Path) -> Iterator[tuple[str, str]]:
+    """Yields the guide's name and the text. Single keys without a table are left out."""
+    for page, text in blocks("Docs/Guides/*.md"):
+        if re.search(r"^\[", text, re.M):
+            yield page, with_files(text, folder)

@@ -55,12 +55,12 @@ struct RouteTableTests {
         let names = ["a.example", "a.test", "late.test", "ends.example"].map {
             table.destination(for: $0)
         }
-        #expect(names.prefix(2) == ["smtp:10.0.0.1:25", "smtp:10.0.0.1:25;override=tls"])
+        #expect(names.prefix(2) == ["smtp:10.0.0.1:25", "smtp:10.0.0.1:25;override=tls-verify"])
         #expect(Set(names).count == 4)
         #expect(table.destination(for: "b.test") == names[1])
         #expect(table.destination(for: "lax.example") == names[0])
         #expect(table.destination(ofGroup: names[0]) == nil)
-        #expect(table.tlsOverrides.domain(withSuffix: ";override=tls") == "any.test")
+        #expect(table.tlsOverrides.domain(withSuffix: ";override=tls-verify") == "any.test")
     }
 
     @Test func `an address without a domain goes the postmaster's way`() {

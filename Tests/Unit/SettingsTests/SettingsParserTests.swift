@@ -34,9 +34,7 @@ struct SettingsParserTests {
         let settings = try self.parse(good(text))
         #expect(
             settings.warnings.map(\.what).filter { $0.contains("override") } == [
-                "x.a.org has a route, on which the override requires encryption, but no valid "
-                    + "certificate",
-                "an earlier override always matches b.org",
+                "an earlier override always matches b.org"
             ])
         let times = [172_799_999, 172_800_000].map { WallTime(milliseconds: $0) }
         #expect(times.map { settings.warningsOfEndedOverrides(at: $0).count } == [0, 1])

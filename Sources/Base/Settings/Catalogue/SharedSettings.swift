@@ -62,7 +62,7 @@ extension Settings {
     /// The routes that state optional TLS in spite of an override. `routeSummary` leaves this out,
     /// because nodes compare that text with release 0.4.0.
     package var optionalTLSSummary: String {
-        self.nextHosts.filter(\.route.statesOptionalTLS).map { "\($0.path).tls\n" }.joined()
+        self.nextHosts.filter(\.route.allowsPlainTextExpressly).map { "\($0.path).tls\n" }.joined()
     }
 
     /// Returns the routes in a form that release 0.4.0 can read. Moved mail then keeps their TLS.
@@ -70,9 +70,9 @@ extension Settings {
         var settings = self
         for index in settings.routes.indices {
             settings.routes[index].movesKeepTLS = true
-            settings.routes[index].verifiesForLogin = false
+            settings.routes[index].stateTLS()
             for place in settings.routes[index].fallbacks.indices {
-                settings.routes[index].fallbacks[place].verifiesForLogin = false
+                settings.routes[index].fallbacks[place].stateTLS()
             }
         }
         return settings
@@ -120,6 +120,11 @@ extension Settings {
 }
 
 extension Settings.Route {
+    /// Any other default stays a default, because a written `tls` would change the summary.
+    fileprivate mutating func stateTLS() {
+        if self.tls == self.comparedTLS { self.verifiesForLogin = false }
+    }
+
     /// All but `domains`. A route without newer keys has the text that earlier releases give it.
     fileprivate var summary: String {
         let names =
@@ -131,7 +136,7 @@ extension Settings.Route {
             ("fallback", [self.fallbacks.map(\.summary).joined(separator: "; ")]),
         ]
         let words =
-            [self.viaText, self.tls.rawValue]
+            [self.viaText, self.comparedTLS.rawValue]
             + keys.filter { $0.print(self) != $0.preset }.map { "\($0.name)=\($0.print(self))" }
             + lists.filter { $1.contains { !$0.isEmpty } }.map { Settings.line($0, $1.sorted()) }
         return words.joined(separator: " ")

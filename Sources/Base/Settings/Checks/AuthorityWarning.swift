@@ -6,7 +6,9 @@ extension Settings {
     /// - Parameter remedy: how to install them.
     package func warningWithoutAuthorities(remedy: String) -> SettingsFault? {
         let verifies = { (route: Route) in
-            ([route] + route.fallbacks).contains { $0.tls == .verify && $0.ca.isEmpty }
+            ([route] + route.fallbacks).contains {
+                $0.connects && $0.tls == .verify && $0.ca.isEmpty
+            }
         }
         guard let route = self.routes.first(where: verifies) else {
             guard self.followsTLSPolicies else { return nil }

@@ -209,6 +209,7 @@ extension Check {
 
     private mutating func signIn(at route: inout Settings.Route, _ path: String) {
         let hasOAuth = self.oauth(&route, path)
+        self.credentials(of: &route, path)
         if !route.passwordFile.isEmpty {
             if !route.password.isEmpty {
                 self.fault(
@@ -225,21 +226,6 @@ extension Check {
         if route.user.isEmpty { return }
         if !hasPassword && !hasOAuth {
             self.fault("\(path).user", "user without password", "add password_file")
-        }
-        let isPrivate =
-            route.scheme == .smtps || route.tls == .encrypt || route.tls == .verify
-            || !route.certificate.isEmpty
-        let isLocal =
-            route.socket != nil || route.via.host == "localhost"
-            || IPAddress(route.via.host)?.isLoopback == true
-        if isPrivate || isLocal || route.posting.url != nil { return }
-        if self.places.written["\(path).tls"] == nil {
-            route.tls = .verify
-            route.verifiesForLogin = true
-        } else {
-            self.fault(
-                "\(path).user", "the \(hasOAuth ? "token" : "password") could be sent in the clear",
-                "set tls = \"encrypt\" or \"verify\"")
         }
     }
 }

@@ -1,5 +1,26 @@
 // TLSOverrideWarnings.swift - finds overrides that cannot apply, and routes that contradict them.
 
+package import Primitives
+
+extension Settings {
+    /// A pattern of an override with `verify` whose mail may take the route, or nil.
+    package func verifiedDomain(onRoute index: Int, at now: WallTime) -> String? {
+        guard !self.tlsOverrides.isEmpty, !self.routes[index].isOnlyForMoves else { return nil }
+        var earlier: Set<String> = []
+        var demanded: [String] = []
+        for rule in self.tlsOverrides where !rule.hasEnded(at: now) {
+            if rule.tls == .verify {
+                demanded += rule.domains.filter {
+                    earlier.isDisjoint(with: Warnings.patterns(covering: $0))
+                }
+            }
+            earlier.formUnion(rule.domains)
+        }
+        let taken = Set(self.routes[..<index].filter(\.isByDomain).flatMap(\.domains))
+        return Warnings.first(of: demanded, carriedBy: self.routes[index], after: taken)
+    }
+}
+
 extension Warnings {
     mutating func tlsOverrides() {
         let hasDirect = self.settings.nextHosts.contains(where: \.route.isDirect)
@@ -21,8 +42,12 @@ extension Warnings {
                     continue
                 }
                 if rule.demandsTLS { demanded.append(domain) }
-                if let first = covering.compactMap({ routed[$0] }).min() {
-                    self.warn(about: rule, for: domain, at: path, routedBy: routes[first])
+                if let first = covering.compactMap({ routed[$0] }).min(),
+                    !rule.demandsTLS || !routes[first].crossesNetwork
+                {
+                    self.warn(
+                        path, "\(domain) has a route, so no override applies",
+                        "set tls in the route")
                 }
             }
             if rule.until.isEmpty { earlier.formUnion(rule.domains) }
@@ -41,7 +66,7 @@ extension Warnings {
         var taken: Set<String> = []
         for (index, route) in self.settings.routes.enumerated() {
             defer { if route.isByDomain { taken.formUnion(route.domains) } }
-            guard route.followsTLSOverrides,
+            guard route.followsTLSOverrides, !route.requiresTLS,
                 let domain = Self.first(of: own, carriedBy: route, after: taken)
             else { continue }
             self.warn(
@@ -49,20 +74,6 @@ extension Warnings {
                 "a tls_override also covers the incoming mail of \(domain), so that mail waits if "
                     + "this host has no TLS",
                 "state tls = \"encrypt\" in this route, or tls = \"may\" to allow plain text")
-        }
-    }
-
-    private mutating func warn(
-        about rule: Settings.TLSOverride, for domain: String, at path: String,
-        routedBy route: Settings.Route
-    ) {
-        if !rule.demandsTLS || !route.crossesNetwork {
-            self.warn(path, "\(domain) has a route, so no override applies", "set tls in the route")
-        } else if rule.tls == .verify, route.followsTLSOverrides {
-            self.warn(
-                path,
-                "\(domain) has a route, on which the override requires encryption, but no valid "
-                    + "certificate", "set tls = \"verify\" or \"encrypt\" in the route")
         }
     }
 
@@ -74,8 +85,10 @@ extension Warnings {
             defer { if route.isByDomain { taken.formUnion(route.domains) } }
             for (place, host) in ([route] + route.fallbacks).enumerated() {
                 let isHidden =
-                    host.followsTLSOverrides && host.hiddenExtensions.contains("STARTTLS")
-                let isStated = host.crossesNetwork && (host.tls == .none || host.statesOptionalTLS)
+                    host.followsTLSOverrides && !host.requiresTLS
+                    && host.hiddenExtensions.contains("STARTTLS")
+                let isStated =
+                    host.crossesNetwork && host.tls == .none || host.allowsPlainTextExpressly
                 guard isHidden || isStated,
                     let domain = Self.first(of: demanded, carriedBy: route, after: taken)
                 else { continue }
@@ -98,7 +111,7 @@ extension Warnings {
     }
 
     /// The first of the patterns that has a domain whose mail may take this route.
-    private static func first(
+    fileprivate static func first(
         of demanded: [String], carriedBy route: Settings.Route, after taken: Set<String>
     ) -> String? {
         var own = route.domains
@@ -119,7 +132,7 @@ extension Warnings {
     }
 
     /// The patterns that match all domains which `pattern` matches.
-    private static func patterns(covering pattern: String) -> [String] {
+    fileprivate static func patterns(covering pattern: String) -> [String] {
         [pattern, "*"] + pattern.indices.filter { pattern[$0] == "." }.map { "*\(pattern[$0...])" }
     }
 }

@@ -12,6 +12,7 @@ extension Settings.Route {
         var route = self
         route.url = url
         route.fallbacks = []
+        route.protectCredentials()
         return route
     }
 }

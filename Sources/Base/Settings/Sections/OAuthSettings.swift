@@ -47,7 +47,7 @@ extension Catalogue {
             Key(
                 "oauth_token_url", .optional(url), \.oauth.tokenURL,
                 "The provider's token endpoint. If this key is set, `user` authenticates with "
-                    + "OAuth 2 instead of a password, and `tls` defaults to \"verify\"; see "
+                    + "OAuth 2 instead of a password; see "
                     + "Docs/Guides/SmartHosts.md#with-oauth-2."),
             Key(
                 "oauth_client_id", .plain("text", like: "\"…\""), \.oauth.clientID,
@@ -100,13 +100,6 @@ extension Check {
         if !oauth.refreshTokenFile.isEmpty {
             route.oauth.refreshToken = self.refreshToken(
                 oauth.refreshTokenFile, "\(path).oauth_refresh_token_file")
-        }
-        // Whoever gets the token can use it.
-        if self.places.written["\(path).tls"] == nil, route.socket == nil,
-            !Self.isLoopback(route.via.host)
-        {
-            route.tls = .verify
-            route.verifiesForLogin = route.ca.isEmpty
         }
         return true
     }

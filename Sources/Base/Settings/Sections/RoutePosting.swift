@@ -99,9 +99,6 @@ extension Warnings {
                     + "who knows the URL can forge them",
                 "add secret_file, or user and password_file")
         }
-        guard hasLogin, route.posting.isExposed else { return }
-        self.warn(
-            "\(path).via", "the password and the mail are sent to \(route.viaText) without TLS",
-            "use https://, unless you trust the network")
+        if let (what, remedy) = route.faultOfPlainLogin { self.warn("\(path).via", what, remedy) }
     }
 }

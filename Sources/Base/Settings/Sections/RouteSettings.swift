@@ -56,10 +56,10 @@ extension Settings {
         package var passwordFile = ""
         package var oauth = OAuth()
         package var tls = TLS.may
-        /// The table states `tls = "may"`, although a `[[tls_override]]` demands TLS. Without such
-        /// an override it is false, so that the route equals one that leaves the key out.
+        /// The table states `tls = "may"`, although its credentials or a `[[tls_override]]` demand
+        /// more. Otherwise it is false, so that the route equals one that leaves the key out.
         package var statesOptionalTLS = false
-        /// `tls` is `verify` only by default, to protect the login. It is no demand for the mail.
+        /// `tls` is `verify` only by default, for a credential. It is no demand for the mail.
         package var verifiesForLogin = false
         /// If false, the route's TLS only protects the way to its own host.
         package var movesKeepTLS = true
@@ -175,9 +175,9 @@ extension Settings.Route {
         return stated.requiresTLS ? .encrypt : nil
     }
 
-    /// Whether a `[[tls_override]]` that demands TLS makes this route require encryption.
+    /// Whether a `[[tls_override]]` that demands TLS sets the TLS of this route.
     package var followsTLSOverrides: Bool {
-        self.crossesNetwork && self.tls == .may && !self.statesOptionalTLS && !self.requiresTLS
+        self.crossesNetwork && self.tls == .may && !self.statesOptionalTLS
     }
 
     /// `via` as it is written, but without the secrets of a URL.
@@ -332,8 +332,9 @@ extension Catalogue {
                 "tls", .choice, \.tls,
                 "\"none\" disables TLS. \"may\" uses TLS if it is offered. \"encrypt\" requires "
                     + "TLS. \"verify\" requires TLS and a certificate that is valid for the "
-                    + "host. If this key is omitted, a [[tls_override]] can require TLS for its "
-                    + "domains."),
+                    + "host. If this key is omitted, a route with a login or a client "
+                    + "certificate uses \"verify\" unless its host is this machine, and a "
+                    + "[[tls_override]] applies to its domains."),
             Key(
                 "min_tls", .choice, \.minimumTLS,
                 "The minimum TLS version. Go below 1.2 only for a legacy host that supports "

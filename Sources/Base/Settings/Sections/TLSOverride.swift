@@ -35,13 +35,20 @@ extension Settings {
     }
 }
 
+extension Settings.Route {
+    /// Whether a stated `tls = "may"` lets mail leave in plain text in spite of an override.
+    var allowsPlainTextExpressly: Bool {
+        self.statesOptionalTLS && self.crossesNetwork && !self.requiresTLS
+    }
+}
+
 extension Catalogue {
     static let tlsOverride = Section<Settings.TLSOverride>(
         name: "tls_override", storage: .many(\.tlsOverrides), identity: ["domains"],
         conditions: ["domains"], check: { $0.tlsOverrides($1.tlsOverrides) },
         text: "Overrides DANE and MTA-STS for some recipient domains; see "
             + "Docs/Guides/OutgoingTLS.md#dane-and-mta-sts. The first matching table applies. "
-            + "\"encrypt\" and \"verify\" also require encryption on a route to another "
+            + "\"encrypt\" and \"verify\" also apply on a route to another "
             + "machine, unless that route sets `tls`.",
         keys: [
             Key(
@@ -56,7 +63,7 @@ extension Catalogue {
                     "choose \"verify\", \"encrypt\", \"may\" or \"none\"; DANE and MTA-STS apply "
                         + "without an override"), \.tls, required: "\"encrypt\"",
                 "The TLS mode, with the same values as in a route. \"verify\" checks the "
-                    + "certificate against the name of the MX host."),
+                    + "certificate against the name of the MX host, or of the route's host."),
             Key(
                 "until", .day, \.until,
                 "The last day (UTC) of the override, such as 2027-01-31. The day is required "
@@ -71,7 +78,8 @@ extension Check {
         guard settings.tlsOverrides.contains(where: \.demandsTLS) else { return }
         let written = self.places.written
         func note(_ route: inout Settings.Route, _ path: String) {
-            route.statesOptionalTLS = route.followsTLSOverrides && written["\(path).tls"] != nil
+            guard route.followsTLSOverrides, written["\(path).tls"] != nil else { return }
+            route.statesOptionalTLS = true
         }
         for index in settings.routes.indices {
             note(&settings.routes[index], "route[\(index)]")

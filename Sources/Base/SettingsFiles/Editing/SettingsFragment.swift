@@ -9,7 +9,7 @@ extension SettingsText {
     /// - Parameters:
     ///   - name: of the fragment's file, for faults.
     ///   - folder: the absolute path from which the fragment's relative paths are resolved.
-    /// - Returns: notes about the order of the added rules.
+    /// - Returns: notes about the order of the added rules, and about the TLS that routes keep.
     @discardableResult
     package mutating func add(_ text: String, name: String, folder: String) throws(SettingsFaults)
         -> [String]
@@ -20,6 +20,7 @@ extension SettingsText {
         let excerpts = fragment.excerpts
         var values = self.values
         var additions: [String: [RawNode]] = [:]
+        var notes: [String] = []
         for entry in fragment.values.entries {
             guard case .list(let tables) = entry.value else {
                 values[entry.key] = self.merging(
@@ -41,6 +42,10 @@ extension SettingsText {
                     kept = .table(
                         kept.entries.filter { !Self.isOfHost($0.key) && !signing.contains($0.key) })
                     if via == .text("refuse") { kept["verify"] = nil }
+                    for (key, value) in Self.lastingTLS(of: present[index], changedBy: table) {
+                        kept[key] = value
+                        notes.append("the route keeps \(key) = \(value.toml) for its new host")
+                    }
                 }
                 present[index] = self.merging(table, into: kept, at: entry.key)
             }
@@ -48,7 +53,6 @@ extension SettingsText {
         }
         // In two steps, so that the rewriter does not take an insertion for a change.
         self.change(to: values, excerpts: excerpts)
-        var notes: [String] = []
         for (name, tables) in additions.sorted(by: { $0.key < $1.key }) {
             guard let section = self.catalogue.sections[name] else { continue }
             values[name] = .list(
@@ -58,6 +62,28 @@ extension SettingsText {
         self.change(to: values, excerpts: excerpts)
         self.copyComments(from: fragment)
         return notes
+    }
+
+    /// The keys by which a route still requires TLS after a change of its host. A permission such
+    /// as `tls = "none"` was given for the old host, and ends with it.
+    private static func lastingTLS(of route: RawNode, changedBy change: RawNode)
+        -> [(key: String, value: RawNode)]
+    {
+        guard change["tls"] == nil, change["ca"] == nil, case .text(let via)? = change["via"],
+            var new = Settings.Route().leading(to: via, reply: nil)
+        else { return [] }
+        let isRemote = new.connects && new.socket == nil || new.posting.isExposed
+        // These take no `tls`. The key stays so that they are refused until the change states it.
+        let takesNoTLS = new.isDirect || new.posting.isExposed
+        if takesNoTLS, route["moves_keep_tls"] == .flag(false) { return [] }
+        if let ca = route["ca"], isRemote || new.scheme == .https { return [("ca", ca)] }
+        guard isRemote, let tls = route["tls"], tls == .text("encrypt") || tls == .text("verify")
+        else { return [] }
+        // The old host's exemption from verification must not expose credentials to the new one.
+        let credentials: [RawNode?] = [change["user"], change["certificate"], route["certificate"]]
+        new.user = credentials.compactMap { $0?.toml }.joined()
+        new.protectCredentials()
+        return [("tls", new.tls == .verify ? .text("verify") : tls)]
     }
 
     private static func isSES(_ via: RawNode?) -> Bool {
@@ -199,6 +225,7 @@ extension SettingsText {
             return self.agree(present, table, "route.name")
         }
         if name == "listener", Self.widens(table, present) { return true }
+        if name == "access", self.extends(table, present) { return true }
         let identity = self.catalogue.sections[name]?.identity ?? []
         let isStated = identity.contains { table[$0] != nil }
         let keys = isStated ? identity : self.catalogue.memberNames(present, table, at: name)
@@ -212,6 +239,19 @@ extension SettingsText {
             present.entries.allSatisfy({ $0.key == "address" || $0.key == "plain_auth_clients" })
         else { return false }
         return present["address"] == .text(address.replacing("0.0.0.0", with: "127.0.0.1"))
+    }
+
+    /// Whether a rule repeats an allowlist with more exceptions. If both stayed, the stored rule
+    /// would refuse the added entries.
+    private func extends(_ rule: RawNode, _ present: RawNode) -> Bool {
+        let changed = self.catalogue.memberNames(present, rule, at: "access").filter {
+            $0 != "reply" && !self.agree(present, rule, "access.\($0)")
+        }
+        guard changed.count == 1, rule["do"] == .text("refuse") || rule["do"] == .text("hold"),
+            let old = present[changed[0]]?.elements, let new = rule[changed[0]]?.elements
+        else { return false }
+        return !old.isEmpty && Set(old).isSubset(of: new)
+            && new.allSatisfy { $0.toml.hasPrefix("\"!") }
     }
 
     /// Whether two tables have the same value for a key. A stored file counts as its path.

@@ -61,7 +61,7 @@ package struct AccessRules: Sendable {
 
     init(_ settings: Settings, local: LocalAddresses) {
         var numbers: [String: Int] = [:]
-        for rule in settings.access {
+        for rule in settings.joinedAccess {
             let number = numbers[rule.list] ?? self.lists.count
             numbers[rule.list] = number
             if number == self.lists.count { self.lists.append(RuleList()) }

@@ -60,6 +60,8 @@ package struct HostReport: Equatable, Sendable {
 
     package var via: String
     package var refused: Refusal?
+    /// Why an address of the host could not prove its name in the TLS handshake.
+    package var failedVerification: String?
     package var lines: [Line] = []
     package var works = false
     /// One sentence.

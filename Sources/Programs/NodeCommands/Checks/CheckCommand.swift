@@ -52,13 +52,17 @@ struct CheckConfigCommand: CLICommand {
             self.config, withCluster: !self.withoutClusterSettings, terminal)
         let check = ConfigCheck(layers, now: terminal.wallTime)
         let certificates = check.certificates
+        layers.settings.lookups.attach(RemoteTables(config: self.config))
         let upgrade = UpgradeCheck(layers.settings, running: AdminClient.running(self.config))
         let faults =
             access.faults + certificates.faults + layers.hidingFaults(where: self.isFromCluster)
             + upgrade.faults
         for fault in faults { terminal.tell(fault.text(in: self.config)) }
         if !faults.isEmpty { throw CommandFailure(.configuration) }
-        for warning in access.warnings + check.warnings + certificates.warnings {
+        // Without a node, there is no status that would show the waiting mail.
+        let hasNode = AdminClient.running(self.config) != nil
+        let unverified = hasNode ? [] : VerificationCheck.faults(layers.settings)
+        for warning in access.warnings + check.warnings + certificates.warnings + unverified {
             terminal.tell(warning.text(in: self.config, note: "warning: "))
         }
         for note in layers.overrides {

@@ -113,6 +113,12 @@ struct CheckRouteCommand: APICommand {
     static func trial(_ request: RouteCheckRequest, _ settings: Settings) throws(CommandFailure)
         -> RouteCheckDocument
     {
+        RouteCheckDocument(try Self.report(request, settings))
+    }
+
+    static func report(_ request: RouteCheckRequest, _ settings: Settings) throws(CommandFailure)
+        -> RouteReport
+    {
         let mail: TrialMail
         do {
             mail = try TrialMail(request, by: RouteTable(settings), pools: settings.accountPools)
@@ -131,10 +137,9 @@ struct CheckRouteCommand: APICommand {
             names: NameService(dns.resolver),
             trust: trust, policies: nil,
             tokens: AccessTokens(nil, resolver: dns.resolver, loop: dns.loop), loop: dns.loop)
-        return RouteCheckDocument(
-            dns.wait { done in
-                dns.loop.makeFutureWithTask { await trials.run(mail) }.whenSuccess(done)
-            })
+        return dns.wait { done in
+            dns.loop.makeFutureWithTask { await trials.run(mail) }.whenSuccess(done)
+        }
     }
 
     private static func text(_ check: RouteCheckDocument) -> String {

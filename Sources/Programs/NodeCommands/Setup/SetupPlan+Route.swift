@@ -43,7 +43,7 @@ extension SetupPlan {
         }
         if let provider { try self.preset(provider, &host) }
         try self.chooseLogin(&host, provider)
-        if let old = self.route, old.tls != .may, try self.parsed(host)?.via == old.via {
+        if let old = self.route, let new = try self.parsed(host), old.passesTLS(to: new) {
             host.tls = host.tls ?? GivenValue(old.tls.rawValue, from: "the stored route")
         }
         let new = try self.parsed(host)
@@ -188,6 +188,8 @@ extension SetupPlan {
                 }
                 route?.certificate = old.certificate
                 route?.key = old.key
+                route?.ca = old.ca
+                route?.protectCredentials()
             } else {
                 self.edits.append(.unset(table))
             }
@@ -271,6 +273,16 @@ extension SetupPlan {
 }
 
 extension Settings.Route {
+    /// Whether this route's `tls` stays. For another host, only the operator's requirement does,
+    /// and it never replaces a stricter default.
+    fileprivate func passesTLS(to new: Self) -> Bool {
+        guard new.via != self.via else { return self.tls != .may }
+        // The client certificate stays with the route, so it has the stricter default too.
+        let isDemand = self.tls == .verify || self.tls == .encrypt && self.certificate.isEmpty
+        return isDemand && self.movesKeepTLS && !self.verifiesForLogin && new.connects
+            && new.namesHost && new.tls != .verify
+    }
+
     /// The mailbox that the route signs in as, if it uses OAuth.
     var oauthUser: String? { self.oauth.tokenURL == nil ? nil : self.user }
 }

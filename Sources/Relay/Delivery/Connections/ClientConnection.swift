@@ -670,6 +670,7 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
         guard !self.hasEnded else { return }
         if let failure = error as? TLSFailure, self.session.stage == .handshake {
+            self.owner.trial?.handshakeFailed(failure)
             self.perform(self.session.tlsFailed(ConnectionTLS.obstacle(failure), failure.detail))
         } else {
             if DialFailure(error).kind == .timedOut {

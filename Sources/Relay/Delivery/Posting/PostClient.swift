@@ -72,6 +72,9 @@ struct PostClient: Sendable {
     private func tls() throws(HTTPFailure) -> TLSClientContext? {
         guard self.url.isSecure else {
             guard self.route.requiresTLS else { return nil }
+            if let (what, remedy) = self.route.faultOfPlainLogin {
+                throw HTTPFailure("\(what); \(remedy)")
+            }
             throw HTTPFailure("this mail requires TLS, but the route's URL begins with http://")
         }
         do {

@@ -58,11 +58,10 @@ extension DeliveryLoop {
         _ done: @escaping (HostPlanResult) -> Void
     ) {
         guard case .hosts(var hosts) = result else { return done(result) }
-        // The certificate of a route's host says nothing about the domain, so it is not verified.
         if destination.host.hop?.settings.followsTLSOverrides == true,
-            self.tlsOverride(for: destination.domain)?.demandsTLS == true
+            let rule = self.tlsOverride(for: destination.domain), rule.demandsTLS
         {
-            for i in hosts.indices { hosts[i].tls = .override(.encrypt) }
+            for i in hosts.indices { hosts[i].tls = .override(TLSLevel(rule.tls)) }
             return done(.hosts(hosts))
         }
         guard case .domain(let domain, _) = destination.target else { return done(result) }

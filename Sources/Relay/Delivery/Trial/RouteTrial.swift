@@ -18,7 +18,10 @@
 
 import MailPolicy
 import NIOCore
+import Networking
 import NodeAPI
+import OpenSSL
+import Primitives
 import SMTP
 import Settings
 
@@ -149,6 +152,13 @@ final class RouteTrial {
             }
         let owner = self.owner
         owner.loop.execute { owner.trial?.end() }
+    }
+
+    func handshakeFailed(_ failure: TLSFailure) {
+        guard case .handshake(let error) = failure,
+            ClientTrust.notGood.contains(error.label) || error.label == "tls_renegotiation"
+        else { return }
+        self.report.failedVerification = failure.detail
     }
 
     /// A connection has ended, or no host is found.

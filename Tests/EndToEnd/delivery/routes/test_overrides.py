@@ -55,8 +55,14 @@ def test_demand_holds_on_routes(rig: Rig) -> None:
         waits_for_tls(rig, queued)
     waiting = [queued, send_to_both(rig)]
     rig.check("no site of its own", "override=" not in node.command("site", "list"))
-    with rig.case("a host with TLS, whose certificate is not checked"):
+    with rig.case("a host with TLS, whose certificate only `verify` checks"):
         node.settings["route"][0]["via"] = via(rig, "secure.test", secure.port)
+        node.reload()
+        node.retry()
+        wait_for("the handshakes", lambda: secure.mails or all(
+            any("certificate" in str(one) for one in node.attempts(to)) for to in waiting))
+        rig.equal("the mail at a wrong certificate", list(secure.mails), [])
+        node.settings["tls_override"] = [DEMAND[0] | {"tls": "encrypt"}]
         node.reload()
         node.retry()
         rig.check("encryption", all(secure.mail_for(to).session.is_encrypted for to in waiting))

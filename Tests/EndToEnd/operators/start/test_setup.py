@@ -78,6 +78,15 @@ def test_only_stated_tls_binds_moved_mail(rig: StartRig, stated):
     assert ("moves_keep_tls = false" in text) == (not stated)
 
 
+def test_stated_tls_survives_a_new_host(rig: StartRig):
+    rig.ends(0, *command(rig, "--yes", "--force", "--via", "smtp://one.test"),
+             POSTHOUSE_VIA_TLS="verify")
+    rig.serve("--config", str(rig.config))
+    rig.ends(0, *command(rig, "--yes", "--force", "--via", "smtp://two.test"))
+    text = rig.relay.command("config", "show")
+    assert "two.test" in text and 'tls = "verify"' in text
+
+
 def test_bad_input_writes_nothing(rig: StartRig):
     for code, words, options in (
             (77, "add --yes", ()), (78, "--via: ", ("--yes", "--via", "http://x")),

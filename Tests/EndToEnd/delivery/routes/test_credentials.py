@@ -1,0 +1,225 @@
+"""Credentials go only to a verified host, and a requirement of TLS survives a change of host."""
+
+import contextlib
+import os
+import subprocess
+
+import pytest
+
+from delivery.routes.remote_host import REMOTE, RemoteHost, own_all_addresses
+from kit import releases
+from kit.certificates import PRIVATE_CA, PUBLIC_CA, UNRELATED, Certificate
+from kit.node import Node, toml
+from kit.rig import Rig
+from kit.smtp_client import Client
+from kit.system import LOOPBACK, PATIENCE_SECONDS, free_port, wait_for, write_secret
+
+HOST = "hub.test"
+VALID, CLIENT = Certificate(HOST, PUBLIC_CA), Certificate("relay.test")
+LOGIN = {"user": "relay", "password": "a secret"}
+
+
+class CredentialRig(Rig):
+    programs = {"ip": "iproute2"}
+    needs_own_network = True
+    leaves_mail_queued = True
+
+    def prepare(self) -> None:
+        own_all_addresses()
+        self.dns.put(HOST, "A", REMOTE)
+        self.dns.put("exchanged.test", "MX", f"10 {HOST}.")
+        os.environ["SSL_CERT_FILE"] = write_secret(self.folder / "trusted.pem", PUBLIC_CA.chain)
+        pem = write_secret(self.folder / "client.pem", CLIENT.pem())
+        self.identity = {"certificate": pem, "key": pem}
+
+    def configure(self, relay: Node) -> None:
+        del relay.settings["route"]
+        relay.environment["SSL_CERT_FILE"] = os.environ["SSL_CERT_FILE"]
+
+    def remote(self, scheme: str, certificate: Certificate = UNRELATED,
+               address: str = REMOTE) -> tuple[RemoteHost, str]:
+        """Returns a new host and its `via`."""
+        host = RemoteHost(scheme, free_port(), certificate, address=address, client=CLIENT)
+        name = address if address != REMOTE else "exchanged.test" if scheme == "mx" else HOST
+        return self.enter_context(contextlib.closing(host)), f"{scheme}://{name}:{host.port}"
+
+    def send(self, domain: str = "far.test", header: str = "Subject: Hello") -> str:
+        self.expect_mail(to := self.recipient(domain))
+        self.relay.send(to, header=header)
+        return to
+
+    def gets_nothing(self, host: RemoteHost, to: str) -> None:
+        wait_for("an attempt", lambda: self.relay.attempts(to))
+        self.equal("the credentials and mail", (host.credentials, host.arrivals), ([], []))
+
+    def gets_mail(self, host: RemoteHost) -> None:
+        self.relay.retry()
+        wait_for("the mail", lambda: host.arrivals)
+
+    def add_route(self, **keys: object) -> subprocess.CompletedProcess[str]:
+        return self.relay.run("config", "add", "-", content=toml({"route": [
+            {"domains": ["far.test"], **keys}]}))
+
+    def check_config(self) -> subprocess.CompletedProcess[str]:
+        return subprocess.run([self.program, "check", "config", "--config", str(self.relay.path)],
+                              capture_output=True, text=True, timeout=PATIENCE_SECONDS)
+
+
+@pytest.mark.parametrize("scheme", ["smtp", "smtps", "lmtp", "mx"])
+@pytest.mark.parametrize("kind", ["password", "certificate"])
+def test_wrong_certificate(rig: CredentialRig, scheme: str, kind: str) -> None:
+    keys = LOGIN if kind == "password" else rig.identity
+    (first, via), (spare, spare_via) = rig.remote(scheme), rig.remote(scheme)
+    rig.relay.settings["route"] = [
+        {"domains": ["*"], "via": via, **keys, "fallback": [{"via": spare_via, **keys}]}]
+    rig.start()
+    to = rig.send(header="TLS-Required: No")
+    rig.equal("the exit code", rig.relay.run("check", "route", "far.test").returncode, 65)
+    rig.gets_nothing(first, to)
+    rig.gets_nothing(spare, to)
+    first.certificate = VALID
+    rig.relay.restart()
+    rig.gets_mail(first)
+    rig.check("the credential", first.credentials)
+
+
+def test_exceptions(rig: CredentialRig) -> None:
+    cases = [("smtps", LOOPBACK, LOGIN), ("smtp", LOOPBACK, rig.identity),
+             ("http", LOOPBACK, LOGIN), ("smtps", REMOTE, LOGIN | {"tls": "encrypt"}),
+             ("smtps", REMOTE, LOGIN | {"tls": "may"}),
+             ("smtp", REMOTE, rig.identity | {"tls": "may"})]
+    rig.start()
+    for number, (scheme, address, keys) in enumerate(cases):
+        with rig.case(f"{scheme} to {address} with {list(keys)}"):
+            host, via = rig.remote(scheme, address=address)
+            rig.relay.command("config", "add", "-", content=toml({"route": [
+                {"domains": [f"d{number}.test"], "via": via, **keys}]}))
+            rig.send(f"d{number}.test")
+            wait_for("the credential", lambda host=host: host.credentials and host.arrivals)
+
+
+@pytest.mark.parametrize("is_in_url", [False, True])
+def test_login_without_https(rig: CredentialRig, is_in_url: bool) -> None:
+    host, via = rig.remote("http")
+    keys = {"via": via.replace("//", "//jo:secret@")} if is_in_url else {"via": via, **LOGIN}
+    rig.start()
+    rig.add_route(**keys).check_returncode()
+    rig.gets_nothing(host, rig.send())
+    rig.relay.command("config", "set", "route.tls", "may")
+    rig.gets_mail(host)
+
+
+def test_recipient_check_at_another_host(rig: CredentialRig) -> None:
+    """The route's own host is on loopback, so only the other one is verified."""
+    (_, via), (asked, asked_via) = rig.remote("smtp", address=LOOPBACK), rig.remote("smtp")
+    rig.relay.settings["route"] = [
+        {"domains": ["*"], "via": via, "verify": "rcpt", "verify_via": asked_via, **rig.identity}]
+    rig.start()
+    with Client(rig.relay.port) as client:
+        client.envelope(["jo@far.test"])
+    wait_for("a handshake", lambda: asked.rejections or asked.credentials)
+    rig.equal("the credentials", asked.credentials, [])
+
+
+@pytest.mark.parametrize("scheme", ["smtp", "smtps"])
+def test_override_verifies_the_host_of_a_route(rig: CredentialRig, scheme: str) -> None:
+    host, via = rig.remote(scheme)
+    rig.relay.settings |= {
+        "route": [{"domains": ["*"], "via": via}],
+        "tls_override": [{"domains": ["far.test"], "tls": "verify"},
+                         {"domains": ["lax.test"], "tls": "encrypt"}]}
+    rig.start()
+    rig.send("lax.test")
+    wait_for("the other mail", lambda: host.arrivals)
+    host.arrivals.clear()
+    rig.gets_nothing(host, rig.send())
+    host.certificate = VALID
+    rig.relay.restart()
+    rig.gets_mail(host)
+
+
+@pytest.mark.parametrize("old", ["verify", "ca", "encrypt"])
+def test_requirement_survives_a_new_host(rig: CredentialRig, old: str) -> None:
+    """`encrypt` was meant for the old host, and must not expose the new host's password."""
+    ca = write_secret(rig.folder / "ca.pem", PRIVATE_CA.chain)
+    host, via = rig.remote("smtps" if old == "encrypt" else "smtp")
+    rig.start()
+    rig.add_route(via="smtp://old.test", **{"ca": ca} if old == "ca" else {"tls": old})
+    rig.add_route(via=via, **LOGIN if old == "encrypt" else {}).check_returncode()
+    rig.gets_nothing(host, rig.send())
+    rig.equal("the exit code for direct delivery", rig.add_route(via="mx").returncode, 78)
+    rig.add_route(via=via.replace(HOST, REMOTE), tls="encrypt").check_returncode()
+    rig.gets_mail(host)
+
+
+@pytest.mark.release("0.6.0")
+def test_upgrade_names_the_mail_that_would_wait(rig: CredentialRig) -> None:
+    node = rig.relay
+    hosts = {"wrong": rig.remote("smtps"), "valid": rig.remote("smtps", VALID),
+             "connector": rig.remote("smtp"), "plain": rig.remote("http"),
+             "partner": rig.remote("smtp"), "other": rig.remote("smtp"),
+             "listed": rig.remote("smtp")}
+    keys = {"wrong": LOGIN, "valid": LOGIN, "connector": rig.identity, "plain": LOGIN}
+    routes = {name: {"domains": [f"{name}.test"], "via": via, **keys.get(name, {})}
+              for name, (_, via) in hosts.items()}
+    routes["listed"]["via"] = "table:hosts"
+    down = {"domains": ["down.test"], "via": f"smtps://{HOST}:{free_port()}", **LOGIN}
+    node.settings["route"] = [*routes.values(), down]
+    node.settings["tls_override"] = [{"domains": ["partner.test", "listed.test"], "tls": "verify"}]
+    node.program = releases.program("0.6.0")
+    rig.start()
+    node.command("table", "load", "hosts", "-", content=f"listed.test {hosts['listed'][1]}\n")
+
+    def named(ended: subprocess.CompletedProcess[str]) -> list[str]:
+        lines = [line for line in ended.stderr.splitlines() if "waits" in line and "tls =" in line]
+        return [name for name, (_, via) in hosts.items() if any(via in line for line in lines)]
+
+    stopped = ["wrong", "connector", "plain", "partner", "listed"]
+    ended = rig.check_config()
+    rig.equal("the faults", (ended.returncode, named(ended)), (78, stopped))
+    node.stop()
+    ended = rig.check_config()
+    rig.equal("the warnings without a node", (ended.returncode, named(ended)), (0, stopped[:-1]))
+    rig.equal("the credentials", [host.credentials for host, _ in hosts.values()], [[]] * 7)
+
+    # The earlier release accepts the remedies.
+    for name in stopped:
+        routes[name]["tls"] = "may" if name == "plain" else "encrypt"
+    node.start()
+    rig.equal("the exit code", rig.check_config().returncode, 0)
+    node.command("queue", "hold", "--all", "--for", "1h", "--yes")
+    for name in hosts:
+        rig.send(f"{name}.test")
+    node.stop()
+    node.program = rig.program
+    node.start()
+    node.command("queue", "rule", "cancel", node.get("/v1/rules")["rules"][0]["id"])
+    node.command("queue", "release", "--all", "--yes")
+    wait_for("all mail", lambda: all(host.arrivals for host, _ in hosts.values()))
+
+
+@pytest.mark.release("0.6.0")
+def test_beside_the_earlier_release(rig: CredentialRig) -> None:
+    """Both releases agree on the routes. The new one verifies for mail that the other queued."""
+    host, via = rig.remote("smtps")
+    rig.cluster()
+    for node in rig.relays:
+        node.settings["route"] = [
+            {"domains": ["other.test"], "via": "smtp://other.test", **rig.identity,
+             "fallback": [{"via": "smtps://other.test", "tls": "may", **LOGIN}]},
+            {"domains": ["*"], "via": via, **LOGIN}]
+        node.settings["tls_override"] = [{"domains": ["other.test"], "tls": "verify"}]
+        node.settings["delivery"]["enabled"] = node is rig.relays[2]
+        node.program = releases.program("0.6.0")
+    rig.start()
+    new = rig.relays[2]
+    new.stop()
+    to = rig.send()
+    new.program = rig.program
+    new.start()
+    wait_for("an attempt", lambda: new.attempts(to))
+    rig.equal("the credentials", host.credentials, [])
+    rig.equal("the note", rig.relay.notes("routes_differ"), "")
+    new.settings["route"][1]["tls"] = "verify"
+    new.reload()
+    wait_for("the note about a real difference", lambda: rig.relay.notes("routes_differ"))
