@@ -163,6 +163,8 @@ extension Services: AdminNode {
 
     package var hasKeys: Bool { self.keyDirectory.hasKeys }
 
+    package var hasOperatorKeys: Bool { self.keyDirectory.hasOperatorKeys }
+
     package func account(_ name: String) -> ManagedAccount? { self.accountDirectory.row(name) }
 
     package func noteShortage(of resource: String, largestOwners: () -> String) {

@@ -38,7 +38,7 @@ package final class APIKeyDirectory: Sendable {
 
     private struct Known {
         var applied: ResidentRows<APIKey>?
-        /// The dictionary is never iterated.
+        /// The dictionary's order has no effect.
         var unapplied: [RowKey: APIKey] = [:]
         var hasKeys = false
         /// The account of each applied key, and the keys of each account.
@@ -83,6 +83,15 @@ package final class APIKeyDirectory: Sendable {
     /// This is true if the cluster uses API keys, or if the table has not been loaded yet.
     package var hasKeys: Bool {
         self.known.withLock { $0.hasKeys || $0.applied == nil || !$0.unapplied.isEmpty }
+    }
+
+    /// Like `hasKeys`, for keys without an account. A revoked or expired key counts while its row
+    /// exists, so that replacing the only key does not open the port in between.
+    package var hasOperatorKeys: Bool {
+        self.known.withLock { known in
+            known.owned[""] != nil || known.applied == nil
+                || known.unapplied.values.contains { $0.account.isEmpty }
+        }
     }
 
     /// Returns the key with this id, even if the key is revoked or expired.

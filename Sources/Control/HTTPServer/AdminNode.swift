@@ -16,6 +16,7 @@ package protocol AdminNode: AnyObject, Sendable {
     ) async -> AuditRow
     func record(_ row: AuditRow) async
     var hasKeys: Bool { get }
+    var hasOperatorKeys: Bool { get }
     /// Nil unless it is active.
     func account(_ name: String) -> ManagedAccount?
     /// Waits until the node knows what was committed before, if it has a leader.

@@ -48,7 +48,10 @@ extension PostfixImporter {
         if use.stage.hasSuffix("data") {
             table.set("stages", [use.stage == "data" ? "data" : "end"])
         }
-        if !use.isOnlyIncoming { table.lines.append("only_incoming = false") }
+        if !use.isOnlyIncoming {
+            table.lines.append("only_incoming = false")
+            table.set("ways_in", ["smtp"])
+        }
         // Dovecot's manual uses this name and this port.
         if written.hasSuffix("quota-status") || written.hasSuffix(":12340") {
             table.set("recipients", "mailboxes")

@@ -35,6 +35,8 @@ extension PostfixImporter {
                     table.set("ways_in", (isShared ? ["smtp"] : []) + ["sendmail"])
                 } else if group.listeners.count < listeners.count {
                     table.set("listeners", group.listeners)
+                } else {
+                    table.set("ways_in", ["smtp"])
                 }
                 tables.append(table)
             }

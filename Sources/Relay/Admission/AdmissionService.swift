@@ -28,7 +28,9 @@ package final class AdmissionRules: Sendable {
     }
 
     func narrowed(to principal: Principal) -> AdmissionRules {
-        let asked = self.filters.filter { $0.settings.waysIn.contains(principal.wayIn) }
+        let asked = self.filters.filter {
+            $0.settings.gets(principal.wayIn, hasKey: principal.key != nil)
+        }
         return AdmissionRules(self.policy, principal.isRelay ? [] : asked)
     }
 }

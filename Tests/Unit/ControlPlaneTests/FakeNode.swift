@@ -195,6 +195,8 @@ final class FakeNode: AdminNode, StatusServing, MessageServing, QueueServing, Pr
 
     var hasKeys: Bool { self.state.withLock { !$0.keys.isEmpty } }
 
+    var hasOperatorKeys: Bool { self.hasKeys }
+
     func account(_ name: String) -> ManagedAccount? {
         var account = ManagedAccount(name: name, createdAt: WallTime(milliseconds: 1))
         account.platform = name == "shop" ? "anna" : ""

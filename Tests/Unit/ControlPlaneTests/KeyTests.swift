@@ -127,11 +127,16 @@ extension AdminServerTests {
         }
     }
 
-    @Test(arguments: ["Authorization: Bearer anything", "X-Forwarded-For: 192.0.2.7"])
-    func `who speaks for another loses root's rights once there are keys`(
-        field: String
-    ) async throws {
-        let node = FakeNode()
+    @Test(arguments: ["X-Forwarded-For: 192.0.2.7", "X-Forwarded-Proto: https", "Via: 1.1 a"])
+    func `a request through a proxy has no rights of a local user`(field: String) async throws {
+        try await self.serve(FakeNode(), routes: Self.probes) { client async throws in
+            #expect(try await client.get("/v1/queue", [field]).status == 401)
+            #expect(try await client.call(API.sendMessage.declaration, [field]).status == 401)
+        }
+    }
+
+    @Test func `an unknown token loses root's rights once there are keys`() async throws {
+        let (node, field) = (FakeNode(), "Authorization: Bearer anything")
         try await self.serve(node, routes: Self.probes) { client async throws in
             #expect(try await client.get("/v1/queue", [field]).status == 200)
             _ = node.addKey("metrics")

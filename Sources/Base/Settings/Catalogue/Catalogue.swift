@@ -291,8 +291,9 @@ package enum Catalogue {
                 "token_file", .path, \.tokenFile,
                 "A file whose first line is the bearer token that every client must send. "
                     + "Without this file, root and the relay's system user have full access, "
-                    + "other local users may only send mail and read metrics, and remote "
-                    + "clients need an API key."),
+                    + "other local users have the rights in "
+                    + "Docs/Guides/Console.md#without-an-api-key, and remote clients need an API "
+                    + "key."),
             Key(
                 "certificate", .path, \.certificate,
                 "A PEM file with the certificate for HTTPS. If empty, a loopback address does "

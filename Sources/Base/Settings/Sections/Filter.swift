@@ -58,7 +58,8 @@ extension Settings {
 
         package var name = ""
         package var address = ServiceAddress.unix("")
-        package var waysIn = [SubmissionMethod.smtp]
+        /// Nil: automatic; see `getsMailOfKeys`.
+        package var statedWaysIn: [SubmissionMethod]?
         /// Empty: all.
         package var listeners: [Endpoint] = []
         package var timeout = Duration.seconds(30)
@@ -71,6 +72,20 @@ extension Settings {
         /// If this value is nil, the filter's protocol decides.
         package var onlyIncoming: Bool?
         package init() {}
+
+        /// The submission methods whose mail the filter gets, whoever sends it.
+        package var waysIn: [SubmissionMethod] { self.statedWaysIn ?? [.smtp] }
+
+        /// Whether the filter also gets the HTTP mail of API keys, because its table states no
+        /// scope. Otherwise a key could avoid the filter by choosing another submission method.
+        package var getsMailOfKeys: Bool {
+            self.statedWaysIn == nil && self.listeners.isEmpty && !self.getsOnlyIncoming
+        }
+
+        /// For mail that has not come through a listener.
+        package func gets(_ wayIn: SubmissionMethod, hasKey: Bool) -> Bool {
+            self.waysIn.contains(wayIn) || wayIn == .http && hasKey && self.getsMailOfKeys
+        }
 
         /// Greylisting and quota services would refuse the mail that our own clients send.
         package var getsOnlyIncoming: Bool {
@@ -120,6 +135,19 @@ extension Kind where Value == [SubmissionMethod] {
     }
 }
 
+extension Kind where Value == [SubmissionMethod]? {
+    fileprivate static var waysInOrAuto: Kind {
+        let list = Kind<[SubmissionMethod]>.waysIn
+        return Kind(
+            name: "\(list.name), or \"auto\"",
+            parse: { node throws(ValueFault) in
+                if case .text("auto") = node { return nil }
+                return try list.parse(node)
+            },
+            print: { value in value.map(list.print) ?? "\"auto\"" })
+    }
+}
+
 extension Catalogue {
     static let filter = Section<Settings.Filter>(
         name: "filter", storage: .many(\.filters), identity: ["name"], check: { $0.filters($1) },
@@ -164,8 +192,11 @@ extension Catalogue {
                 "address", .filter, \.address, required: "\"inet:127.0.0.1:11332\"",
                 "The filter's socket, as inet:HOST:PORT or unix:PATH."),
             Key(
-                "ways_in", .waysIn, \.waysIn,
-                "The submission methods whose mail is filtered. `posthouse send` uses http."),
+                "ways_in", .waysInOrAuto, \.statedWaysIn,
+                "The submission methods whose mail is filtered. \"auto\" means smtp, and also the "
+                    + "HTTP mail of API keys unless listeners or only_incoming limits the filter. "
+                    + "`posthouse send` and the SES API use http."
+            ).shown(as: "[\"smtp\", \"http\"]"),
             Key(
                 "listeners", .list(of: .listen, name: "list of listeners"),
                 \.listeners,
@@ -262,7 +293,9 @@ extension Warnings {
                 guard other.address.isSame(as: filter.address) else { return false }
                 guard other.stages.contains(where: filter.stages.contains) else { return false }
                 return listeners.contains { other.serves($0) && filter.serves($0) }
-                    || other.waysIn.contains { $0 != .smtp && filter.waysIn.contains($0) }
+                    || [SubmissionMethod.http, .sendmail].contains {
+                        other.gets($0, hasKey: true) && filter.gets($0, hasKey: true)
+                    }
             }
             guard let earlier else { continue }
             self.warn(

@@ -26,7 +26,10 @@ extension HTTPReference {
 
         Each endpoint needs one permission. A [key](../Guides/Console.md#api-keys-for-operators) \
         has those of its role, and the admin token has all. Send either as `Authorization: \
-        Bearer TOKEN`. The last column holds on a loopback port without `admin.token_file`.
+        Bearer TOKEN`. The last column holds on a loopback port without `admin.token_file`, \
+        for requests that show no sign of a proxy. Once the relay has an operator's key or single \
+        sign-on, only root and the relay's own user have `send` \
+        [without a key](../Guides/Console.md#without-an-api-key).
 
         | permission | allows | roles | without a key |
         |---|---|---|---|

@@ -20,6 +20,7 @@ package enum Permission: String, CaseIterable, Sendable {
     package enum Audience: Sendable {
         /// Also on a node with a token.
         case anybody
+        /// For `send`, this holds only until the relay has an operator's key or single sign-on.
         case localUsers
         /// Root, and the relay's own user.
         case operators

@@ -10,12 +10,14 @@
 // 4. the Unix user of a local connection, as the kernel reports it.
 //
 // The port for applications accepts only API keys. The Unix user is trusted on the admin socket,
-// and on a loopback port that has no admin token. It is never trusted on a connection that began
-// with a PROXY header, because the kernel would report the load balancer's user.
+// and on a loopback port that has no admin token. It is never trusted if the request shows signs of
+// a proxy, because the kernel would report the proxy's user. A proxy need not show any sign. So
+// once operators have API keys or single sign-on, which suggests that the port may be published,
+// only root and the relay's user may send without a key.
 //
-// Applications may send a dummy bearer token to such a loopback port. A request with an unknown
-// token can therefore still send mail and read metrics, but has an operator's rights only while the
-// cluster has no API key. A token that contains `phk_` is always treated as an API key. For
+// Applications may send a dummy bearer token to such a loopback port. An unknown token is therefore
+// ignored for sending mail and reading metrics, but the request has an operator's rights only while
+// the cluster has no API key. A token that contains `phk_` is always treated as an API key. For
 // example, if root pastes only half of a read-only key, the request gets 401 instead of falling
 // back to root's rights.
 //
@@ -92,6 +94,10 @@ struct Authentication {
             }.get()
         }
         caller.accept(try await self.credential(of: request, caller))
+        if caller.credential == .localUser {
+            caller.mayAnyUserSend =
+                !self.node.hasOperatorKeys && self.singleSignOn.settings.proxies.isEmpty
+        }
         if caller.person != nil {
             caller.proxied = self.singleSignOn.client(of: request, from: caller)
         }
@@ -134,24 +140,21 @@ struct Authentication {
         if singleSignOn.isClaimed(by: request.headers) {
             return .person(try singleSignOn.person(of: request, from: caller))
         }
-        let speaksForAnother = field != nil || request.isForwarded
-        guard self.trustsUser(of: caller, speakingForAnother: speaksForAnother, token != nil) else {
-            let fault = token == nil ? "the key" : "the key or the admin token"
-            throw APIError(.unauthorized, "\(fault) is missing or wrong")
+        let fault = "\(token == nil ? "the key" : "the key or the admin token") is missing or wrong"
+        guard !caller.isTunneled, !request.showsProxy else {
+            throw APIError(.unauthorized, "\(fault); a request through a proxy always needs one")
         }
+        guard self.trustsUser(of: caller, bringsToken: field != nil, hasAdminToken: token != nil)
+        else { throw APIError(.unauthorized, fault) }
         try Self.refuseBrowser(request)
         try self.refuseForeignHost(request)
         return .localUser
     }
 
-    /// - Parameter speakingForAnother: the request brings a token, or has come through a proxy.
-    private func trustsUser(of caller: Caller, speakingForAnother: Bool, _ hasToken: Bool) -> Bool {
-        // The kernel would name the balancer's user.
-        if caller.isTunneled { return false }
-        let isOpenToUsers = !hasToken && self.port.isOnLoopback
-        guard speakingForAnother else { return isOpenToUsers || caller.socketUser != nil }
-        // Earlier releases ignored unknown tokens and proxy fields. They are still ignored for
-        // actions that every local user may perform, and in a cluster without API keys.
+    /// - Parameter bringsToken: the request has a token that this node does not know.
+    private func trustsUser(of caller: Caller, bringsToken: Bool, hasAdminToken: Bool) -> Bool {
+        let isOpenToUsers = !hasAdminToken && self.port.isOnLoopback
+        guard bringsToken else { return isOpenToUsers || caller.socketUser != nil }
         let isForAllUsers = self.permission == .send || self.permission == .metrics
         return isOpenToUsers && (isForAllUsers || !self.node.hasKeys)
     }
@@ -200,7 +203,6 @@ struct Authentication {
     private func authorize(_ caller: Caller) async throws(APIError) {
         // `developer` has checked this caller's rights.
         if case .developer = caller.credential { return }
-        if caller.credential == .localUser, self.permission.audience == .localUsers { return }
         if self.port.kind == .api, caller.account == nil {
             throw APIError(
                 .unauthorized, "this port takes only accounts' keys, and this key has no account")
@@ -219,6 +221,12 @@ struct Authentication {
                 .forbidden, "\(person.name) has the role \(roles); this is for: \(needed)")
         }
         guard let key = caller.key else {
+            if self.permission == .send {
+                throw APIError(
+                    .unauthorized,
+                    "only root and the relay's own user may send without a key, because this "
+                        + "relay has an operator's key or single sign-on; use a key, or sendmail")
+            }
             throw APIError(
                 .forbidden,
                 "without a key or admin.token_file this is for root and the relay's own user only")
@@ -234,8 +242,11 @@ struct Authentication {
     /// names that a verified proxy has given.
     func log(_ refusal: APIError, _ request: Request, _ context: CallContext) {
         let (address, now) = (context.caller.address, SystemClock.bootTime())
+        // A local program that has lost its right to send must be visible to the operator.
+        let isLocalSender =
+            self.permission == .send && self.port.kind == .admin && address?.isLoopback == true
         guard
-            request.headers[.authorization] != nil
+            isLocalSender || request.headers[.authorization] != nil
                 || self.singleSignOn.isClaimed(by: request.headers),
             self.port.failures.withLock({ $0.mayLog(address, now: now) })
         else { return }
@@ -300,6 +311,21 @@ extension Request {
         return site != "none" && site != "same-origin"
     }
 
+    /// Whether any header field suggests a proxy, even one that does not name the proxy's client.
+    var showsProxy: Bool {
+        self.isForwarded
+            || self.headers.contains { field in
+                let name = field.name.canonicalName
+                return Self.proxyFieldPrefixes.contains { name.hasPrefix($0) }
+            }
+    }
+
+    private static let proxyFieldPrefixes = [
+        "x-forwarded-", "x-original-", "x-envoy-", "x-client-ip", "true-client-ip",
+        "cf-connecting-ip", "cdn-loop",
+    ]
+
+    /// Whether the request says that a proxy has passed it on for another client.
     var isForwarded: Bool {
         ["Forwarded", "X-Forwarded-For", "X-Real-IP", "Via"].contains {
             self.headers[named: $0] != nil

@@ -35,6 +35,8 @@ package struct Caller: Sendable {
     package internal(set) var credential = Credential.none
     /// Root or the relay's user, if the request has come through the `AdminSocket`.
     var socketUser: UInt32?
+    /// Whether a `.localUser` other than root and the relay's user may send mail.
+    var mayAnyUserSend = false
     /// Set if the key is a platform's.
     var platformAccess: PlatformAccess?
 
@@ -98,6 +100,11 @@ package struct Caller: Sendable {
     /// A person has the permissions of all of the person's roles.
     package func has(_ permission: Permission) async -> Bool {
         if let person { return person.roles.contains { $0.has(permission) } }
+        if self.credential == .localUser, permission.audience == .localUsers,
+            permission != .send || self.mayAnyUserSend
+        {
+            return true
+        }
         if case .developer = self.credential,
             [.readContent, .readKept, .resend].contains(permission)
         {

@@ -31,7 +31,7 @@ extension Authentication {
         guard !request.mayBeFromForeignPage else {
             throw APIError(.forbidden, "in a browser, only the console may use posthouse dev")
         }
-        let isRemote = caller.address?.isLoopback != true || request.isForwarded
+        let isRemote = caller.address?.isLoopback != true || request.showsProxy
         let isAboutMail = self.permission == .send || self.path.hasPrefix("/v1/messages")
         guard !isRemote || isAboutMail || self.permission == .identify else {
             throw APIError(

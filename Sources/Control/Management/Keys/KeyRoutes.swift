@@ -279,8 +279,7 @@ extension CallerDocument {
         self.role = role?.rawValue
         self.isSSO = caller.person == nil ? nil : true
         for permission in Permission.allCases {
-            let isGranted =
-                role == nil ? permission.audience != .operators : await caller.has(permission)
+            let isGranted = await caller.has(permission) || permission.audience == .anybody
             if isGranted { self.permissions.append(permission.rawValue) }
         }
     }

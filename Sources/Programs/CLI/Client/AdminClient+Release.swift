@@ -43,6 +43,15 @@ extension AdminClient {
         return answer.map { $0.release != Version.text } ?? false
     }
 
+    /// Whether the node answers, and runs a release before 0.`minor`.
+    package func runsRelease(before minor: Int) -> Bool {
+        // A node that does not answer has no mail that an upgrade could stop.
+        guard let answer = try? self.send(HTTPClient.Request("GET", "/livez", bytesMax: 4096))
+        else { return false }
+        let numbers = (answer.release ?? "0.0").split(separator: ".").compactMap { Int($0) }
+        return numbers.lexicographicallyPrecedes([0, minor])
+    }
+
     /// Before 0.4.0, a node ignores the field that names an account, and would act on all mail.
     func checkThatAccountApplies() throws(CommandFailure) {
         guard self.account != nil,

@@ -57,7 +57,8 @@ struct RelayReport {
     private var filters: [String] {
         self.settings.filters.filter { filter in
             if filter.getsOnlyIncoming, self.principal.mayRelay { return false }
-            return self.listener.map(filter.serves) ?? filter.waysIn.contains(self.principal.wayIn)
+            return self.listener.map(filter.serves)
+                ?? filter.gets(self.principal.wayIn, hasKey: self.principal.key != nil)
         }.map(\.name)
     }
 

@@ -20,7 +20,9 @@ struct PostfixRoutes {
         var login: PostfixLine?
     }
     private static let direct = ["via = \"mx\""]
-    private static let maildir = "/var/lib/posthouse/mail"
+    /// The package creates this folder, and the systemd unit may write to it. /var/mail itself has
+    /// Postfix's mbox files, which are named like the users.
+    private static let maildir = "/var/mail/maildirs"
 
     private let postfix: PostfixImporter
     private var hosts: PostfixNextHosts
@@ -278,7 +280,8 @@ struct PostfixRoutes {
             }
             self.notes.add(
                 hasReaders ? .otherRoute : .changed, line,
-                "mail for this machine's accounts is kept in \(Self.maildir), not in /var/mail")
+                "mail for this machine's accounts is kept in \(Self.maildir), not in mbox files; "
+                    + "the user posthouse must own that folder")
         }
         return isByDomain
             ? [table.lines, ways[1] ?? Self.refusal(PostfixImporter.unknownUser)] : [table.lines]

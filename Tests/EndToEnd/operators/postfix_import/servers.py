@@ -80,7 +80,8 @@ class Postfix:
 
     @staticmethod
     def mailboxes() -> list[tuple[str, bytes]]:
-        return [(path.name, path.read_bytes()) for path in Path("/var/mail").iterdir()]
+        return [(path.name, path.read_bytes()) for path in Path("/var/mail").iterdir()
+                if path.is_file()]
 
 
 class Posthouse:
@@ -133,4 +134,4 @@ class Posthouse:
     @staticmethod
     def mailboxes() -> list[tuple[str, bytes]]:
         return [(path.parts[-3], path.read_bytes())
-                for path in Path("/var/lib/posthouse/mail").glob("*/new/*")]
+                for path in Path("/var/mail/maildirs").glob("*/new/*")]

@@ -90,7 +90,8 @@ smtpd_end_of_data_restrictions = permit_mynetworks,
     assert settings["filter"] == [
         {"name": f"policy-{number}", "protocol": "policy", **keys} for number, keys in enumerate((
             {"address": "unix:/run/spf.sock"},
-            {"address": "inet:127.0.0.1:12340", "only_incoming": False, "recipients": "mailboxes"},
+            {"address": "inet:127.0.0.1:12340", "only_incoming": False, "recipients": "mailboxes",
+             "ways_in": ["smtp"]},
             {"address": "inet:127.0.0.1:10040", "stages": ["end"], "on_failure": "accept",
              "timeout": "10s"}), 1)]
     assert {"name": "*", "rate": "1/2s"} in settings["provider"]

@@ -1,7 +1,7 @@
 """Checks the section "rspamd" of Docs/Guides/Milters.md with the files of Deploy/rspamd."""
 
 from kit.dkim_key import Key
-from kit.messages import STRANGER
+from kit.messages import SENDER, STRANGER
 from kit.name_server import NameServer
 from kit.rig import Rig
 from kit.smtp_client import Client
@@ -60,5 +60,13 @@ def check(rig: Rig, key: Key) -> None:
             rig.accepted(client.submit(content, recipient))
             reason = rig.relay.held().get(recipient, "")
             rig.check("a hold that names rspamd", "rspamd" in reason, reason)
+    with rig.case("the HTTP mail of a key"):
+        token = rig.relay.ask("key create app --role operate")["token"]
+        good, bad = rig.recipient(), rig.recipient()
+        for recipient, content in ((good, letter(b"Hello.")), (bad, SPAM)):
+            rig.relay.request(f"/v1/messages?from={SENDER}&to={recipient}", content,
+                              {"Authorization": f"Bearer {token}"})
+        rig.arrived(good)
+        rig.check("a hold that names rspamd", "rspamd" in rig.relay.held().get(bad, ""))
     rig.relay.command("queue", "drop", "--state", "held", "--yes")
     rig.conclude()

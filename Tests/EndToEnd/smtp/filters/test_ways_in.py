@@ -288,7 +288,7 @@ def test_ways_in_origins(rig: Rig) -> None:
 
 
 def test_ways_in_reload(rig: Rig) -> None:
-    """Settings without `ways_in` concern SMTP only. A reload changes that, and changes it back."""
+    """Without `ways_in` and a key, only SMTP is concerned. A reload changes that, and back."""
     milter, node = rig.milter("judge"), rig.relay
     milter.script = {MAIL: protocol.REJECT}
     add_drop_folders(rig)
