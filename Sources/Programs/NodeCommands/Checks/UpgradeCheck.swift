@@ -15,6 +15,8 @@ struct UpgradeCheck {
             self.faults = []
             return
         }
-        self.faults = VerificationCheck.faultsOfUpgrade(settings)
+        self.faults =
+            VerificationCheck.faultsOfUpgrade(settings)
+            + HTTPUpgradeCheck(settings: settings, running: running).faults
     }
 }
