@@ -73,9 +73,10 @@ package final class Services: Sendable {
         self.stats = StatsService(node, accounts: accounts)
         self.accounts = AccountService(
             node, settings, accounts: accounts, keys: keys, queue: self.queue)
-        self.keys = KeyService(node, admission: admission, accounts: accounts, keys: keys)
         self.domains = DomainService(node, self.tokens)
         self.webhooks = WebhookService(node, accounts: accounts, history: self.history)
+        self.keys = KeyService(
+            node, admission: admission, accounts: accounts, keys: keys, webhooks: self.webhooks)
         self.suppression = SuppressionService(node, accounts: accounts)
         self.messages = MessageService(
             node, settings, admission: admission, accounts: accounts, keys: keys,

@@ -52,7 +52,8 @@ extension Event {
 
     /// A platform sees each event as the event's account sees it.
     package func shown(within scope: AccountScope) -> Event? {
-        scope.includes(self.message.account) ? self.shown(to: self.message.account) : nil
+        guard !scope.isTestOnly || self.message.simulation == .all else { return nil }
+        return scope.includes(self.message.account) ? self.shown(to: self.message.account) : nil
     }
 
     /// The event as a reader who wants those of `account` sees it; nil if it is another's.

@@ -113,6 +113,7 @@ package struct MailSearch: Sendable {
         let texts = SearchedTexts(records, for: self.filter)
         // This comes first, so that the time of a search cannot depend on foreign subjects.
         guard self.filter.scope?.includes(texts.account) != false else { return false }
+        guard self.filter.scope?.isTestOnly != true || texts.details.isTest else { return false }
         guard self.prefilter.passes(records, texts) else { return false }
         return self.text?.matches(texts, whole: self.cursor.phase != .start) { records.has($0) }
             != false

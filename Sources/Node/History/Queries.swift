@@ -123,7 +123,9 @@ package struct EventFilter: Hashable, Sendable {
     package mutating func confine(to scope: AccountScope) {
         switch scope.holder {
         case .operators: break
-        case .account(let id): self.select(id, isConfined: true)
+        case .account(let id):
+            self.select(id, isConfined: true)
+            if scope.isTestOnly { self.scope = scope }
         case .platform(let name):
             self.select(nil, isConfined: true)
             self.scope = scope

@@ -159,6 +159,9 @@ extension DeliveryLoop {
                 {
                     said.facts[text: .byMX] = ""
                 }
+                if said.kind == .delivered, lease.reportsSuccess(at: position) {
+                    said.kind = .relayed
+                }
                 let verdict = self.spared(said, lease, position, isRefusal: true)
                 steps.verdicts.append((lease.delivery.recipients[position].index, verdict))
             case .move(let verdict):

@@ -82,6 +82,18 @@ final class Lease {
     /// Whether this is incoming mail, or a report about incoming mail.
     var isIncoming: Bool { self.delivery.work.throttling.sender == Sender.incomingNumber }
 
+    /// Whether the sender must not learn this recipient's address.
+    func hidesRecipient(at position: Int) -> Bool {
+        self.delivery.work.envelope.hidesRecipient(
+            at: Int(self.delivery.recipients[position].index))
+    }
+
+    /// Whether the report of success is ours to make, even if the next host offers DSN.
+    func reportsSuccess(at position: Int) -> Bool {
+        self.delivery.recipients[position].recipient.notify.contains(.success)
+            && self.hidesRecipient(at: position)
+    }
+
     /// The attributes that say whose mail it is.
     var senderAttributes: Attributes {
         var mail: Attributes = [.client: String(self.delivery.throttling.sender)]
@@ -290,6 +302,9 @@ struct Piece {
             recipients.reserveCapacity(self.positions.count)
             for i in 0..<self.positions.count {
                 recipients.append(self.recipient(i, of: lease, postmaster))
+                if lease.hidesRecipient(at: self.positions[i]) {
+                    recipients[i].notify = recipients[i].notify.ofHiddenRecipient
+                }
                 guard lease.isIncoming else { continue }
                 recipients[i].notify = Backscatter.notify(passingOn: recipients[i].notify)
             }

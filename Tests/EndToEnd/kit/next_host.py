@@ -51,6 +51,8 @@ class Session:
     recipient: str = ""
     # Those accepted in this transaction.
     recipients: list[str] = dataclasses.field(default_factory=list)
+    # What has followed the address in RCPT, by recipient.
+    parameters: dict[str, str] = dataclasses.field(default_factory=dict)
     # Only at the stage "dot".
     content: bytes = b""
     # From an accepted MAIL until the end of the content, RSET or EHLO.
@@ -256,6 +258,7 @@ class NextHost:
                         stage, session.sender, session.recipients = "mail", address, []
                     case "RCPT":
                         stage, session.recipient = "rcpt", address
+                        session.parameters[address] = rest.rpartition(">")[2].strip()
                     case "DATA" if not session.recipients:
                         say(session, "554 5.5.1 no valid recipients")
                     case "DATA" if self.data_refusal:

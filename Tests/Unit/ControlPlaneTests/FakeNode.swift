@@ -205,7 +205,7 @@ final class FakeNode: AdminNode, StatusServing, MessageServing, QueueServing, Pr
     func noteUse(ofKey id: String) {}
     func noteShortage(of resource: String, largestOwners: () -> String) {}
 
-    func summary(ofAccount name: String) async throws -> SummaryDocument { SummaryDocument() }
+    func summary(of filter: QueueFilter) async throws -> SummaryDocument { SummaryDocument() }
 
     func key(_ id: String) -> APIKey? { self.state.withLock { $0.keys[id] } }
 

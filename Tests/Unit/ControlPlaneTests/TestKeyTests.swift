@@ -7,18 +7,15 @@ import Testing
 extension AdminServerTests {
     /// Written out here, so that no edit of a declaration opens an endpoint unnoticed.
     private static let openToTestKeys: Set<String> = [
-        "sendMessage", "sendBatch", "sendFromCommand", "listEvents", "traceMessages", "searchMail",
-        "showStats", "listWebhooks", "showWebhook", "testWebhook", "listWebhookAttempts",
-        "listQueue", "showMessage", "summarizeQueue", "showOwnAccount", "listSuppressions",
-        "listDomains", "showDomain", "showDNSPlan", "verifyDomain", "showCaller", "listKeys",
-        "sesQuery", "sesSendBulkEmail",
-        "sesSendEmail", "sesGetAccount", "sesListSuppressedDestinations",
-        "sesGetSuppressedDestination", "sesListEmailIdentities", "sesGetEmailIdentity",
-        "getMessage",
+        "sendMessage", "sendBatch", "sendFromCommand", "showOwnAccount", "listDomains",
+        "showDomain", "showDNSPlan", "verifyDomain", "showCaller", "sesQuery", "sesSendBulkEmail",
+        "sesSendEmail", "sesGetAccount", "sesListEmailIdentities", "sesGetEmailIdentity",
     ]
     private static let forTestData: Set<String> = [
         "cancelMessage", "getMessageContent", "createKey", "updateKey", "revokeKey",
         "listKeptMessages", "showContent", "getRawMessage", "getMessagePart", "resendMessage",
+        "listEvents", "traceMessages", "searchMail", "getMessage", "listQueue", "showMessage",
+        "summarizeQueue", "listKeys",
     ]
     private static let forDryRuns: Set<String> = [
         "retryMail", "holdMail", "releaseMail", "bounceMail", "dropMail",

@@ -57,6 +57,6 @@ extension WrittenSetting {
         else {
             return "(secret)"
         }
-        return "\"\(url.origin)/…\""
+        return "\"\(url.masked)\""
     }
 }

@@ -32,6 +32,9 @@ extension WebURL {
     /// The URL without the parts that may hold a secret.
     package var origin: String { "\(self.isSecure ? "https" : "http")://\(self.server)" }
 
+    /// The URL as it is shown to those who may not see secrets.
+    package var masked: String { "\(self.origin)/…" }
+
     /// `USER:PASSWORD`. A user alone has an empty password.
     package var basicAuth: String? {
         self.userInfo.map { percentDecoded($0[...]) + ($0.contains(":") ? "" : ":") }

@@ -5,7 +5,7 @@ import Primitives
 extension API {
     package static let events = HTTPEndpoint(
         .get, "/v1/events", name: "listEvents", topic: "History", permission: .readAccount,
-        isForAccounts: true, spansAccounts: true, testKeys: .allowed,
+        isForAccounts: true, spansAccounts: true, testKeys: .ownMail,
         summary: "Returns [events](Events.md) in the order in which they happened.",
         query: EventsQuery.self, headers: [MailCSV.accept], answer: EventsDocument.self,
         errors: [.noSuchAccount, .conflict, .noQuorum, .disk, .busy] + .ofReading,
@@ -26,7 +26,7 @@ extension API {
 
     package static let trace = HTTPEndpoint(
         .get, "/v1/trace", name: "traceMessages", topic: "History", permission: .readAccount,
-        isForAccounts: true, spansAccounts: true, testKeys: .allowed,
+        isForAccounts: true, spansAccounts: true, testKeys: .ownMail,
         summary: "Finds messages in the history.", query: TraceQuery.self,
         answer: TraceDocument.self,
         errors: [.noSuchAccount, .conflict, .noQuorum, .disk] + .ofReading,

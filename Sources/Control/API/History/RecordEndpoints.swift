@@ -5,7 +5,7 @@ package import Primitives
 extension API {
     package static let messageRecord = HTTPEndpoint(
         .get, "/v1/messages/{id}", name: "getMessage", topic: "History", permission: .readAccount,
-        isForAccounts: true, spansAccounts: true, testKeys: .allowed,
+        isForAccounts: true, spansAccounts: true, testKeys: .ownMail,
         summary: "Shows one message, with each recipient's status and events.",
         parameters: MessagePath.self, query: IgnoredQuery.self, answer: RecordDocument.self,
         errors: [.noSuchMessage, .noQuorum, .disk] + .ofReading,

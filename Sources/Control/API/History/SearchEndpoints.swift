@@ -5,7 +5,7 @@ import Primitives
 extension API {
     package static let search = HTTPEndpoint(
         .get, "/v1/search", name: "searchMail", topic: "History", permission: .readAccount,
-        isForAccounts: true, spansAccounts: true, testKeys: .allowed,
+        isForAccounts: true, spansAccounts: true, testKeys: .ownMail,
         summary: "Lists recipients with their outcomes, the newest first.",
         query: SearchQuery.self, headers: [MailCSV.accept], answer: SearchDocument.self,
         errors: [.noSuchAccount, .conflict, .noQuorum, .disk] + .ofReading,

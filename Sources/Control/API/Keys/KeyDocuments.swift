@@ -121,11 +121,46 @@ package struct UpdatedKeyDocument: Document {
     }
 }
 
+/// The query of `DELETE /v1/keys/{id}`.
+package struct RevocationQuery: Document {
+    package var isStolen: Bool?
+
+    package init() {}
+
+    package mutating func visitMembers(_ visitor: inout MemberVisitor) {
+        visitor.visitIfPresent(
+            "stolen", &self.isStolen,
+            "True: also disable the webhooks that the key, or a key that stems from it, has "
+                + "created or redirected.")
+    }
+}
+
+/// A webhook whose URL a revoked key has chosen, or may have chosen.
+package struct KeyWebhookDocument: Document {
+    package var id = ""
+    package var account = ""
+    package var url = ""
+    package var isCertain = false
+    package var isEnabled = true
+
+    package init() {}
+
+    package mutating func visitMembers(_ visitor: inout MemberVisitor) {
+        visitor.visit("id", &self.id)
+        visitor.visit("account", &self.account)
+        visitor.visit("url", &self.url, "Without its path and query.")
+        visitor.visit(
+            "certain", &self.isCertain, "False: the audit log no longer shows who chose the URL.")
+        visitor.visit("enabled", &self.isEnabled, "False: this request has disabled it.")
+    }
+}
+
 /// `posthouse.revoked/1`.
 package struct RevokedKeyDocument: Document {
     package var key = KeyDocument()
     package var unconfirmed: [String] = []
     package var wasLastAdmin = false
+    package var webhooks: [KeyWebhookDocument] = []
 
     package init() {}
 
@@ -136,6 +171,10 @@ package struct RevokedKeyDocument: Document {
             "unconfirmed", &self.unconfirmed,
             "Nodes that have not answered. They may accept the key until they reach the cluster.")
         visitor.visit("last_admin", &self.wasLastAdmin, "No other admin key is active.")
+        visitor.visit(
+            "webhooks", &self.webhooks,
+            "The webhooks that were enabled, and that the key or a key that stems from it has "
+                + "created or redirected.")
     }
 }
 

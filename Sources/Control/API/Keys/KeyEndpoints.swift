@@ -23,7 +23,8 @@ extension API {
 
     package static let listKeys = HTTPEndpoint(
         .get, "/v1/keys", name: "listKeys", topic: "Keys and audit", permission: .manageKeys,
-        isForAccounts: true, testKeys: .allowed,
+        isForAccounts: true,
+        testKeys: .testDataOnly(APIError(.forbidden, "a test key sees only test keys")),
         summary: "Lists keys, in the order of their ids.", query: KeysQuery.self,
         answer: KeysDocument.self, errors: [.noSuchAccount] + .ofReading,
         details: "A key is listed for 30 days after it has expired or was revoked.")
@@ -46,9 +47,13 @@ extension API {
         permission: .manageKeys, isForAccounts: true,
         testKeys: .testDataOnly(APIError(.forbidden, "a test key revokes only test keys")),
         summary: "Ends a key for good.",
-        parameters: KeyPath.self,
+        parameters: KeyPath.self, query: RevocationQuery.self,
         answer: RevokedKeyDocument.self, errors: [.noSuchKey] + .ofChanging,
-        details: "It is safe to repeat. The last admin key cannot revoke itself: that gets 409.")
+        details: """
+            It is safe to repeat, also to add `stolen` for a \
+            [stolen key](../Guides/APIKeys.md#a-stolen-api-key). The last admin key cannot revoke \
+            itself: that gets 409.
+            """)
 }
 
 extension ErrorCode {

@@ -5,7 +5,7 @@ package import Primitives
 extension API {
     package static let listQueue = HTTPEndpoint(
         .get, "/v1/queue", name: "listQueue", topic: "Queue", permission: .readAccount,
-        isForAccounts: true, testKeys: .allowed,
+        isForAccounts: true, testKeys: .ownMail,
         summary: "Lists queued mail, the oldest first.", query: ListRequest.self,
         headers: [MailCSV.accept], answer: QueueDocument.self,
         errors: [.noSuchAccount] + .ofReading,
@@ -15,7 +15,7 @@ extension API {
 
     package static let showMessage = HTTPEndpoint(
         .get, "/v1/queue/{id}", name: "showMessage", topic: "Queue", permission: .readAccount,
-        isForAccounts: true, testKeys: .allowed,
+        isForAccounts: true, testKeys: .ownMail,
         summary: "Shows one queued message.", parameters: MessagePath.self,
         query: IgnoredQuery.self, answer: MessageDocument.self,
         errors: [.noSuchMessage] + .ofReading,
@@ -34,7 +34,7 @@ extension API {
 
     package static let queueSummary = HTTPEndpoint(
         .get, "/v1/queue/summary", name: "summarizeQueue", topic: "Queue",
-        permission: .readAccount, isForAccounts: true, testKeys: .allowed,
+        permission: .readAccount, isForAccounts: true, testKeys: .ownMail,
         summary: "Counts waiting recipients by provider and age.",
         query: IgnoredQuery.self, answer: SummaryDocument.self, errors: .ofReading)
 

@@ -5,7 +5,7 @@ import Primitives
 extension API {
     package static let showStats = HTTPEndpoint(
         .get, "/v1/stats", name: "showStats", topic: "Statistics", permission: .readAccount,
-        isForAccounts: true, spansAccounts: true, testKeys: .allowed,
+        isForAccounts: true, spansAccounts: true,
         summary: "Counts events, by sender, provider or time.",
         query: StatsQuery.self, answer: StatsAnswer.self,
         errors: [.noSuchAccount, .conflict] + .ofReading,

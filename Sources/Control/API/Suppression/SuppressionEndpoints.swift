@@ -3,7 +3,7 @@
 extension API {
     package static let listSuppressions = HTTPEndpoint(
         .get, "/v1/suppressions", name: "listSuppressions", topic: "Suppression list",
-        permission: .readAccount, isForAccounts: true, testKeys: .allowed,
+        permission: .readAccount, isForAccounts: true,
         summary: "Lists the addresses that get no mail.",
         query: SuppressionQuery.self, answer: SuppressionsDocument.self,
         errors: [.noSuchAccount] + .ofChanging,
@@ -12,7 +12,7 @@ extension API {
 
     package static let addSuppressions = HTTPEndpoint(
         .post, "/v1/suppressions/add", name: "addSuppressions", topic: "Suppression list",
-        permission: .operateAccount, isForAccounts: true, testKeys: .noSuppressionChanges,
+        permission: .operateAccount, isForAccounts: true,
         summary: "Stops mail to addresses.",
         query: IgnoredQuery.self,
         request: SuppressionRequest.self, answer: SuppressedDocument.self,
@@ -20,15 +20,9 @@ extension API {
 
     package static let removeSuppressions = HTTPEndpoint(
         .post, "/v1/suppressions/remove", name: "removeSuppressions", topic: "Suppression list",
-        permission: .liftBounces, isForAccounts: true, testKeys: .noSuppressionChanges,
+        permission: .liftBounces, isForAccounts: true,
         summary: "Allows mail to addresses again.",
         query: IgnoredQuery.self, request: SuppressionRequest.self,
         answer: SuppressedDocument.self, errors: [.noSuchAccount] + .ofChanging,
         details: "It takes one of `addresses`, `since_ms` and `import`.")
-}
-
-extension TestKeyAccess {
-    /// The list stops real mail too.
-    fileprivate static let noSuppressionChanges = refused(
-        "a test key cannot change the suppression list")
 }

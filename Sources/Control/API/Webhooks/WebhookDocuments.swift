@@ -153,7 +153,8 @@ package struct WebhookDocument: Document {
         visitor.visitSchema("posthouse.webhook/1")
         visitor.visit("id", &self.id)
         visitor.visit("account", &self.account, "`platform:NAME` for a platform's own webhook.")
-        visitor.visit("url", &self.url)
+        visitor.visit(
+            "url", &self.url, "Only the roles manage, platform and admin see its path and query.")
         visitor.visit("description", &self.description)
         visitor.visit("events", &self.kinds)
         visitor.visit("tags", &self.tags)
@@ -212,7 +213,9 @@ package struct WebhookAttemptDocument: Document {
         visitor.visit("status", &self.status, "Null without an answer.")
         visitor.visit("failure", &self.failure)
         visitor.visit("duration_ms", &self.milliseconds)
-        visitor.visit("answer", &self.answer, "The first 256 bytes of the answer's body.")
+        visitor.visit(
+            "answer", &self.answer,
+            "The first 256 bytes of the answer's body. Null for roles that do not see the URL.")
         visitor.visit("request_id", &self.requestID, "Its header field `webhook-id`.")
         visitor.visit("events", &self.events, "How many it had.")
         visitor.visit("event_id", &self.eventID, "If it had only one.")

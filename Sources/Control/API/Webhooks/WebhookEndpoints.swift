@@ -6,7 +6,6 @@ extension API {
     package static let createWebhook = HTTPEndpoint(
         .post, "/v1/webhooks", name: "createWebhook", topic: webhookTopic,
         permission: .operateAccount, isForAccounts: true, spansAccounts: true,
-        testKeys: .noWebhookChanges,
         summary: "Makes a webhook.",
         request: NewWebhookRequest.self, answer: WebhookDocument.self,
         errors: [.noSuchAccount] + .ofChanging,
@@ -17,14 +16,14 @@ extension API {
 
     package static let listWebhooks = HTTPEndpoint(
         .get, "/v1/webhooks", name: "listWebhooks", topic: webhookTopic, permission: .readAccount,
-        isForAccounts: true, spansAccounts: true, testKeys: .allowed, summary: "Lists webhooks.",
+        isForAccounts: true, spansAccounts: true, summary: "Lists webhooks.",
         query: WebhooksQuery.self,
         answer: WebhooksDocument.self, errors: [.noSuchAccount] + .ofReading,
         details: "Those of the settings are not listed.")
 
     package static let showWebhook = HTTPEndpoint(
         .get, "/v1/webhooks/{id}", name: "showWebhook", topic: webhookTopic,
-        permission: .readAccount, isForAccounts: true, spansAccounts: true, testKeys: .allowed,
+        permission: .readAccount, isForAccounts: true, spansAccounts: true,
         summary: "Shows a webhook and its state.",
         parameters: WebhookPath.self, answer: WebhookDocument.self,
         errors: [.noSuchWebhook] + .ofReading)
@@ -32,7 +31,6 @@ extension API {
     package static let updateWebhook = HTTPEndpoint(
         .patch, "/v1/webhooks/{id}", name: "updateWebhook", topic: webhookTopic,
         permission: .operateAccount, isForAccounts: true, spansAccounts: true,
-        testKeys: .noWebhookChanges,
         summary: "Changes, disables or enables a webhook.", parameters: WebhookPath.self,
         request: WebhookChange.self, answer: WebhookDocument.self,
         errors: [.noSuchWebhook] + .ofChanging,
@@ -41,7 +39,6 @@ extension API {
     package static let deleteWebhook = HTTPEndpoint(
         .delete, "/v1/webhooks/{id}", name: "deleteWebhook", topic: webhookTopic,
         permission: .operateAccount, isForAccounts: true, spansAccounts: true,
-        testKeys: .noWebhookChanges,
         summary: "Deletes a webhook.",
         parameters: WebhookPath.self, answer: WebhookDocument.self,
         errors: [.noSuchWebhook] + .ofChanging)
@@ -49,14 +46,13 @@ extension API {
     package static let rotateWebhook = HTTPEndpoint(
         .post, "/v1/webhooks/{id}/rotate", name: "rotateWebhook", topic: webhookTopic,
         permission: .operateAccount, isForAccounts: true, spansAccounts: true,
-        testKeys: .noWebhookChanges,
         summary: "Gives a webhook a new secret.",
         parameters: WebhookPath.self, request: WebhookRotation.self, answer: WebhookDocument.self,
         errors: [.noSuchWebhook] + .ofChanging)
 
     package static let testWebhook = HTTPEndpoint(
         .post, "/v1/webhooks/{id}/test", name: "testWebhook", topic: webhookTopic,
-        permission: .operateAccount, isForAccounts: true, spansAccounts: true, testKeys: .allowed,
+        permission: .operateAccount, isForAccounts: true, spansAccounts: true,
         summary: "Posts an event of the kind `test`, and tells what the endpoint has answered.",
         parameters: WebhookPath.self, answer: WebhookAttemptDocument.self,
         errors: [.noSuchWebhook, .busy] + .ofReading,
@@ -64,14 +60,13 @@ extension API {
 
     package static let listWebhookAttempts = HTTPEndpoint(
         .get, "/v1/webhooks/{id}/attempts", name: "listWebhookAttempts", topic: webhookTopic,
-        permission: .readAccount, isForAccounts: true, spansAccounts: true, testKeys: .allowed,
+        permission: .readAccount, isForAccounts: true, spansAccounts: true,
         summary: "Lists a webhook's last 20 requests.", parameters: WebhookPath.self,
         answer: WebhookAttemptsDocument.self, errors: [.noSuchWebhook] + .ofReading)
 
     package static let skipWebhookEvent = HTTPEndpoint(
         .post, "/v1/webhooks/{id}/skip", name: "skipWebhookEvent", topic: webhookTopic,
         permission: .operateAccount, isForAccounts: true, spansAccounts: true,
-        testKeys: .noWebhookChanges,
         summary: "Skips one event that the endpoint refuses.", parameters: WebhookPath.self,
         request: WebhookSkip.self, answer: WebhookDocument.self,
         errors: [.noSuchWebhook] + .ofChanging,
@@ -83,7 +78,6 @@ extension API {
     package static let replayWebhook = HTTPEndpoint(
         .post, "/v1/webhooks/{id}/replay", name: "replayWebhook", topic: webhookTopic,
         permission: .operateAccount, isForAccounts: true, spansAccounts: true,
-        testKeys: .noWebhookChanges,
         summary: "Sends the events from a time on again.", parameters: WebhookPath.self,
         request: WebhookReplay.self, answer: WebhookDocument.self,
         errors: [.noSuchWebhook] + .ofChanging,
@@ -92,9 +86,4 @@ extension API {
 
 extension ErrorCode {
     package static let noSuchWebhook = Self("no_such_webhook", 404, "No webhook has this id.")
-}
-
-extension TestKeyAccess {
-    /// Webhooks get the events of real mail too.
-    fileprivate static let noWebhookChanges = refused("a test key cannot change webhooks")
 }

@@ -1,14 +1,16 @@
 // TestKeys.swift - restricts API keys that are meant for tests to what each endpoint allows.
 //
-// Test keys are often stored in CI systems, so they must not affect real mail or read its content.
+// Test keys are often stored in CI systems, so they must neither see nor affect real mail.
 // Each endpoint declares a `TestKeyAccess`, and refuses test keys by default. `RouteList` enforces
 // the declaration with `checkTestKey`, after it has read the request and before the handler runs.
 //
 // An endpoint that declares `.testDataOnly` needs a second check, because only its handler knows
 // whether a message or a key is for tests. The handler passes that fact to
-// `checkAccess(isTestData:)`, or narrows its search if `reachesOnlyTestData` is true.
+// `checkAccess(isTestData:)`, or narrows its search if `reachesOnlyTestData` is true. The
+// history and the queue need no such code: `Call.scope` and `Call.confined`, which confine every
+// reader to its account, also confine a test key to test mail.
 //
-// For example, a test key's request for a message's content passes the first check. The second
+// For example, a test key's request for a message's kept content passes the first check. The second
 // check refuses the request if the message turns out to be real mail.
 //
 // See       TestKeyAccess; Docs/Internals/Access.md#test-keys.

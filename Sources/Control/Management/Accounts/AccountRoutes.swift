@@ -116,6 +116,13 @@ extension Call {
     fileprivate func shown(_ account: AccountDocument) -> AccountDocument {
         var account = account
         if self.isConfined { account.pause?.by = nil }
+        if self.hasTestKey {
+            // These describe real mail.
+            account.results = AccountDocument.Results()
+            account.queuedMessages = 0
+            account.queuedBytes = 0
+            account.pause?.reason = ""
+        }
         return account
     }
 

@@ -28,7 +28,11 @@ extension RouteList<KeyService> {
             try await service.updateKey(call, input.parameters.id, input.body)
         }
         routes.add(API.revokeKey) { service, call, input in
-            try await service.revokeKey(call, input.parameters.id)
+            let (id, isStolen) = (input.parameters.id, input.query.isStolen == true)
+            if isStolen, let answer = try await service.disableWebhooks(call, ofForgotten: id) {
+                return answer
+            }
+            return try await service.revokeKey(call, id, isStolen: isStolen)
         }
         return routes
     }
@@ -46,7 +50,7 @@ extension KeyService {
         let keys: [APIKey], hasMore: Bool
         if let account = query.isOnlyOperators == true ? "" : account {
             let rest = self.keys.all(of: account.lowercased()).filter {
-                $0.id > query.after ?? ""
+                $0.id > query.after ?? "" && ($0.isTest || !call.reachesOnlyTestData)
             }
             (keys, hasMore) = (Array(rest.prefix(limit)), rest.count > limit)
         } else {
@@ -164,7 +168,9 @@ extension KeyService {
         return call.account == nil ? nodes : nodes.map { _ in "a node" }
     }
 
-    fileprivate func revokeKey(_ call: Call, _ id: String) async throws -> RevokedKeyDocument {
+    fileprivate func revokeKey(_ call: Call, _ id: String, isStolen: Bool) async throws
+        -> RevokedKeyDocument
+    {
         var key = try await self.changeableKey(call, id).row
         var answer = RevokedKeyDocument()
         answer.wasLastAdmin = self.isLastAdmin(key)
@@ -186,6 +192,8 @@ extension KeyService {
             call.changedNothing()
         }
         answer.key = self.document(of: key, for: call.account)
+        // From now on the key can change no webhook, so the search misses none.
+        answer.webhooks = try await self.settleWebhooks(call, of: key, isStolen: isStolen)
         answer.unconfirmed = await self.unconfirmedNodes(call)
         return answer
     }

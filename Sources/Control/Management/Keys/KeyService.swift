@@ -20,6 +20,7 @@ import Primitives
 import QueueModel
 import SMTP
 import Tables
+package import Tenants
 
 extension KeyToken {
     package static func random() -> KeyToken { KeyToken(drawing: Secrets.randomWord) }
@@ -31,15 +32,17 @@ package final class KeyService: Sendable {
     let accounts: ManagedAccounts
     let keys: APIKeyDirectory
     let admission: AdmissionService
+    let webhooks: WebhookService
 
     package init(
         _ node: NodeAccess, admission: AdmissionService, accounts: ManagedAccounts,
-        keys: APIKeyDirectory
+        keys: APIKeyDirectory, webhooks: WebhookService
     ) {
         self.node = node
         self.admission = admission
         self.accounts = accounts
         self.keys = keys
+        self.webhooks = webhooks
     }
 
     func createKey(

@@ -7,13 +7,12 @@ package import Cluster
 import MailQueue
 import Networking
 import Primitives
-import QueueModel
+package import QueueModel
 import SMTP
 
 extension QueueService {
-    package func summary(ofAccount name: String) async throws(NodeError) -> SummaryDocument {
-        var (filter, cursor) = (QueueFilter(), QueueCursor())
-        filter.confine(to: name)
+    package func summary(of filter: QueueFilter) async throws(NodeError) -> SummaryDocument {
+        var cursor = QueueCursor()
         var domains: [String: ProviderBacklog] = [:]
         while !cursor.isDone {
             let slice = try await self.list(filter, limit: .max, from: cursor)

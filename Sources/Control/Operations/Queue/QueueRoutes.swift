@@ -40,7 +40,7 @@ package protocol QueueServing: AnyObject, Sendable {
     func rules() async throws -> [RuleDocument]
     func cancelRule(_ id: UInt64) async throws -> RuleDocument?
     func summary() async throws -> SummaryDocument
-    func summary(ofAccount name: String) async throws -> SummaryDocument
+    func summary(of filter: QueueFilter) async throws -> SummaryDocument
 }
 
 extension RouteList<any QueueServing> {
@@ -76,8 +76,8 @@ extension RouteList<any QueueServing> {
                 return ResponseBody(contentsOf: body.parts)
             })
         routes.add(API.queueSummary) { service, call, _ in
-            guard let account = call.account else { return try await service.summary() }
-            return try await service.summary(ofAccount: account)
+            guard call.isConfined else { return try await service.summary() }
+            return try await service.summary(of: call.confined(QueueFilter()))
         }
         for verb in QueueVerb.allCases {
             routes.add(API.changeQueue(verb)) { service, call, input in
@@ -315,6 +315,11 @@ extension Call {
         if let obstacle = given.obstacle(in: .account) { throw .invalid(obstacle) }
         var filter = given
         filter.confine(to: account, keyID: self.caller.keyID)
+        guard self.hasTestKey else { return filter }
+        guard given[.stream] ?? "test" == "test" else {
+            throw APIError(.forbidden, "a test key sees only the stream test")
+        }
+        filter[.stream] = "test"
         return filter
     }
 }

@@ -15,12 +15,14 @@ extension RouteList<ConfigService> {
     package static var config: Self {
         var routes = Self()
         routes.add(API.showConfig) { service, call, input in
-            try await service.show(input.query.version, withComments: await call.has(.administer))
+            try await service.show(input.query.version, seesSecrets: await call.has(.administer))
         }
-        routes.add(API.effectiveConfig) { service, _, _ in await service.effective() }
+        routes.add(API.effectiveConfig) { service, call, _ in
+            await service.effective(seesSecrets: await call.has(.administer))
+        }
         routes.add(API.configHistory) { service, _, _ in try await service.history() }
-        routes.add(API.configChanges) { service, _, input in
-            try await service.difference(input.query)
+        routes.add(API.configChanges) { service, call, input in
+            try await service.difference(input.query, seesSecrets: await call.has(.administer))
         }
         routes.add(API.exportConfig) { service, call, input in
             let document = try await service.export(input.body.version)

@@ -35,17 +35,18 @@ package final class ConfigService: Sendable {
 
     /// - Parameters:
     ///   - number: nil for the newest.
-    ///   - withComments: the caller may read secrets, which a comment can hold.
-    package func show(_ number: UInt64?, withComments: Bool) async throws -> ConfigDocument {
+    ///   - seesSecrets: the caller may read secrets, which comments and added headers can hold.
+    package func show(_ number: UInt64?, seesSecrets: Bool) async throws -> ConfigDocument {
         let versions = try await self.recentVersions()
         guard number != nil || !versions.isEmpty else { return ConfigDocument() }
         let row = try Self.find(number, in: versions)
         var document = ConfigDocument(row)
+        if !seesSecrets { document.text = AddedHeaderMask.text(row.text) }
         // Without the seal key, the plain text can still be shown.
-        if withComments { document.written = try? self.bundle(of: row).written }
+        if seesSecrets { document.written = try? self.bundle(of: row).written }
         if document.written == nil {
-            let updated = FormerNames.updating(toml: row.text)
-            if updated != row.text { document.written = updated }
+            let updated = FormerNames.updating(toml: document.text)
+            if updated != document.text { document.written = updated }
         }
         return document
     }
@@ -63,7 +64,9 @@ package final class ConfigService: Sendable {
         return document
     }
 
-    func difference(_ query: ConfigComparison) async throws -> ConfigDifferenceDocument {
+    func difference(_ query: ConfigComparison, seesSecrets: Bool) async throws
+        -> ConfigDifferenceDocument
+    {
         let versions = try await self.recentVersions()
         let new = try Self.find(query.version, in: versions)
         var old = versions.last { $0.number < new.number }
@@ -78,7 +81,15 @@ package final class ConfigService: Sendable {
         let difference = SettingsDifference(from: bundles.first, to: newer)
         var (document, bytes) = (ConfigDifferenceDocument(), 0)
         (document.version, document.base) = (new.number, old?.number ?? 0)
-        document.changes = difference.changes.filter { change in
+        let shown = difference.changes.map { change -> SettingsDifference.Change in
+            guard !seesSecrets else { return change }
+            var masked = change
+            masked.old = change.old.map { AddedHeaderMask.value($0, of: change.key) }
+            masked.new = change.new.map { AddedHeaderMask.value($0, of: change.key) }
+            if masked.old == masked.new, masked.note.isEmpty { masked.note = "a value changed" }
+            return masked
+        }
+        document.changes = shown.filter { change in
             let size =
                 40 + [change.key, change.old, change.new].reduce(0) { $0 + ($1?.utf8.count ?? 0) }
             guard bytes + size <= ConfigDifferenceDocument.textBytesMax else { return false }
@@ -93,7 +104,7 @@ package final class ConfigService: Sendable {
         return document
     }
 
-    func effective() async -> EffectiveConfigDocument {
+    func effective(seesSecrets: Bool) async -> EffectiveConfigDocument {
         let current = await self.reloader.current
         var document = EffectiveConfigDocument()
         document.node = self.reloader.started.node.name
@@ -102,6 +113,7 @@ package final class ConfigService: Sendable {
         document.values = current.layered.values.map { found in
             var value = EffectiveConfigDocument.Value()
             (value.key, value.value, value.origin) = (found.key, found.value, found.origin)
+            if !seesSecrets { value.value = AddedHeaderMask.value(found.value, of: found.key) }
             return value
         }
         return document

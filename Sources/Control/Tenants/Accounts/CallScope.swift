@@ -9,9 +9,10 @@ extension Call {
     /// A platform that has named one of its accounts gets the scope of that account.
     package func scope(in accounts: ManagedAccounts) throws(APIError) -> AccountScope {
         guard let owner = self.account else { return accounts.scope(of: .operators) }
-        guard let scope = accounts.scope(ofOwner: owner) else {
+        guard var scope = accounts.scope(ofOwner: owner) else {
             throw APIError(.unauthorized, "the key's account is deleted")
         }
+        scope.isTestOnly = self.hasTestKey
         return scope
     }
 }

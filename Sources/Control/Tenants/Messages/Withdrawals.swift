@@ -10,6 +10,7 @@ import History
 import MailQueue
 import Primitives
 import QueueModel
+import SMTP
 
 enum Withdrawal: Equatable, Sendable {
     case cancelled
@@ -64,7 +65,8 @@ extension MessageService {
         let createdIndex = reach.account.flatMap { self.accounts.row($0)?.createdIndex } ?? 0
         let events = found.trace.messages.joined().filter {
             $0.id == id && $0.index > createdIndex
-                && reach.includes(account: $0.message.account.name, isTest: $0.isTest)
+                && reach.includes(
+                    account: $0.message.account.name, isTest: $0.message.simulation == .all)
         }
         guard !events.isEmpty else { throw .noSuchMessage }
         let wasCancelled = events.contains {

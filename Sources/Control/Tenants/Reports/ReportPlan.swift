@@ -13,6 +13,8 @@ struct ReportPlan: Equatable {
     /// Commit it BEFORE the report is passed on.
     var event: LateEvent?
     var isPassedOn = false
+    /// The sender gets our own report instead, which names neither the target nor its host.
+    var isReplaced = false
     /// Why a person should read it.
     var doubt: ReportForReview.Cause?
 
@@ -43,12 +45,15 @@ struct ReportPlan: Equatable {
         } else if !isAtReturnPath {
             self.doubt = .unclear
         }
-        // A managed account must not learn where the operator's rules have sent its mail.
+        // No account may learn where the operator's rules have sent its mail. A managed account
+        // reads the event instead. The events of a static account have no roles, only the ORCPT.
         let isHidden =
             copy.account.isManaged && copy.message.roles[copy.recipient] != .given
         guard isAtReturnPath, wantsMail, !isHidden else { return }
+        let isStatic = !copy.account.isManaged && !copy.account.name.isEmpty
+        self.isReplaced = copy.message.isIncoming || isStatic && !copy.original.isEmpty
         // Other mail, such as an automatic reply, would reveal where a message was forwarded.
-        if copy.message.isIncoming, self.event == nil { return }
+        if self.isReplaced, self.event == nil { return }
         self.isPassedOn = !copy.sender.isEmpty
         if !self.isPassedOn { self.doubt = .unknownMessage }
     }

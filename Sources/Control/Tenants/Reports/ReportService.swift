@@ -223,7 +223,7 @@ package final class ReportService: ReportIntake {
         }
         self.note(result, report, reading, copy)
         guard plan.isPassedOn, case .new = standing else { return .taken(copy.id) }
-        if copy.message.isIncoming {
+        if plan.isReplaced {
             guard let verdict = plan.event?.verdict else { return .taken(copy.id) }
             return .replace(ForwardingBounce(of: copy, verdict, facts: passed.facts))
         }

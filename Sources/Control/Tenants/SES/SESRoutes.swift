@@ -32,14 +32,13 @@ extension RouteList<SESService> {
         self.add(
             v2: .get, "account", "GetAccount", .send, testKeys: .allowed, SESService.showAccount)
         self.add(
-            v2: .get, entries, "ListSuppressedDestinations", .readAccount, testKeys: .allowed,
+            v2: .get, entries, "ListSuppressedDestinations", .readAccount,
             SESService.listSuppressed)
         self.add(
             v2: .put, entries, "PutSuppressedDestination", .operateAccount, SESService.putSuppressed
         )
         self.add(
-            v2: .get, entry, "GetSuppressedDestination", .readAccount, testKeys: .allowed,
-            SESService.showSuppressed)
+            v2: .get, entry, "GetSuppressedDestination", .readAccount, SESService.showSuppressed)
         self.add(
             v2: .delete, entry, "DeleteSuppressedDestination", .operateAccount,
             SESService.deleteSuppressed)
@@ -62,7 +61,7 @@ extension RouteList<SESService> {
 
     private mutating func add(
         v2 method: Declaration.Method, _ path: String, _ name: String, _ permission: Permission,
-        testKeys: TestKeyAccess = .refused("a test key changes nothing"),
+        testKeys: TestKeyAccess = .closed,
         _ handler: @escaping @Sendable (SESService) -> (Call) async throws -> JSON
     ) {
         self.add(method, "/v2/email/" + path, name, permission, testKeys: testKeys) {

@@ -36,6 +36,8 @@ extension SESService {
     private func ownStatistics(_ call: Call, since: String, step: String?) async throws
         -> StatsDocument
     {
+        // These numbers count only real mail.
+        guard !call.hasTestKey else { return StatsDocument() }
         var query = StatsQuery()
         (query.account, query.since, query.step) = (call.ownAccount, since, step)
         return try await self.stats.statistics(query, isConfined: true)

@@ -1,6 +1,8 @@
 // WebhookRoutes.swift - the webhooks of accounts.
 //
 // Never     writes a URL's user or path into the audit log, since they may hold secrets.
+// Rule      each change of a webhook has one audit entry, whose summary begins with "webhook". The
+//           entry has the fact `server` if the change sets the URL. `WebhookAuthors` reads them.
 
 import API
 import Cluster
@@ -11,7 +13,7 @@ import Networking
 import NodeAPI
 import OpenSSL
 import Primitives
-import QueueModel
+package import QueueModel
 import SMTP
 import Settings
 import Tables
@@ -26,7 +28,8 @@ extension RouteList<WebhookService> {
             try await service.listWebhooks(call, input.query)
         }
         routes.add(API.showWebhook) { service, call, input in
-            try await service.documents(of: [service.webhook(call, input.parameters)])[0]
+            let hook = try await service.webhook(call, input.parameters)
+            return try await service.documents(of: [hook], for: call)[0]
         }
         routes.add(API.updateWebhook) { service, call, input in
             try await service.change(call, input.parameters, "webhook changed", url: input.body.url)
@@ -43,10 +46,16 @@ extension RouteList<WebhookService> {
             try await service.rotateWebhook(call, input.parameters, input.body)
         }
         routes.add(API.testWebhook) { service, call, input in
-            try await service.test(service.webhook(call, input.parameters))
+            var attempt = try await service.test(service.webhook(call, input.parameters))
+            if await !call.seesWebhookURLs { attempt.answer = nil }
+            return attempt
         }
         routes.add(API.listWebhookAttempts) { service, call, input in
-            await service.attempts(of: try await service.webhook(call, input.parameters))
+            var all = await service.attempts(of: try await service.webhook(call, input.parameters))
+            if await !call.seesWebhookURLs {
+                for index in all.attempts.indices { all.attempts[index].answer = nil }
+            }
+            return all
         }
         routes.add(API.skipWebhookEvent) { service, call, input in
             try await service.skipEvent(call, input.parameters, input.body)
@@ -117,7 +126,32 @@ extension WebhookService {
         let hook = try await call.audit(message, Self.facts(old.id, old.account, url)) { row in
             try await self.changeWebhook(old, audit: row, edit: edit)
         }
-        return try await self.documents(of: [hook])[0]
+        return try await self.documents(of: [hook], for: call)[0]
+    }
+
+    /// Does nothing if the webhook has been deleted meanwhile.
+    package func disable(_ hook: AccountWebhook, stolenKey: String, _ call: Call) async throws {
+        let message: Logger.Message = "webhook disabled: a stolen key may have chosen its URL"
+        var facts = Self.facts(hook.id, hook.account, nil)
+        facts["stolen_key"] = .string(stolenKey)
+        var row = await call.auditRow(message, facts)
+        if row.keyID == stolenKey {
+            // The caller has revoked its own key, and the cluster refuses that key's changes.
+            row = AuditRow(
+                time: row.time, serial: row.serial, node: row.node, action: row.action,
+                summary: row.summary, by: row.by, client: row.client,
+                facts: Dictionary(row.facts.map { ($0.name, $0.value) }) { first, _ in first })
+        }
+        do {
+            _ = try await self.changeWebhook(hook, audit: row) { found in
+                var changed = found
+                changed.state = .disabled
+                return changed
+            }
+        } catch let error as APIError where error.code == .noSuchWebhook {
+            return
+        }
+        await call.audit(message, facts, as: row)
     }
 
     fileprivate func skipEvent(_ call: Call, _ path: WebhookPath, _ request: WebhookSkip)
@@ -134,7 +168,7 @@ extension WebhookService {
                 return hook
             }
         }
-        return try await self.documents(of: [changed])[0]
+        return try await self.documents(of: [changed], for: call)[0]
     }
 
     fileprivate func rotateWebhook(_ call: Call, _ path: WebhookPath, _ request: WebhookRotation)
@@ -174,17 +208,35 @@ extension WebhookService {
             AccountWebhook.self, prefix: account.map { RowKey($0) } ?? RowKey(), after: after,
             limit: query.limit ?? WebhooksQuery.usualLimit)
         var answer = WebhooksDocument()
-        answer.webhooks = try await self.documents(of: page.rows.map(\.row))
+        answer.webhooks = try await self.documents(of: page.rows.map(\.row), for: call)
         if page.next != nil {
             answer.next = page.rows.last.map { "\($0.row.account):\($0.row.slot)" }
         }
         return answer
     }
 
-    fileprivate func documents(of hooks: [AccountWebhook]) async throws -> [WebhookDocument] {
-        zip(hooks, try await self.progress(of: hooks))
-            .map { WebhookDocument($0, $1.row) }
+    fileprivate func documents(of hooks: [AccountWebhook], for call: Call) async throws
+        -> [WebhookDocument]
+    {
+        let seesURLs = await call.seesWebhookURLs
+        return zip(hooks, try await self.progress(of: hooks)).map { hook, progress in
+            var document = WebhookDocument(hook, progress.row)
+            if !seesURLs { document.url = hook.maskedURL }
+            return document
+        }
     }
+}
+
+extension Call {
+    /// A URL's path and query may hold a token, and an endpoint's error page may repeat them. Only
+    /// the webhook's owner and administrators see either.
+    fileprivate var seesWebhookURLs: Bool {
+        get async { await self.has(self.isConfined ? .operateAccount : .administer) }
+    }
+}
+
+extension AccountWebhook {
+    package var maskedURL: String { WebURL(self.url, allowsUser: true)?.masked ?? "…" }
 }
 
 extension WebhookChange {

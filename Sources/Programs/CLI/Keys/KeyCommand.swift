@@ -174,11 +174,15 @@ struct KeyRevoke: APICommand {
     @Flag(
         inversion: .prefixedNo,
         help: """
-            Also hold the queued mail that was sent with the API key. By default, the command asks \
-            if it runs on a terminal.
+            Treat the API key as stolen: hold its queued mail, and disable the webhooks that it \
+            has created or redirected. By default, the command asks if it runs on a terminal.
             """)
     var hold: Bool?
-    @Flag(help: "Also revoke all API keys that were created with this key, directly or indirectly.")
+    @Flag(
+        help: """
+            Also revoke all API keys that were created with this key, directly or indirectly, and \
+            disable the webhooks of all these keys.
+            """)
     var createdKeys = false
 
     /// A key can create another key until its own revocation, so the search is repeated.
@@ -206,17 +210,20 @@ struct KeyRevoke: APICommand {
         let holds = self.hold ?? (api.terminal.isInteractive && !self.yes && mail.offerHold())
         // The first hold stops the mail before a caller that revokes its own key loses access.
         if holds { mail.holdBeforeRevocation() }
+        var webhooks = KeyWebhooks(path: path, isStolen: holds || self.createdKeys, api: api)
         // The cluster forgets an ended key, but the keys that were created with it still name it.
         if self.createdKeys, !created.isEmpty, !keys.contains(where: { $0.id == path.id }) {
             api.terminal.tell(
                 "\(path.id) itself is not revoked now: it has already ended, or it belongs to no "
                     + "account that your key manages")
         } else {
-            try self.revoke(path, api)
+            try self.revoke(with: &webhooks, api)
         }
         var revoked: [String] = []
         if self.createdKeys {
             revoked = try self.revokeKeys(createdWith: path.id, api)
+            // Until now, those keys could create webhooks and enable them.
+            if !created.isEmpty || !revoked.isEmpty { webhooks.disableAgain(alsoOf: revoked) }
         } else {
             api.terminal.tell(remaining: created, createdWith: path.id)
         }
@@ -232,12 +239,12 @@ struct KeyRevoke: APICommand {
                 api.terminal.tell("Not held. Next: posthouse queue list --user \(id)")
             }
         }
+        try webhooks.finish()
     }
 
-    private func revoke(_ path: KeyPath, _ api: APISession) throws(CommandFailure) {
-        let answer = try api.callAndShow(API.revokeKey, path) {
-            Human.safe("revoked \($0.key.id) (\($0.key.name))") + "\n"
-        }
+    private func revoke(with webhooks: inout KeyWebhooks, _ api: APISession) throws(CommandFailure)
+    {
+        let answer = try webhooks.revokeKey()
         for node in answer.unconfirmed {
             api.terminal.tell(
                 "\(Human.safe(node)) has not confirmed; if it runs, it may accept the key until it "
@@ -309,7 +316,9 @@ extension KeyCommand: CommandWithExamples {
         CommandExample("List the API keys.", "key list"),
         CommandExample("Limit an API key to a network.", "key update shop --network 192.0.2.0/24"),
         CommandExample("Revoke an API key.", "key revoke anna"),
-        CommandExample("Revoke a stolen API key, and hold its mail.", "key revoke shop --hold"),
+        CommandExample(
+            "Revoke a stolen API key, hold its mail, and disable its webhooks.",
+            "key revoke shop --hold"),
     ]
 }
 

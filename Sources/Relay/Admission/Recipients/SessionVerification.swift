@@ -49,7 +49,8 @@ extension AdmissionSession {
         let defers =
             route.unverified == .defer && !self.principal.mayRelay
             && !self.isPostmasterOfOwnDomain(recipient) && !self.policy.access.names(recipient)
-        let hidesTarget = !self.principal.mayRelay && asked.address != recipient.address
+        let isOutsider = !self.principal.mayRelay || self.principal.account != nil
+        let hidesTarget = isOutsider && asked.address != recipient.address
         let session = NIOLoopBound(self, eventLoop: self.loop)
         verifier.verify(self.question(about: asked), on: self.loop) { answer in
             let refusal: Reply? =

@@ -74,11 +74,15 @@ struct Reporter {
                 verdict: line.verdict.attributed, status: line.status)
         }
         let isIncoming = leased.original.isIncoming
-        if isIncoming { lines = lines.hidingAliasTargets }
+        let toSender = leased.content.kind == .sender
+        if isIncoming {
+            lines = lines.hidingAliasTargets
+        } else if toSender, leased.original.facts.has(.account) {
+            lines = lines.hidingAliasTargets(of: leased.original)
+        }
         for index in lines.indices where lines[index].recipient.domain.isEmpty {
             lines[index].recipient.address += "@\(self.routing.hostname)"
         }
-        let toSender = leased.content.kind == .sender
         if toSender && leased.original.sender.isEmpty { return nil }
         let recipient = toSender ? leased.original.sender : self.routing.postmaster
         var report = DeliveryReport(

@@ -330,7 +330,7 @@ def test_keys(rig: APIRig) -> None:
     rig.check("the login", "account shop" in command(f"login http://{node.api}", shop.token))
     shop.vouch_for("shop.test")
     sent = deferred(rig, shop, "jo@far.test")
-    rig.refused(trial.request(f"/v1/queue/{sent}/body"), 403, "test mail only")
+    rig.refused(trial.request(f"/v1/queue/{sent}/body"), 404, "no_such_message")
     tomorrow = datetime.datetime.now(datetime.UTC) + datetime.timedelta(days=1)
     tried = trial.request("/v1/messages", {
         "from": "a@shop.test", "to": "jo@far.test", "text": "Tried.",

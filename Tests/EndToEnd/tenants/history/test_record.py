@@ -177,7 +177,7 @@ def test_subject_is_content(rig: HistoryRig) -> None:
             for form in ({}, AS_CSV):
                 text = request(node.admin, f"/v1/{path}", None, headers | form).text
                 rig.equal(f"{who} in {path}", ("busy@" in text, "Diagnosis" in text),
-                          (who != "rival", may))
+                          (who not in ("rival", "test"), may))
         for query in ("q=diagnosis", "q=clinic", "q=busy@far.test%20diag", "subject=diag"):
             answer = request(node.admin, f"/v1/search?{query}", None, headers)
             rig.equal(f"{who} with {query}", ("busy@" in answer.text, answer.status),

@@ -115,8 +115,9 @@ def roles(rig: SESRig, own: Any, _: Any) -> None:
         "get_email_identity": {"EmailIdentity": SHOP}, "list_email_identities": {}}
     for name, members in (changes | reads).items():
         rig.fails(DENIED, "manage", getattr(sender, name), **members)
-    for name, members in changes.items():
-        rig.fails(DENIED, "test key", getattr(tester, name), **members)
+    for name, members in (changes | reads).items():
+        if name in changes or "suppressed" in name:
+            rig.fails(DENIED, "test key", getattr(tester, name), **members)
     rig.fails("403 AccessDenied", "manage", rig.client("ses").list_identities)
     rig.equal("a test key's mail", rig.relay.wait_for_event(
         event="delivered", id=tester.send_email(**simple("x@far.test"))["MessageId"])["to"],

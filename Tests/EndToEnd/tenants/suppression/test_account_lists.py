@@ -210,7 +210,7 @@ def test_simulator(rig: AccountRig) -> None:
               [len(node.events(event=kind)) for kind in ("deferred", "report_sent")], [3, 0])
     rig.equal("connections to the next host", rig.host.sessions, [])
     rig.refused(test.request(ADD, {"addresses": ["x@far.test"]}), 403, "test key")
-    rig.equal("the list", entries(test), [])
+    rig.equal("the list", entries(live), [])
     with rig.case("real and simulated recipients, and a copy that the account suppresses"):
         live.request(ADD, {"addresses": [ARCHIVE]})
         send(live, "real@far.test", "bounced@simulator.posthouse.test", ARCHIVE)

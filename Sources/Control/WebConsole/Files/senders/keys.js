@@ -119,19 +119,35 @@ async function revoke({ view, account }, { id, name }) {
     h("p", "Keys that were created with this key stay active. If this key was stolen, ",
       "look for its id in the column Created, and revoke those keys too."),
     may("operate_account") && !session.caller.test
-      && field("Also hold the mail that this key has queued", "hold", { type: "checkbox" })],
+      && field("The key was stolen: hold its queued mail, and disable its webhooks", "hold", { type: "checkbox" })],
     command: ({ hold }) => `posthouse key revoke ${shellWord(id)}${hold ? " --hold" : ""}`,
     act: async ({ hold }) => {
       // A revoked key can no longer hold its own mail.
       if (hold && isOwn) await holdMail();
-      const answer = await request("DELETE", path`/v1/keys/${id}`);
+      const answer = await request("DELETE", path`/v1/keys/${id}`, { query: { stolen: hold ? true : null } });
       if (hold && !isOwn) await holdMail();
       return answer;
     } });
   if (!ended) return;
+  if (ended.webhooks.length) await showWebhooksOf(name, id, ended.webhooks);
   if (ended.unconfirmed.length) {
     toast(`Revoked. These nodes have not answered, and may still accept it: ${ended.unconfirmed.join(", ")}`,
       "warn");
   }
   await view.refresh();
 }
+
+/**
+ * The webhooks that a revoked key has created or redirected.
+ * @param {string} name @param {string} id @param {any[]} webhooks
+ */
+const showWebhooksOf = (name, id, webhooks) => dialog({ title: `The webhooks of ${name}`, body: [
+  notice("warn", "This key, or a key created with it, has created or redirected these webhooks. ",
+    webhooks[0].enabled ? ["They are still enabled. If the key was stolen, run ",
+      h("code", `posthouse key revoke ${shellWord(id)} --hold`), "."]
+      : "They are now disabled. Enable a webhook only if its owner confirms the whole URL."),
+  table([
+    { title: "Webhook", kind: "text", cell: one => [one.url, h("small.quiet.mono.senders-below", one.id)] },
+    { title: "Account", cell: one => one.account },
+    { title: "Evidence", cell: one => one.certain ? "in the audit log" : "the audit log is incomplete" },
+  ], webhooks)] });

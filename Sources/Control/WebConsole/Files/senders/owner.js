@@ -13,8 +13,9 @@ export const PAGE_ROWS = 50;
 /** Between polls of what seldom changes. */
 export const SLOW_MS = 60000;
 
-/** Support staff see no account's limits and results. */
-export const seesAccounts = () => session.caller.role !== "support" || may("read_cluster");
+/** Support staff and test keys see no account's limits and results. */
+export const seesAccounts = () =>
+  !session.caller.test && (session.caller.role !== "support" || may("read_cluster"));
 
 export class Owner {
   /**
@@ -57,7 +58,7 @@ export class Owner {
         : page ? page[0].toUpperCase() + page.slice(1) : this.account ? "Results" : "Accounts";
     /** @type {Record<string, boolean | undefined>} */
     const isShown = { "": seesAccounts(), keys: may("manage_keys") && !this.isPlatform,
-      suppressions: !this.isPlatform, users: this.hasUsers };
+      webhooks: !session.caller.test, suppressions: !this.isPlatform && !session.caller.test, users: this.hasUsers };
     const shown = ["", ...pages].filter(page => isShown[page] ?? true);
     const bar = tabs(shown.map(page => [title(page), this.url(page)]), title(this.page));
     bar.classList.add("senders-tabs");

@@ -19,7 +19,8 @@ export const style = "senders/senders.css";
 export async function show(view) {
   const own = session.caller.account;
   const named = view.path[0] === "account" ? view.path[1]?.toLowerCase() : undefined;
-  const [page = seesAccounts() ? "" : "suppressions", item] = view.path.slice(named ? 2 : 0);
+  const first = session.caller.test ? "domains" : seesAccounts() ? "" : "suppressions";
+  const [page = first, item] = view.path.slice(named ? 2 : 0);
   /** @param {string} title @param {string} text */
   const refuse = (title, text) =>
     fill(view.root, heading(title), card("", empty(text, link(url(["senders"]), "Go to Senders"))));

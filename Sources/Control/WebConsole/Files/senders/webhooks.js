@@ -72,7 +72,9 @@ function edit(title, old, store) {
         field(kind, `kind-${kind}`, { type: "checkbox", checked: chosen.includes(kind) }))),
       h("details", { open: FILTERS.some(([name]) => joined(name)) }, h("summary", "Only some mail"),
         FILTERS.map(([name, label, hint]) => field(label, name, { value: joined(name), hint })))],
-    act: given => store({ url: given.url, description: given.description ?? "", format: given.format,
+    // Some roles see only the start of the URL, so an unchanged URL is not sent back.
+    act: given => store({ url: given.url === old.url ? undefined : given.url,
+      description: given.description ?? "", format: given.format,
       ...given.anonymous ? { basic_auth: "" } : {},
       events: kinds.filter(kind => given[`kind-${kind}`]),
       // A tag's value may have blanks and commas, so a filter that is not edited is not read again.

@@ -20,6 +20,8 @@ package struct AccountScope: Hashable, Sendable {
     }
 
     package let holder: Holder
+    /// A test key asks, so the scope has only the mail of test keys.
+    package var isTestOnly = false
     private let row: @Sendable (String) -> ManagedAccount?
 
     /// - Parameter row: returns the row that has a name now, even if its account is deleted.
@@ -58,7 +60,9 @@ package struct AccountScope: Hashable, Sendable {
         self.row(name).flatMap { $0.platform.isEmpty ? nil : Platform.owner($0.platform) }
     }
 
-    package static func == (a: Self, b: Self) -> Bool { a.holder == b.holder }
+    package static func == (a: Self, b: Self) -> Bool {
+        a.holder == b.holder && a.isTestOnly == b.isTestOnly
+    }
 
     package func hash(into hasher: inout Hasher) { hasher.combine(self.holder) }
 }
