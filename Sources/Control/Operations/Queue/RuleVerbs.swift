@@ -46,7 +46,7 @@ extension QueueService {
             // A very short rule may have ended already.
             if let found { (filter.enqueuedBefore, shown) = (found.row.setAt, found.shown) }
             if let found, rule.order != nil { id = found.row.id }
-            if let found, rule.verb == .hold { by = found.row.actor }
+            if let found, rule.verb == .hold { by = found.row.agent }
         }
         guard let verb = rule.verb else { return (ActionDocument(), shown) }
         // Mail for further domains may have come before the rule was set.

@@ -4,7 +4,7 @@
 // delivered in between. If the folder `history` has survived, it has the events of these
 // deliveries, so the restore need not repeat them.
 //
-// Never     leaves out a recipient that was dropped or bounced: a restore may be meant to undo that.
+// Never     leaves out a recipient that was dropped or bounced: a restore may have to undo that.
 // See       FormerDeliveries.swift, which applies a history that is found after the restore.
 
 import History

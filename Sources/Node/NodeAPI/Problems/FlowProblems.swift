@@ -123,8 +123,8 @@ extension ProblemKind {
     package static let copiesHeld = ProblemKind(
         "copies_held", .warning, about: .cluster, traits: [.needsAttention], settings: ["copy"],
         meaning: """
-            Some [archive copies](../Guides/Aliases.md#archive-a-copy-of-all-mail-always-bcc) were refused or have \
-            expired, and are held in the queue.
+            Some [archive copies](../Guides/Aliases.md#archive-a-copy-of-all-mail-always-bcc) \
+            were refused or have expired, and are held in the queue.
             """,
         remedy: """
             `posthouse queue list --held-by archive` shows the replies; repair the archive, then \

@@ -82,7 +82,7 @@ extension FilterRequest {
             case .older: "\(phrase) \(Quantity.print(.milliseconds(number))) ago"
             case .newer: "\(phrase) \(Quantity.print(.milliseconds(number)))"
             case .state where QueueState(name: text) == .leased: "\(phrase) sending or waiting"
-            case .heldBy: "\(phrase) \(HoldCause(text: text)?.actor ?? text)"
+            case .heldBy: "\(phrase) \(HoldCause(text: text)?.agent ?? text)"
             case .state: "\(phrase) \(QueueState.text(text))"
             case _: "\(phrase) \(text)"
             }

@@ -80,7 +80,7 @@ extension MailQueue {
         guard !copies.isEmpty, !self.core.heldCopies.isFull else { return nil }
         return QueueAction(
             verb: .hold, deliveries: [self.core.id(of: slot)], reason: "",
-            by: HoldCause.archive.actor, parts: [QueueAction.Part(index: 0, recipients: copies)])
+            by: HoldCause.archive.agent, parts: [QueueAction.Part(index: 0, recipients: copies)])
     }
 
     /// The pending copies whose failure nobody would be told, unless an operator has ended them.

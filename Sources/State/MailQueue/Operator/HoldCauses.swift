@@ -15,14 +15,14 @@ import SMTP
 
 extension MailQueue {
     /// Records a hold of recipients that were not held. Call before the delivery enters `held`.
-    mutating func recordHold(of recipients: [UInt16], in slot: UInt32, by actor: String) {
+    mutating func recordHold(of recipients: [UInt16], in slot: UInt32, by agent: String) {
         guard self.entryLevel >= FeatureLevel.holdCauses else { return }
-        self.setHoldCause(HoldCause(actor: actor), of: recipients, in: slot)
+        self.setHoldCause(HoldCause(agent: agent), of: recipients, in: slot)
     }
 
     /// Records a further hold of recipients that are held already.
-    mutating func recordRepeatedHold(of recipients: [UInt16], in slot: UInt32, by actor: String) {
-        guard self.entryLevel >= FeatureLevel.holdCauses, HoldCause(actor: actor) == nil else {
+    mutating func recordRepeatedHold(of recipients: [UInt16], in slot: UInt32, by agent: String) {
+        guard self.entryLevel >= FeatureLevel.holdCauses, HoldCause(agent: agent) == nil else {
             return
         }
         let others = recipients.filter { self.holdCause(of: $0, in: slot) != .archive }
@@ -66,7 +66,7 @@ extension MailQueue {
         guard row.state == .leased, let action = self.deferredAction(for: recipient, of: slot),
             action.verb == .hold
         else { return nil }
-        return HoldCause(actor: action.by)
+        return HoldCause(agent: action.by)
     }
 
     /// The rules in force that hold mail, except for the rule of `cause`.

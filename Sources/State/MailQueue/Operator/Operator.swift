@@ -134,7 +134,7 @@ extension MailQueue {
             action.recipients = self.recipients(of: slot, among: chosen) { $0 == .hold }
             if action.recipients.isEmpty { return }
         case .hold
-        where self.entryLevel >= FeatureLevel.holdCauses && HoldCause(actor: admin.by) != nil:
+        where self.entryLevel >= FeatureLevel.holdCauses && HoldCause(agent: admin.by) != nil:
             // The first cause keeps the mail.
             action.verb = .hold
             action.recipients = self.recipients(of: slot, among: chosen) { $0 == .nothing }

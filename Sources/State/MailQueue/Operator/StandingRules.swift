@@ -112,7 +112,7 @@ extension MailQueue {
                 deliveries: [
                     DeliveryID(message: self.core.messages[slot].queueID, index: UInt16(index))
                 ],
-                reason: row.rule.reason, by: row.actor,
+                reason: row.rule.reason, by: row.agent,
                 parts: [QueueAction.Part(index: 0, recipients: chosen[index])],
                 rule: verb.steers ? row.id : 0)
         }

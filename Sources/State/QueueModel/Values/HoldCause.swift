@@ -36,11 +36,11 @@ package enum HoldCause: Hashable, Sendable {
     }
 
     /// Reads the beginning of `QueueAction.by`, such as "rule 32 of root".
-    package init?(actor: some StringProtocol) {
-        if actor.hasPrefix(Self.rulePrefix) {
-            let digits = actor.dropFirst(Self.rulePrefix.count).prefix { $0.isASCII && $0.isNumber }
+    package init?(agent: some StringProtocol) {
+        if agent.hasPrefix(Self.rulePrefix) {
+            let digits = agent.dropFirst(Self.rulePrefix.count).prefix { $0.isASCII && $0.isNumber }
             self.init(text: String(digits))
-        } else if let named = [Self.recovery, .archive].first(where: { $0.actor == actor }) {
+        } else if let named = [Self.recovery, .archive].first(where: { $0.agent == agent }) {
             self = named
         } else {
             return nil
@@ -50,7 +50,7 @@ package enum HoldCause: Hashable, Sendable {
     /// Reads the first line of `reply`.
     package init?(reply line: String) {
         guard line.hasPrefix(Self.replyPrefix) else { return nil }
-        self.init(actor: line.dropFirst(Self.replyPrefix.count))
+        self.init(agent: line.dropFirst(Self.replyPrefix.count))
     }
 
     /// The value of the filter `held-by`.
@@ -63,7 +63,7 @@ package enum HoldCause: Hashable, Sendable {
     }
 
     /// Who holds the mail, in the words of events and replies.
-    package var actor: String {
+    package var agent: String {
         switch self {
         case .rule(let id): Self.rulePrefix + String(id)
         case .recovery: "the recovery"
@@ -73,7 +73,7 @@ package enum HoldCause: Hashable, Sendable {
 
     /// The last reply of held mail that has no reply of a host.
     package func reply(reason: String = "") -> Reply {
-        let text = Self.replyPrefix + self.actor + (reason.isEmpty ? "" : ": \(reason)")
+        let text = Self.replyPrefix + self.agent + (reason.isEmpty ? "" : ": \(reason)")
         return Reply(451, EnhancedCode(4, 7, 1), text)
     }
 }

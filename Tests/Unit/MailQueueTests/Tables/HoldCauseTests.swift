@@ -26,9 +26,9 @@ private struct Holds {
         return id
     }
 
-    func act(_ verb: QueueAction.Verb, _ id: QueueID, by actor: String = "jo") {
+    func act(_ verb: QueueAction.Verb, _ id: QueueID, by agent: String = "jo") {
         let delivery = DeliveryID(message: id, index: 0)
-        let action = QueueAction(verb: verb, deliveries: [delivery], reason: "", by: actor)
+        let action = QueueAction(verb: verb, deliveries: [delivery], reason: "", by: agent)
         self.rig.send(self.session, .admin(action))
     }
 
@@ -51,7 +51,7 @@ private struct Holds {
         let (leased, earlierLeased) = (at.rig.enqueue(at.session), at.rig.enqueue(at.session))
         for id in [earlier, earlierLeased] { at.act(.hold, id) }
         let rule = try at.setRule()
-        for id in [waiting, earlier, leased, earlierLeased] { at.act(.hold, id, by: rule.actor) }
+        for id in [waiting, earlier, leased, earlierLeased] { at.act(.hold, id, by: rule.agent) }
         let new = at.rig.enqueue(at.session)
         #expect(at.held(by: rule) == [waiting, leased, new])
         for id in [leased, earlierLeased] { at.rig.settle(at.session, id, .deferred) }
@@ -65,7 +65,7 @@ private struct Holds {
         let at = Holds()
         let (waiting, leased) = (at.deferred(), at.rig.enqueue(at.session))
         let rule = try at.setRule()
-        for id in [waiting, leased] { at.act(.hold, id, by: rule.actor) }
+        for id in [waiting, leased] { at.act(.hold, id, by: rule.agent) }
         let new = at.rig.enqueue(at.session)
         for id in [waiting, leased, new] { at.act(.hold, id) }
         at.rig.settle(at.session, leased, .deferred)
@@ -77,7 +77,7 @@ private struct Holds {
         let at = Holds()
         let waiting = at.deferred()
         let rule = try at.setRule()
-        at.act(.hold, waiting, by: rule.actor)
+        at.act(.hold, waiting, by: rule.agent)
         let new = at.rig.enqueue(at.session)
         for id in [waiting, new] { at.act(.release, id) }
         #expect(at.lastReply(new) == nil)
@@ -100,7 +100,7 @@ private struct Holds {
         let at = Holds(level: FeatureLevel.holdCauses - 1)
         let waiting = at.deferred()
         let rule = try at.setRule()
-        at.act(.hold, waiting, by: rule.actor)
+        at.act(.hold, waiting, by: rule.agent)
         let new = at.rig.enqueue(at.session)
         #expect(at.held(by: rule) == [new])
     }
@@ -117,6 +117,6 @@ private struct Holds {
         verdict.holdCause = cause
         #expect(verdict.holdCause == cause)
         #expect(HoldCause(text: cause.text) == cause)
-        #expect(HoldCause(actor: cause.actor) == cause)
+        #expect(HoldCause(agent: cause.agent) == cause)
     }
 }

@@ -209,8 +209,8 @@ package struct RuleRow: Hashable, Sendable {
     package var recipients: UInt64 = 0
 
     /// The `QueueAction.by` of the rule's actions, from which a hold takes its cause.
-    package var actor: String {
-        HoldCause.rule(self.id).actor + (self.rule.by.isEmpty ? "" : " of \(self.rule.by)")
+    package var agent: String {
+        HoldCause.rule(self.id).agent + (self.rule.by.isEmpty ? "" : " of \(self.rule.by)")
     }
 }
 
