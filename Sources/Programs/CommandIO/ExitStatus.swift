@@ -25,7 +25,7 @@ package enum ExitStatus: Int32, Sendable, CaseIterable {
     package var meaning: String {
         switch self {
         case .ok: "Success."
-        case .degraded: "The cluster works but needs attention, or a backup lacks some bodies."
+        case .degraded: "The cluster works but needs attention, or the job was done only in part."
         case .noQuorum: "The cluster has no leader, or most of its voters cannot be reached."
         case .usage: "The command line is wrong."
         case .badData: "An address, a file or other input is wrong, or a check found an error."

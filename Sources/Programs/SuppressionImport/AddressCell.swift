@@ -1,6 +1,5 @@
 // AddressCell.swift - the addresses in one argument, or in one cell of a table.
 
-package import CommandIO
 import Primitives
 import SMTP
 
@@ -16,25 +15,6 @@ package enum AddressCell {
         let list = RecipientList(ArraySlice(text.replacing("\n", with: ",").utf8))
         let parts = list.addresses + list.mistyped
         return parts.count > 1 ? parts : [text]
-    }
-
-    /// Returns the cells of a table's column of addresses, or nil if the text has no titles.
-    package static func column(_ title: String?, of text: String) throws(CommandFailure) -> [(
-        number: Int, text: String
-    )]? {
-        let bytes = ArraySlice(text.utf8.filter { $0 != UInt8(ascii: "\r") })
-        let layout = try TableLayout(of: bytes, column: title)
-        guard layout.titles.count > 1 || TableLayout.areTitles(layout.titles) || title != nil else {
-            return nil
-        }
-        let rows = TableLayout.rows(of: bytes, layout.scanner, count: .max)
-        return rows.enumerated().compactMap { index, cells in
-            let cell =
-                index < layout.headRows ? "" : cells.dropFirst(layout.addressColumn).first ?? ""
-            // An address in the wrong place gives an empty cell, so that the caller notices it.
-            return cell.isEmpty && !cells.contains(where: TableLayout.hasAt)
-                ? nil : (index + 1, cell)
-        }
     }
 
     /// Also that of `Ann <ann@example.org>` and `mailto:ann@example.org`.

@@ -9,13 +9,13 @@ package struct ColumnRules {
     /// Stands for every date.
     static let date = "date"
 
-    /// The title or number of the column with the addresses.
-    let addresses: String?
+    /// The titles or numbers of the columns with the addresses. If empty, the titles decide.
+    let addresses: [String]
     /// By normalized title: the values that stop mail. Without any, the column decides nothing.
     private(set) var stopping: [String: Set<String>] = [:]
 
     /// - Parameter conditions: each is `TITLE=VALUE`.
-    package init(addresses: String?, stopIf conditions: [String], ignoring ignored: [String])
+    package init(addresses: [String], stopIf conditions: [String], ignoring ignored: [String])
         throws(CommandFailure)
     {
         self.addresses = addresses
@@ -37,6 +37,18 @@ package struct ColumnRules {
         guard !self.stopping.isEmpty else { return nil }
         let name = ExportField.normalized(title)
         return self.stopping[name].map { (name, $0) }
+    }
+
+    /// Whether a column such as "Accepts Marketing" selects rows.
+    var selectsByConsent: Bool {
+        self.stopping.contains { !$0.value.isEmpty && Self.isAboutConsent($0.key) }
+    }
+
+    /// - Parameter name: a normalized title.
+    static func isAboutConsent(_ name: String) -> Bool {
+        let words = ["marketing", "newsletter", "subscri", "optin", "optout", "opted", "consent"]
+        return words.contains { name.contains($0) }
+            && !["bounce", "spam", "complain"].contains { name.contains($0) }
     }
 
     /// The same for values that mean the same.

@@ -41,13 +41,17 @@ struct ColumnSurvey {
     private var ruledTitles: Set<String> = []
     private var metConditions: Set<String> = []
     private var isEmpty = true
+    private(set) var otherAddresses = OtherAddresses()
+    private(set) var hasUnsubscribes = false
 
     mutating func add(_ row: ExportRow) {
         self.isEmpty = false
         self.ruledTitles.formUnion(row.ruledTitles)
         self.metConditions.formUnion(row.metConditions)
+        self.otherAddresses.add(taken: row.addressCells, others: row.otherCells, line: row.line)
+        if row.unsubscribeScope != nil { self.hasUnsubscribes = true }
         guard row.fault == nil, !row.isDecided, row.verdict == .suppress,
-            TableLayout.hasAt(row.address)
+            row.addressCells.contains(where: { TableLayout.hasAt($0.text) })
         else { return }
         self.rows += 1
         if row.cause == nil { self.hasUnexplainedRow = true }

@@ -4,7 +4,7 @@
 // Gives     a Verdict. A row that says nothing of its state is suppressed: most exports hold only
 //           such rows.
 // Never     suppresses a row whose state it does not understand.
-// See       Docs/Guides/Suppression.md, which lists the exports.
+// See       Docs/Guides/MoveSuppressions.md, which lists the exports.
 
 import SMTP
 
@@ -19,6 +19,8 @@ enum ExportField: Equatable {
     case stopped(String)
     /// False if the address gets no more mail.
     case active
+    /// False if the person has unsubscribed.
+    case subscribed
     /// Only lists of subscribers have it.
     case subscription
     /// Only Mailchimp's CSV has it. There, any status or flag is a field of the sender's own.
@@ -54,13 +56,14 @@ enum ExportField: Equatable {
             "recipient": .address(rank: 1), "address": .address(rank: 1),
             "status": .status, "state": .status, "event": .status, "memberstatus": .status,
             "subscriptionstatus": .status, "emailmarketingstatus": .status,
-            "subscribertype": .status, "emaildisabled": .stopped(""),
+            "subscribertype": .status, "emaildisabled": .stopped("unsubscribed"),
             "unsubtime": .stopped("unsubscribed"), "unsubscribedat": .stopped("unsubscribed"),
             "unsubscribed": .stopped("unsubscribed"), "optedout": .stopped("unsubscribed"),
-            "cleantime": .stopped("cleaned"), "inactive": .stopped(""), "bounced": .stopped(""),
+            "cleantime": .stopped("cleaned"), "inactive": .stopped(""),
+            "bounced": .stopped("bounced"),
             "suppressed": .stopped(""), "suppresssending": .stopped(""),
-            "active": .active, "isactive": .active, "subscribed": .active,
-            "subscribedtoemails": .active,
+            "active": .active, "isactive": .active, "subscribed": .subscribed,
+            "subscribedtoemails": .subscribed,
             "memberrating": .subscription, "optintime": .subscription, "leid": .mailchimpID,
             "type": .type, "bouncetype": .type, "list": .list, "cause": .cause,
             "expires": .expires, "automatic": .automatic, "fromhash": .fromHash,
@@ -95,8 +98,10 @@ struct ExportRow {
 
     /// Where it begins; counts from 1.
     let line: Int
-    /// As the export has it: there may be none in it, or several.
-    var address = ""
+    /// As the export has them: a cell may hold no address, or several.
+    var addressCells: [TitledCell] = []
+    /// The other cells that may hold an address.
+    var otherCells: [TitledCell] = []
     /// Why the row cannot be read at all.
     var fault: String?
     /// The cells whose meaning is not known.
@@ -115,6 +120,10 @@ struct ExportRow {
     private var impliedCause: SuppressionCause?
     /// A status says that mail has bounced; another column may say that this will pass.
     private var hasBounced = false, isPassing = false
+    /// A bounce, a complaint or the operator's condition asks to stop all mail.
+    private var stopsAllMail = false
+    private var isByRecipient = false
+    private var scope = UnsubscribeScope.bulk
     private var detail = (rank: Int.max, text: "")
     private var date = (rank: Int.max, text: "")
     private var label = ""
@@ -125,8 +134,8 @@ struct ExportRow {
     private var isOfMailchimp = false
     private var unknown: String?
 
-    init(line: Int, address: String = "", fault: String? = nil) {
-        (self.line, self.address, self.fault) = (line, address, fault)
+    init(line: Int, addressCells: [TitledCell] = [], fault: String? = nil) {
+        (self.line, self.addressCells, self.fault) = (line, addressCells, fault)
     }
 
     var time: String { self.date.text }
@@ -135,7 +144,19 @@ struct ExportRow {
         [self.label, self.detail.text].filter { !$0.isEmpty }.joined(separator: ": ")
     }
 
-    var cause: SuppressionCause? { self.statedCause ?? self.impliedCause }
+    var cause: SuppressionCause? {
+        // Postmark calls an unsubscribe a manual suppression whose origin is the recipient.
+        if self.impliedCause == .manual, self.isByRecipient { return .unsubscribe }
+        return self.statedCause ?? self.impliedCause
+    }
+
+    /// Nil unless the person has only unsubscribed, and the row does not say from which list. In
+    /// our own export, an empty list means all mail.
+    var unsubscribeScope: UnsubscribeScope? {
+        guard self.cause == .unsubscribe, !self.stopsAllMail, !self.isOwn, self.list ?? "" == ""
+        else { return nil }
+        return self.scope
+    }
 
     /// It is an entry of one of our lists.
     var isOwn: Bool { self.statedCause != nil && self.list != nil }
@@ -176,13 +197,22 @@ struct ExportRow {
             self.decide(by: name, ColumnRules.kind(of: value), stopping)
             switch field {
             case .status?: self.imply(value)
-            case .stopped?, .active?, nil: break
+            case .stopped?, .active?, .subscribed?, nil: break
             case let field?: self.set(field, to: value)
             }
             return
         }
         if field == nil || field == .type { self.unknownCells.append((title, value)) }
+        if field == nil, title.lowercased() == "origin" {
+            self.isByRecipient = value.lowercased() == "recipient"
+        }
         if let field { self.set(field, to: value) }
+    }
+
+    /// The export as a whole is a list of unsubscribes.
+    mutating func markAsUnsubscribe(_ scope: UnsubscribeScope) {
+        self.imply("unsubscribed")
+        self.scope = scope
     }
 
     /// Call after the last cell. A column that the row lacks counts as empty.
@@ -197,6 +227,13 @@ struct ExportRow {
         if stopping.contains(kind) {
             self.metConditions.append("\(title)=\(kind)")
             (self.isStopped, self.seemsStopped) = (true, true)
+            if Self.causes[ExportField.normalized(kind)] != nil {
+                self.imply(kind)
+            } else if ColumnRules.isAboutConsent(title) {
+                self.imply("unsubscribed")
+            } else {
+                self.stopsAllMail = true
+            }
         } else {
             (self.seemsActive, self.isPassing) = (true, true)
         }
@@ -206,10 +243,12 @@ struct ExportRow {
         guard value.utf8.count <= ColumnRules.wordBytesMax else { return }
         let word = ExportField.normalized(value)
         if Self.passingWords.contains(word) { self.isPassing = true }
+        guard let cause = Self.causes[word] else { return }
+        if cause == .bounce || cause == .complaint { self.stopsAllMail = true }
+        // The global opt-out of Mailchimp Transactional.
+        if word == "unsub" { self.scope = .unmarked }
         // A reader's wish weighs more than a bounce, which support staff may lift.
-        if self.impliedCause == nil || self.impliedCause == .bounce, let cause = Self.causes[word] {
-            self.impliedCause = cause
-        }
+        if self.impliedCause == nil || self.impliedCause == .bounce { self.impliedCause = cause }
     }
 
     private mutating func set(_ field: ExportField, to value: String) {
@@ -232,9 +271,10 @@ struct ExportRow {
             if !value.isEmpty, rank < self.date.rank { self.date = (rank, value) }
         case .status: self.setStatus(value)
         case .stopped(let label): self.setStopped(value, label)
-        case .active:
+        case .active, .subscribed:
             guard let flag = Self.flags[value.lowercased()] else { return self.doubt(value) }
             if flag { self.isActive = true } else { self.isStopped = true }
+            if !flag, field == .subscribed { self.imply("unsubscribed") }
         case .subscription: self.seemsActive = true
         case .mailchimpID: (self.seemsActive, self.isOfMailchimp) = (true, true)
         }

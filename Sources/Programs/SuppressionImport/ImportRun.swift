@@ -12,12 +12,16 @@ package struct ImportRun {
     package private(set) var counts = ImportedDocument()
     /// For the operator, after the result.
     package private(set) var notes: [String] = []
+    /// After `check`: some rows may be unsubscribes whose scope neither a row nor an option states.
+    package private(set) var choosesScopes = false
 
     private let file: String
     /// Replaces the reasons of the rows.
     private let reason: String?
     /// Replaces their lists.
     private let list: String?
+    /// Replaces the scope that an unsubscribe has by its source.
+    private let unsubscribeScope: UnsubscribeScope?
     private let takesAllRows: Bool
     private let terminal: Terminal
     private let now: WallTime
@@ -27,18 +31,23 @@ package struct ImportRun {
     private var firstUndated = ""
     /// Rows of another program that are kept to the list which they name.
     private var listed = 0
+    /// Rows that are unsubscribes, by the scope that their source has given them.
+    private var unsubscribes: [UnsubscribeScope: Int] = [:]
+    /// Rows of an export that has a time, but says nothing of the cause.
+    private var unexplained = 0
     /// Rows whose `from_hash` the cluster cannot store yet.
     private var widened = 0
     /// Stands for the rows and the options, so that a repeated command continues the same import.
     private var digest: UInt64 = 0xCBF2_9CE4_8422_2325
 
     package init(
-        file: String, reason: String?, list: String?, takesAllRows: Bool, upload: ImportUpload?,
-        _ terminal: Terminal
+        file: String, reason: String?, list: String?, unsubscribeScope: UnsubscribeScope?,
+        takesAllRows: Bool, upload: ImportUpload?, _ terminal: Terminal
     ) {
         self.file = file
         self.reason = reason
         self.list = list
+        self.unsubscribeScope = unsubscribeScope
         self.takesAllRows = takesAllRows
         self.upload = upload
         self.terminal = terminal
@@ -46,18 +55,30 @@ package struct ImportRun {
         self.progress = ProgressBar(terminal)
     }
 
-    /// Reads the file twice: first to see whether it is understood, and then to send it.
-    package mutating func read(_ source: ExportSource, rules: ColumnRules) throws(CommandFailure) {
-        var rules = rules
+    /// Reads the whole file to see whether it is understood, and sends nothing.
+    ///
+    /// - Parameter rules: gains the operator's answers.
+    package mutating func check(_ source: ExportSource, rules: inout ColumnRules)
+        throws(CommandFailure)
+    {
         let survey = try self.survey(Self.reader(of: source, rules))
+        try survey.otherAddresses.settle(rules, self.terminal)
         if !self.takesAllRows {
             let mayAsk = self.terminal.isInteractive && self.file != "-"
             try survey.settle(&rules, self.terminal, mayAsk: mayAsk)
         }
+        self.choosesScopes =
+            self.list == nil && self.unsubscribeScope == nil && self.upload?.keepsScopes != false
+            && (survey.hasUnsubscribes || rules.selectsByConsent)
         let answers = rules.stopping.map { "\($0.key)\($0.value.sorted())" }.sorted()
         self.mix("\(answers) \(self.list ?? "") \(self.takesAllRows)")
+        self.mix(self.unsubscribeScope?.rawValue ?? "by source")
         let importID = String(self.digest >> 16 | 1 << 47, radix: 16)
         self.upload?.mark(as: importID)
+    }
+
+    /// Call after `check`. Reads the file again, and sends its rows.
+    package mutating func send(_ source: ExportSource, rules: ColumnRules) throws(CommandFailure) {
         source.rewind()
         try self.send(Self.reader(of: source, rules))
     }
@@ -89,7 +110,8 @@ package struct ImportRun {
                     self.progress.show(export.text.share, "checking the columns")
                 }
                 survey.add(row)
-                self.mix("\(row.address)\n\(row.verdict == .suppress)\n\(row.list ?? "")\n")
+                for (_, text) in row.addressCells { self.mix(text) }
+                self.mix("\n\(row.verdict == .suppress)\n\(row.list ?? "")\n")
                 self.mix("\(row.cause?.label ?? "")\n\(row.reason)\n\(row.time)\n\(row.expires)\n")
                 for (_, value) in row.unknownCells { self.mix("\(value)\n") }
             }
@@ -128,6 +150,7 @@ package struct ImportRun {
                     + "safe to repeat the command" + (self.undoAdvice.map { "; \($0)" } ?? ""))
         }
         self.counts.changed = self.upload?.changed ?? 0
+        self.counts.isComplete = self.counts.bad == 0 && export.signOfMore == nil
         self.writeNotes(signOfMore: export.signOfMore)
         if let line = export.text.firstLineInCodePage {
             self.notes.append(
@@ -160,7 +183,8 @@ package struct ImportRun {
             return
         case .unclear(let why): return self.skip(row, "\(why); see --stop-if and --all-rows")
         }
-        guard !row.address.isEmpty else { return self.skip(row, "the row has no address") }
+        let cells = row.addressCells.filter { !$0.text.isEmpty }
+        guard !cells.isEmpty else { return self.skip(row, "the row has no address") }
         var entry = self.entry(of: row)
         if let list = entry.list {
             guard let scope = SuppressionScope(text: list) else {
@@ -197,7 +221,8 @@ package struct ImportRun {
             }
             entry.expires = expiry.rfc3339
         }
-        for text in AddressCell.parts(of: row.address) {
+        if self.list == nil, entry.list == nil { entry.list = self.chooseList(for: row) }
+        for text in cells.flatMap({ AddressCell.parts(of: $0.text) }) {
             guard let address = AddressCell.address(in: text) else {
                 let flaw = SavedText.flaw(in: text).map { ", since it \($0.what); \($0.remedy)" }
                 self.skip(row, "\(text.prefix(300)) is not an address\(flaw ?? "")")
@@ -211,6 +236,20 @@ package struct ImportRun {
             entry.address = address
             try self.upload?.add(entry)
         }
+    }
+
+    /// For a row that names no list; nil means all mail. Counts the choices that the notes report.
+    private mutating func chooseList(for row: ExportRow) -> String? {
+        if let stated = self.unsubscribeScope {
+            return row.unsubscribeScope == nil ? nil : stated.list
+        }
+        guard let usual = row.unsubscribeScope else {
+            if row.cause == nil, row.reason.isEmpty, !row.time.isEmpty { self.unexplained += 1 }
+            return nil
+        }
+        let scope: UnsubscribeScope = self.upload?.keepsScopes == false ? .all : usual
+        self.unsubscribes[scope, default: 0] += 1
+        return scope.list
     }
 
     private func entry(of row: ExportRow) -> SuppressionRequest.Entry {
@@ -284,6 +323,16 @@ package struct ImportRun {
         }
         if let signOfMore {
             self.notes.append("the export seems incomplete: \(signOfMore); import all its pages")
+        }
+        for scope in UnsubscribeScope.allCases {
+            guard let count = self.unsubscribes[scope] else { continue }
+            self.notes.append(scope.note(count: Human.count(count)))
+        }
+        if self.unexplained > 0 {
+            self.notes.append(
+                "stopped for all mail, since the row states no cause: "
+                    + "\(Human.count(self.unexplained)) (for unsubscribes, undo the import and "
+                    + "repeat it with --list '*')")
         }
     }
 }

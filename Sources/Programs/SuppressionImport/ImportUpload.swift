@@ -43,6 +43,8 @@ package struct ImportUpload {
 
     /// Whether the node can store an entry that ends by itself.
     var keepsExpiry: Bool { self.detail >= .imports }
+    /// Whether the queue can tell bulk mail and unmarked mail from transactional mail.
+    package var keepsScopes: Bool { self.detail >= .imports }
     var keepsNarrowComplaints: Bool { self.detail >= .narrowComplaints }
 
     mutating func mark(as importID: String) {

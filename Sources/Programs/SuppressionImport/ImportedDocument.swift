@@ -12,6 +12,8 @@ package struct ImportedDocument: Document {
     package var bad = 0
     /// Addresses whose row has a time that cannot be read.
     var undated = 0
+    /// False if a row was bad, or if the provider has more rows than the file.
+    package var isComplete = false
     /// Nil if there is nothing that could be undone.
     var importID: String?
 
@@ -24,6 +26,7 @@ package struct ImportedDocument: Document {
         visitor.visit("active", &self.active)
         visitor.visit("bad", &self.bad)
         visitor.visit("undated", &self.undated)
+        visitor.visit("complete", &self.isComplete)
         visitor.visitIfPresent("import", &self.importID)
     }
 }

@@ -13,7 +13,7 @@ struct JSONExport: ExportReader {
     private static let ignoredMembers: Set = ["links", "paging", "metadata", "responsemetadata"]
 
     private(set) var text: ExportText
-    private let column: String?
+    private let columns: [String]
     private let rules: ColumnRules
     /// The bytes that close the open lists and objects.
     private var closers: [UInt8] = []
@@ -22,7 +22,7 @@ struct JSONExport: ExportReader {
 
     init(_ text: ExportText, rules: ColumnRules) {
         self.rules = rules
-        (self.text, self.column) = (text, rules.addresses.map { ExportField.normalized($0) })
+        (self.text, self.columns) = (text, rules.addresses.map { ExportField.normalized($0) })
     }
 
     /// A title such as `[Bounces]` is no list.
@@ -101,7 +101,7 @@ struct JSONExport: ExportReader {
                 let text = JSONScanner.text(of: self.text.bytes[self.text.start..<end])
             else { throw self.broken }
             try self.text.consume(upTo: end)
-            return ExportRow(line: line, address: text)
+            return ExportRow(line: line, addressCells: [("", text)])
         }
         guard self.closers.count < Self.depthMax else {
             throw self.text.failure("the JSON is nested deeper than \(Self.depthMax) levels")
@@ -119,14 +119,27 @@ struct JSONExport: ExportReader {
         var (row, best) = (ExportRow(line: self.text.line), Int.max)
         for (title, bytes) in members {
             let (rank, field) = (self.addressRank(of: title), ExportField(title: title))
-            guard !JSONScanner(bytes).isAtContainer else { continue }
-            guard let value = JSONScanner.text(of: bytes) else {
+            let list = JSONScanner(bytes).addressList
+            guard list != nil || !JSONScanner(bytes).isAtContainer else { continue }
+            guard let value = list ?? JSONScanner.text(of: bytes) else {
                 guard rank != nil || field != nil else { continue }
                 row.fault = "the value of \(title) is not valid JSON"
                 continue
             }
-            if let rank, rank < best { (row.address, best) = (value, rank) }
-            if rank == nil { row.take(value, titled: title, as: field, by: self.rules) }
+            if let rank, rank < best {
+                row.otherCells += row.addressCells
+                (row.addressCells, best) = ([(title, value)], rank)
+            } else if rank != nil, !self.columns.isEmpty {
+                row.addressCells.append((title, value))
+            } else if TableLayout.hasAt(value) {
+                row.otherCells.append((title, value))
+            }
+            if rank == nil, list == nil {
+                row.take(value, titled: title, as: field, by: self.rules)
+            }
+        }
+        if let scope = UnsubscribeScope(ofExportWith: members.map { $0.name }) {
+            row.markAsUnsubscribe(scope)
         }
         row.finish(by: self.rules)
         let isPage = isMember || members.contains { JSONScanner($0.value).isAtContainer }
@@ -134,8 +147,8 @@ struct JSONExport: ExportReader {
     }
 
     private func addressRank(of title: String) -> Int? {
-        guard let column else { return ExportField(title: title)?.addressRank }
-        return ExportField.normalized(title) == column ? 0 : nil
+        guard !self.columns.isEmpty else { return ExportField(title: title)?.addressRank }
+        return self.columns.contains(ExportField.normalized(title)) ? 0 : nil
     }
 
     private var broken: CommandFailure {

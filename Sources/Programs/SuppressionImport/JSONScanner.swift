@@ -20,6 +20,23 @@ struct JSONScanner {
 
     var isAtContainer: Bool { self.bytes.first == .openList || self.bytes.first == .openObject }
 
+    /// The items of a list of texts, one on each line. Nil for any other value, or without an `@`.
+    var addressList: String? {
+        guard self.bytes.first == .openList, self.bytes.contains(UInt8(ascii: "@")) else {
+            return nil
+        }
+        var items: [String] = []
+        var place = self.from(self.bytes.startIndex + 1).afterGap
+        while self.bytes[place...].first == .quote {
+            guard let end = self.from(place).afterString,
+                let item = Self.text(of: self.bytes[place..<end])
+            else { return nil }
+            items.append(item)
+            place = self.from(end).afterGap
+        }
+        return self.bytes[place...].first == .closeList ? items.joined(separator: "\n") : nil
+    }
+
     /// The bytes of a byte-order mark are skipped too.
     var afterGap: Int {
         self.bytes.firstIndex { $0 > 0x20 && $0 != UInt8(ascii: ",") && $0 < 0x80 }

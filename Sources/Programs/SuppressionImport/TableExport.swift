@@ -26,7 +26,7 @@ struct TableExport: ExportReader {
 
     init(_ text: ExportText, rules: ColumnRules) throws(CommandFailure) {
         self.layout = try TableLayout(
-            of: text.bytes[text.start..<text.limit], column: rules.addresses)
+            of: text.bytes[text.start..<text.limit], columns: rules.addresses)
         (self.text, self.rules) = (text, rules)
     }
 
@@ -35,7 +35,10 @@ struct TableExport: ExportReader {
             let line = self.text.line
             let cells = try self.nextCells()
             self.rowCount += 1
-            if TableLayout.isBlank(cells) { continue }
+            if TableLayout.isBlank(cells) {
+                guard TableLayout.mayBeData(cells) else { continue }
+                return ExportRow(line: line, fault: "# begins a comment; remove it, or the row")
+            }
             if self.layout.isOfSES, !TableLayout.isRowOfSES(cells),
                 !cells.contains(where: TableLayout.hasAt)
             {
@@ -49,7 +52,7 @@ struct TableExport: ExportReader {
             guard let sample = self.sample(below: cells) else {
                 return self.row(of: cells, at: line)
             }
-            try self.layout.assign(cells, sample, column: self.rules.addresses)
+            try self.layout.assign(cells, sample, columns: self.rules.addresses)
         }
         return nil
     }
@@ -63,7 +66,7 @@ struct TableExport: ExportReader {
         // A row without an address may have a value like a title: Postmark's origin is "Recipient".
         let places = cells.indices.filter { ExportField(title: cells[$0])?.addressRank != nil }
         let holdsAddresses = { (place: Int) in
-            place == self.layout.addressColumn
+            self.layout.addressColumns.contains(place)
                 || sample.contains { place < $0.count && TableLayout.hasAt($0[place]) }
         }
         return places.contains(where: holdsAddresses) ? sample : nil
@@ -79,15 +82,12 @@ struct TableExport: ExportReader {
     }
 
     private func row(of cells: [String], at line: Int) -> ExportRow {
-        let place = self.layout.addressColumn
-        var address = place < cells.count ? cells[place][...] : ""
-        // An apostrophe tells a spreadsheet that the cell is text. SQL has one at each end.
-        if address.first == "'" {
-            address = address.dropFirst().dropLast(address.last == "'" ? 1 : 0)
-        }
-        var row = ExportRow(line: line, address: CSV.unmarkedInside(String(address)))
+        let taken = self.layout.addressCells(in: cells)
+        var row = ExportRow(line: line, addressCells: taken.map(Self.unmarked))
+        row.otherCells = self.layout.otherCells(in: cells).map(Self.unmarked)
+        if let scope = self.layout.unsubscribeScope { row.markAsUnsubscribe(scope) }
         for (place, field) in self.layout.fields.enumerated()
-        where place != self.layout.addressColumn {
+        where !self.layout.addressColumns.contains(place) {
             // A row that was cut short may have lost the word that it is active.
             if place >= cells.count, field == .status { row.fault = "the row has too few columns" }
             var value = place < cells.count ? CSV.unmarkedInside(cells[place]) : ""
@@ -96,5 +96,12 @@ struct TableExport: ExportReader {
         }
         row.finish(by: self.rules)
         return row
+    }
+
+    /// An apostrophe tells a spreadsheet that the cell is text. SQL has one at each end.
+    private static func unmarked(_ cell: TitledCell) -> TitledCell {
+        var text = cell.text[...]
+        if text.first == "'" { text = text.dropFirst().dropLast(text.last == "'" ? 1 : 0) }
+        return (cell.title, CSV.unmarkedInside(String(text)))
     }
 }

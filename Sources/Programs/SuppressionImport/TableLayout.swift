@@ -16,15 +16,17 @@ struct TableLayout {
     let scanner: TableScanner
     /// How many rows come before the first that may hold an address, the titles included.
     private(set) var headRows = 0
-    private(set) var addressColumn = 0
+    private(set) var addressColumns: [Int] = []
+    /// Set if the titles are those of a service's list of unsubscribes.
+    private(set) var unsubscribeScope: UnsubscribeScope?
     /// What `aws sesv2` prints as text: no titles, and a line with a token if more pages follow.
     private(set) var isOfSES = false
     private(set) var fields: [ExportField?] = []
     /// One for each of `fields`. A column without a title has its number.
     private(set) var titles: [String] = []
 
-    /// - Parameter column: the title of the addresses, or a number that counts from 1.
-    init(of text: ArraySlice<UInt8>, column: String?) throws(CommandFailure) {
+    /// - Parameter columns: those with the addresses, as titles or as numbers that count from 1.
+    init(of text: ArraySlice<UInt8>, columns: [String]) throws(CommandFailure) {
         self.scanner = TableScanner(separator: Self.separator(of: text))
         let rows = Self.rows(of: text, self.scanner, count: Self.sampleRows)
         let first = rows.firstIndex { !Self.isBlank($0) && $0.contains(where: Self.hasAt) }
@@ -43,25 +45,26 @@ struct TableLayout {
             throw CommandFailure(.badData, "the list holds no address")
         }
         let sample = rows[self.headRows...].filter { !Self.isBlank($0) }
-        try self.assign(titles, sample, column: column)
+        try self.assign(titles, sample, columns: columns)
     }
 
     /// For the titles of a second table in the same file.
     mutating func assign(
-        _ titles: [String], _ sample: [[String]], column: String?
+        _ titles: [String], _ sample: [[String]], columns: [String]
     ) throws(CommandFailure) {
         let names = titles.map { ExportField.normalized($0) }
         let isPostal = names.contains(where: Self.postalTitles.contains)
         self.fields = names.map { isPostal && $0 == "state" ? .other : ExportField(title: $0) }
         self.isOfSES = sample.first.map(Self.isRowOfSES) ?? false
-        self.addressColumn = try self.findAddresses(titles, sample, column: column)
+        self.addressColumns = try self.findAddresses(titles, sample, columns: columns)
+        self.unsubscribeScope = UnsubscribeScope(ofExportWith: titles.filter { !$0.isEmpty })
         let width = sample.map(\.count).max() ?? 0
         self.fields += Array(repeating: nil, count: max(0, width - titles.count))
         self.titles = self.fields.indices.map {
             $0 < titles.count && !titles[$0].isEmpty ? titles[$0] : "\($0 + 1)"
         }
         // Without a known title, the values may still tell a status or a time.
-        for place in 0..<width where place != self.addressColumn {
+        for place in 0..<width where !self.addressColumns.contains(place) {
             guard self.fields[place] == nil || self.fields[place] == .other else { continue }
             let values = sample.compactMap { $0.dropFirst(place).first }.filter { !$0.isEmpty }
             if 2 * values.count(where: ExportRow.isStatus) > values.count {
@@ -72,6 +75,21 @@ struct TableLayout {
                 self.fields[place] = .time(rank: 0)
             }
         }
+    }
+
+    func addressCells(in cells: [String]) -> [TitledCell] {
+        self.addressColumns.map { (self.title(at: $0), $0 < cells.count ? cells[$0] : "") }
+    }
+
+    /// The other cells that may hold an address.
+    func otherCells(in cells: [String]) -> [TitledCell] {
+        cells.indices.filter { !self.addressColumns.contains($0) && Self.hasAt(cells[$0]) }
+            .map { (self.title(at: $0), cells[$0]) }
+    }
+
+    /// A row may be longer than those of the sample.
+    private func title(at place: Int) -> String {
+        place < self.titles.count ? self.titles[place] : "\(place + 1)"
     }
 
     static func isRowOfSES(_ cells: [String]) -> Bool {
@@ -89,6 +107,13 @@ struct TableLayout {
     static func isBlank(_ cells: [String]) -> Bool {
         cells.allSatisfy(\.isEmpty)
             || cells[0].hasPrefix("#") && (!Self.hasAt(cells[0]) || cells[0].contains(" "))
+    }
+
+    /// For a blank row: it may as well begin with an order's number such as `#1001`, or with a
+    /// spreadsheet's `#N/A` or `#REF!`.
+    static func mayBeData(_ cells: [String]) -> Bool {
+        cells[0].count > 1 && cells.contains(where: Self.hasAt)
+            && cells[0].allSatisfy { $0.isNumber || $0.isUppercase || "#/!?".contains($0) }
     }
 
     static func rows(of text: ArraySlice<UInt8>, _ scanner: TableScanner, count: Int) -> [[String]]
@@ -129,18 +154,17 @@ struct TableLayout {
     }
 
     private func findAddresses(
-        _ titles: [String], _ sample: [[String]], column: String?
-    ) throws(CommandFailure) -> Int {
+        _ titles: [String], _ sample: [[String]], columns: [String]
+    ) throws(CommandFailure) -> [Int] {
         var found: Set<Int> = []
         for row in sample { found.formUnion(row.indices.filter { Self.hasAt(row[$0]) }) }
-        if let column {
-            let wanted = ExportField.normalized(column)
-            let titled = titles.firstIndex { ExportField.normalized($0) == wanted }
-            let place = titled ?? Int(column).flatMap { $0 > 0 ? $0 - 1 : nil }
-            guard let place, found.contains(place) || titled != nil && sample.isEmpty else {
-                throw CommandFailure(.badData, "no column \(Human.safe(column)) holds addresses")
+        guard columns.isEmpty else {
+            let places = try Self.places(of: columns, in: titles)
+            // One is enough, since a column of second addresses may be empty in the whole sample.
+            guard places.contains(where: found.contains) || sample.isEmpty else {
+                throw Self.absence(of: columns[0])
             }
-            return place
+            return places
         }
         let ranks = self.fields.map { $0?.addressRank }
         let named = ranks.indices.filter { ranks[$0] != nil }
@@ -149,13 +173,34 @@ struct TableLayout {
         let best = candidates.compactMap { ranks[$0] }.min()
         // If the column with the title has no address, those in another one are somebody else's.
         let places = candidates.isEmpty ? found.sorted() : candidates.filter { ranks[$0] == best }
-        guard places.count == 1, !candidates.isEmpty || !ranks.contains(0) else {
+        let isOfSomebodyElse =
+            titles.count > 1
+            && places.contains { $0 < titles.count && OtherAddresses.namesSomebodyElse(titles[$0]) }
+        guard places.count == 1, !isOfSomebodyElse, !candidates.isEmpty || !ranks.contains(0) else {
             let numbers = places.prefix(9).map { "\($0 + 1)" }.joined(separator: ", ")
             throw CommandFailure(
                 .badData,
-                "it is not clear which column to take (addresses are in \(numbers)); choose one "
-                    + "with --column, or write one address a line")
+                "it is not clear which column to take (addresses are in \(numbers)); name each "
+                    + "column to take with --column, or write one address a line")
         }
-        return places[0]
+        return places
+    }
+
+    private static func places(of columns: [String], in titles: [String]) throws(CommandFailure)
+        -> [Int]
+    {
+        var places: Set<Int> = []
+        for column in columns {
+            let wanted = ExportField.normalized(column)
+            var titled = titles.indices.filter { ExportField.normalized(titles[$0]) == wanted }
+            if titled.isEmpty, let number = Int(column), number > 0 { titled = [number - 1] }
+            guard !titled.isEmpty else { throw Self.absence(of: column) }
+            places.formUnion(titled)
+        }
+        return places.sorted()
+    }
+
+    static func absence(of column: String) -> CommandFailure {
+        CommandFailure(.badData, "no column \(Human.safe(column)) holds addresses")
     }
 }

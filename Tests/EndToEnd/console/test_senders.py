@@ -127,8 +127,12 @@ def accounts(rig: ConsoleRig) -> None:
     rig.open("senders").choose("Add an account")
     page.use("[name=name]", "s-new", Keys.ENTER)
     page.shows("#setup", "only test mail")
+    rig.relay.command("suppress", "add", "jo@far.test", "--account", "s-new", "--list", "news")
     page.choose("Delete")
     page.use("[name=name]", "s-new", Keys.ENTER)
+    page.shows("dialog", "unsubscribed or complained")
+    page.use("[name=keep]", "delete it, with")
+    page.use("[name=name]", Keys.ENTER)
     page.shows("h1", "Senders")
     rig.open("senders/account/s-new").shows("main", "account is named s-new")
 

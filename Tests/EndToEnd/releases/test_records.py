@@ -50,7 +50,9 @@ class Shop:
         self.content = {who: self.raw(who) for who in self.kept}
         rig.equal("a refusal", self.send(self.application, "jo@refused.test").status // 100, 4)
         node.command("suppress", "add", self.address("erased"), "--account", name)
-        node.command("address", "erase", self.address("erased"), "--yes")
+        # Before finalize, events cannot be searched for a Reply-To, so the exit code may be 10.
+        erasure = node.ask(f"address erase {self.address('erased')} --yes")
+        rig.check("the erasure", erasure.get("all_found_erased", erasure["finished"]), erasure)
         node.command("account", "pause", name, "--reason", "unpaid")
         newsletter = Application(node, name, "send", "--stream", "bulk")
         self.waiting = self.send(newsletter, self.address("waiting")).id

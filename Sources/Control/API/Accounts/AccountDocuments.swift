@@ -123,12 +123,17 @@ package struct AccountRequest: Document {
 
 package struct NewAccountRequest: Document {
     package var name = ""
+    package var keepsSuppressions: Bool?
     package var limits = AccountRequest()
 
     package init() {}
 
     package mutating func visitMembers(_ visitor: inout MemberVisitor) {
         visitor.visitRequired("name", &self.name, "1 to 63 of a-z, 0-9, `-`, `_` and `.`.")
+        visitor.visitIfPresent(
+            "keep_suppressions", &self.keepsSuppressions,
+            "Required if a deleted account of this name has left its suppression list: true takes "
+                + "the list over, and false deletes it. Only for operators.")
         self.limits.visitMembers(&visitor)
     }
 }
@@ -160,7 +165,8 @@ package struct AccountDeletionQuery: Document {
         visitor.visitIfPresent(
             "keep_suppressions", &self.keepsSuppressions,
             "True keeps its suppression list and its unsubscribe links, for a sender that moves "
-                + "to a static account or to none. Only for operators.")
+                + "to another account or to none; only an operator may ask that. False deletes "
+                + "them. Required if the list has other entries than bounces.")
     }
 }
 

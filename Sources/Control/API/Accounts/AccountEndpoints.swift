@@ -10,7 +10,7 @@ extension API {
         .post, "/v1/accounts", name: "createAccount", topic: "Accounts", permission: .administer,
         isForPlatforms: true, summary: "Creates an account.", request: NewAccountRequest.self,
         answer: AccountDocument.self,
-        errors: [.accountExists, .fromFile, .noSuchPlatform] + .ofChanging)
+        errors: [.accountExists, .fromFile, .noSuchPlatform, .listNeedsChoice] + .ofChanging)
 
     package static let showAccount = HTTPEndpoint(
         .get, "/v1/accounts/{name}", name: "showAccount", topic: "Accounts",
@@ -52,7 +52,7 @@ extension API {
         summary: "Deletes an account with its keys, domains, webhooks and suppressions.",
         parameters: AccountPath.self, query: AccountDeletionQuery.self,
         answer: AccountDocument.self,
-        errors: [.noSuchAccount, .fromFile, .mailQueued] + .ofChanging,
+        errors: [.noSuchAccount, .fromFile, .mailQueued, .listNeedsChoice] + .ofChanging,
         details: "Its keys end at once. If the answer's `state` is `deleting`, the cluster "
             + "removes the rest by itself.")
 
@@ -66,6 +66,9 @@ extension ErrorCode {
     package static let accountExists = Self(
         "account_exists", 409, "An account has this name, or is still being deleted.")
     package static let mailQueued = Self("mail_queued", 409, "The account has mail in the queue.")
+    package static let listNeedsChoice = Self(
+        "list_needs_choice", 409,
+        "Say with `keep_suppressions` what becomes of the account's suppression list.")
     package static let accountQuota = Self(
         "account_quota", 429, "The account has reached its queue quota.")
 }

@@ -6,7 +6,7 @@
 // 1. One entry marks the row as `dropping`. The account's API keys fail, new mail is refused, and
 //    queued mail stops. An account that has mail can be deleted only with `drop_mail`.
 // 2. Many entries drop the mail, revoke the keys, and remove the account's rows from other tables.
-//    An operator can choose to keep the account's suppression list.
+//    The caller must choose whether a suppression list with more than bounces goes too.
 // 3. When no mail is left, the row is marked as `deleted`, which frees the name. The row expires
 //    after a day.
 //
@@ -28,6 +28,7 @@ import Networking
 import Primitives
 import QueueModel
 import Raft
+import SMTP
 import Synchronization
 import Tables
 import Tenants
@@ -35,6 +36,9 @@ import Tenants
 extension AccountService {
     /// One batch deletes at most this many of an account's rows.
     private static let rowsPerRemovalBatch: Int = 1000
+
+    /// A longer suppression list needs a choice whatever it holds, so that the search is brief.
+    private static let searchedSuppressionsMax = 100_000
 
     /// How long a request waits for the removal.
     private static let removalTimeout = Duration.seconds(5)
@@ -64,8 +68,9 @@ extension AccountService {
                     "\(name) has \(count) \(count == 1 ? "message" : "messages") in the queue; "
                         + "wait until it is empty, or drop it with drop_mail=true (--drop-mail)")
             }
-            if platform == nil, keepsSuppressions == nil {
-                try await self.refuseIfListIsShared(of: name)
+            if keepsSuppressions == nil {
+                if platform == nil { try await self.refuseIfListIsShared(of: name) }
+                try await self.refuseIfListHasOptOuts(of: name, mayKeep: platform == nil)
             } else if platform != nil, keepsSuppressions == true {
                 throw APIError(.forbidden, "only an operator can keep a deleted account's list")
             }
@@ -90,23 +95,62 @@ extension AccountService {
         }
         guard isShared else { return }
         throw APIError(
-            .conflict,
+            .listNeedsChoice,
             "mail outside \(name) obeys its suppression list too; choose with keep_suppressions "
                 + "(--keep-suppressions or --no-keep-suppressions)")
     }
 
+    /// New bounces restore the entries for bounces. Nothing restores the others, and unsubscribes
+    /// that were added by hand or from a plain list have the cause `manual` or `import`.
+    private func refuseIfListHasOptOuts(of name: String, mayKeep: Bool) async throws {
+        let count = await self.node.peek { queue, _ in
+            queue.records.tables.count(of: AccountSuppression.table, owner: name)
+        }
+        guard count > 0 else { return }
+        if count <= Self.searchedSuppressionsMax {
+            let found = try await self.node.tables.rows(
+                AccountSuppression.self, prefix: RowKey(name), limit: 1
+            ) { $0.cause != .bounce }
+            if found.isEmpty { return }
+        }
+        let keeping =
+            mayKeep ? "keep it with keep_suppressions=true (--keep-suppressions), or " : ""
+        throw APIError(
+            .listNeedsChoice,
+            "the suppression list of \(name) may have people who have unsubscribed or complained; "
+                + "\(keeping)save it with `posthouse suppress export --account \(name)` and "
+                + "delete it with keep_suppressions=false (--no-keep-suppressions)")
+    }
+
     /// Before a name is used again, the removal is repeated: the queue's own rules, such as
     /// `recordOptOut`, may have added a row since.
+    ///
+    /// - Parameter keepsSuppressions: whether the new account takes over a list that was kept. Only
+    ///   the operator knows whether the name goes to the same customer.
     func clearName(
-        of former: Versioned<ManagedAccount>
-    ) async throws(NodeError) -> Versioned<ManagedAccount>? {
-        if former.row.life == .deleted {
-            var row = former.row
-            row.life = .dropping
-            row.dropsMail = false
+        of former: Versioned<ManagedAccount>, keepsSuppressions: Bool?
+    ) async throws -> Versioned<ManagedAccount>? {
+        var row = former.row
+        if row.keepsSuppressions {
+            guard let keepsSuppressions else {
+                throw APIError(
+                    .listNeedsChoice,
+                    "a deleted account \(row.name) has left its suppression list; take it over "
+                        + "with keep_suppressions=true (--keep-suppressions), delete it with "
+                        + "keep_suppressions=false (--no-keep-suppressions), or use another name")
+            }
+            row.keepsSuppressions = keepsSuppressions
+        }
+        if row.life == .deleted { (row.life, row.dropsMail) = (.dropping, false) }
+        if row.life != former.row.life || row.keepsSuppressions != former.row.keepsSuppressions {
             try await self.node.tables.commit(TableBatch(replacing: former, with: row, else: .skip))
         }
-        return try await self.awaitRemoval(of: former.row.name)
+        let cleared = try await self.awaitRemoval(of: row.name)
+        // The commit was skipped if the row had changed meanwhile.
+        guard keepsSuppressions == true || cleared?.row.keepsSuppressions != true else {
+            throw APIError(.conflict, "the account \(row.name) is still being deleted; try again")
+        }
+        return cleared
     }
 
     private func awaitRemoval(of name: String) async throws(NodeError) -> Versioned<ManagedAccount>?

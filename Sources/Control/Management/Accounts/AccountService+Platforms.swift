@@ -59,11 +59,10 @@ extension AccountService {
         // The name would bring a route with it, or the readers of a former account.
         let inherited = try await self.node.tables.page(
             AccountSuppression.self, prefix: RowKey(name), limit: 1)
-        let hasLinks = try await self.stored(name)?.row.keepsSuppressions == true
         let hasMove = try await self.node.read { $0.records.standingRules(at: $1) }.contains {
             $0.rule.verb == .move && $0.rule.filter.account?.lowercased() == name
         }
-        guard inherited.rows.isEmpty, !hasLinks, !hasMove, !self.routedAccounts.contains(name)
+        guard inherited.rows.isEmpty, !hasMove, !self.routedAccounts.contains(name)
         else {
             throw APIError(.accountExists, "the name \(name) is taken")
         }

@@ -164,7 +164,11 @@ package final class AccountService: Sendable {
             account.options.complaintsStopAll = true
         }
         if let found = former, found.row.life != .active {
-            former = try await self.clearName(of: found)
+            guard platform == nil || !found.row.keepsSuppressions else {
+                throw APIError(.accountExists, "the name \(name) is taken")
+            }
+            former = try await self.clearName(
+                of: found, keepsSuppressions: request.keepsSuppressions)
         }
         if let life = former?.row.life, life != .deleted {
             throw APIError(

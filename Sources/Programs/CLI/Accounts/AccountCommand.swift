@@ -117,9 +117,17 @@ struct AccountCreate: APICommand {
     @OptionGroup var server: AdminOptions
     @OptionGroup var account: AccountArgument
     @OptionGroup var limits: AccountLimitOptions
+    @Flag(
+        inversion: .prefixedNo,
+        help: """
+            Take over the suppression list that a deleted account of this name has left. If there \
+            is such a list, one of the two forms is required.
+            """)
+    var keepSuppressions: Bool?
 
     func perform(_ api: APISession) throws(CommandFailure) {
         var request = NewAccountRequest()
+        request.keepsSuppressions = self.keepSuppressions
         (request.name, request.limits) = (self.account.name, self.limits.request)
         let answer = try api.callAndShow(API.createAccount, body: request) { $0.description }
         guard api.output == .table else { return }
@@ -237,7 +245,8 @@ struct AccountDelete: APICommand {
         inversion: .prefixedNo,
         help: """
             Keep the account's suppression list and unsubscribe links, for a sender that continues \
-            with a static account or without an account.
+            in another account or without one. If the list has other entries than bounces, one of \
+            the two forms is required.
             """)
     var keepSuppressions: Bool?
     @Flag(help: "Do not ask for confirmation.") var yes = false

@@ -14,15 +14,16 @@ struct AddressErase: APICommand {
         commandName: "erase", abstract: "Erase addresses on all nodes.",
         discussion: """
             Queued mail for these addresses is deleted without a bounce. Suppression entries are \
-            retained as hashes, and continue to block mail. See Docs/Guides/PersonalData.md.
+            retained as hashes, and continue to block mail. The exit code is 10 if something is \
+            left, could not be searched, or is still being erased. See Docs/Guides/PersonalData.md.
             """)
     @OptionGroup var server: AdminOptions
     @Argument(help: ArgumentHelp("The mail addresses to erase.", valueName: "address"))
     var addresses: [String] = []
     @Option(help: "A list of addresses, a CSV file with a header, or - for standard input.")
     var file: String?
-    @Option(help: "The title or number of the CSV column that has the addresses.")
-    var column: String?
+    @Option(help: "The title or number of a CSV column with addresses to erase. Can be repeated.")
+    var column: [String] = []
     @Option(help: "Include only this account's data.") var account: String?
     @Flag(help: "Do not ask for confirmation.") var yes = false
     @Flag(
@@ -61,6 +62,7 @@ struct AddressErase: APICommand {
         }
         api.show(document: done) { $0.text(about: addresses) }
         api.tellSimilar(done.similar)
+        guard done.isComplete else { throw CommandFailure(.degraded) }
     }
 
     /// Checks the whole file before anything is erased.
@@ -81,8 +83,8 @@ struct AddressErase: APICommand {
         var lines = SavedText.entries(of: text, comments: .atWordStart).map {
             (number: $0.number, text: $0.text)
         }
-        if self.column != nil || lines.first?.text.contains("@") == false {
-            lines = try AddressCell.column(self.column, of: text) ?? lines
+        if !self.column.isEmpty || lines.first?.text.contains("@") == false {
+            lines = try AddressTable.cells(of: text, in: self.column, terminal) ?? lines
         }
         var found: [String] = []
         for line in lines {

@@ -30,7 +30,8 @@ struct TableLoadCommand: APICommand {
         discussion: """
             Each line contains a key and an optional value, as in Postfix. In scripts, export the \
             data to a file first, because this command cannot detect that the program at the other \
-            end of a pipe has failed halfway.
+            end of a pipe has failed halfway. If a row does not work as written, the table is \
+            still loaded, but the exit code is 10.
             """)
 
     @OptionGroup var server: AdminOptions
@@ -56,6 +57,7 @@ struct TableLoadCommand: APICommand {
                 + "\(Human.plural(change.rows, "row")) "
                 + "(\(change.isChanged ? counts : "unchanged"))\n"
         }
+        guard answer.value.warnings.isEmpty else { throw CommandFailure(.degraded) }
     }
 
     private func text(_ terminal: Terminal) throws(CommandFailure) -> [UInt8] {

@@ -281,6 +281,9 @@ extension SuppressCommand: CommandWithExamples {
         CommandExample(
             "Import only the matching rows of a table.",
             "suppress import people.csv --stop-if Left=yes"),
+        CommandExample(
+            "Import both addresses of each person.",
+            "suppress import people.csv --column Email --column 'Email 2'"),
         CommandExample("Save an account's list.", "suppress export --account shop"),
         CommandExample("Allow mail to an address again.", "suppress remove ann@example.org"),
     ]

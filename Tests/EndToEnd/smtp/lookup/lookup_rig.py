@@ -19,9 +19,12 @@ class LookupRig(Rig):
             "recipient_tables": ["users"]}
 
     def load(self, name: str, text: str) -> None:
-        """Loads through a running node, and repeats the load during an election."""
+        """Loads through a running node, and repeats the load during an election.
+
+        Some tests load rows that cause a warning, and thus the exit code 10.
+        """
         wait_for(f"the load of {name}", lambda: self.running[0].run(
-            "table", "load", name, "-", "--force", content=text).returncode == 0)
+            "table", "load", name, "-", "--force", content=text).returncode in (0, 10))
 
     def wait_for_same_tables(self) -> None:
         def agree() -> bool:

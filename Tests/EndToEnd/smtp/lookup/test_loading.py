@@ -97,6 +97,7 @@ def test_odd_rows(rig: LookupRig) -> None:
             "virtual": ["a@b.test NULL", "c@b.test " + "x@b.test, " * 7000]}.items():
         text = "\n".join(["z@b.test y@b.test", *rows, ""])
         ended = node.run("table", "load", table, "-", "--force", content=text)
+        rig.equal("the exit code", ended.returncode, 10)
         for line in range(2, len(rows) + 2):
             rig.check("a warning", f"warning: line {line}:" in ended.stdout + ended.stderr, ended)
 

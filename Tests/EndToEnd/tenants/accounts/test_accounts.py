@@ -248,7 +248,8 @@ def test_deletion(rig: AccountRig) -> None:
     queue_id = send(key, node, "secret@far.test").id
     rig.refused(node.request("/v1/accounts/shop", method="DELETE"), 409, "drop_mail")
     rig.equal("its key meanwhile", use(key, node, "/v1/account").status, 200)
-    rig.equal("the state", node.ask("account delete shop --drop-mail --yes")["state"], "deleted")
+    rig.equal("the state", node.ask(
+        "account delete shop --drop-mail --yes --no-keep-suppressions")["state"], "deleted")
     rig.equal("its key", use(key, node, "/v1/account").status, 401)
     rig.equal("the queue", node.get("/v1/queue")["total"], 0)
     node.restart()

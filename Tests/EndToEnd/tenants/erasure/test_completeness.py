@@ -72,7 +72,9 @@ def test_reply_to_is_an_author(rig: ErasureRig) -> None:
         answer = node.request("/v1/address/erase", {"address": desk}).json
         rig.equal("the answer", (answer["finished"], answer["complete"], answer["reply_to_left"]),
                   (True, False, UNCONFIRMED_MAX + 1))
-        text = node.command("address", "erase", desk, "--yes")
+        ended = node.run("address", "erase", desk, "--yes")
+        text = ended.stdout
+        rig.equal("the exit code", ended.returncode, 10)
         rig.check("the next step", "in part" in text and "--confirm-reply-to" in text, text)
         rig.equal("the kept mail", kept(node), letters)
         rig.equal("the events", (node.events(to=desk), node.events(id=min(letters))[0]["meta"]),
@@ -331,6 +333,8 @@ def test_mail_without_a_recorded_reply_to(rig: ErasureRig) -> None:
     rig.wait_until_empty()
     rig.equal("what is left", (kept(node), "quixley" in json.dumps(node.events())),
               ({stays}, False))
-    text = node.command("address", "erase", HELP, "--yes")
+    ended = node.run("address", "erase", HELP, "--yes")
+    text = ended.stdout
+    rig.equal("the exit code", ended.returncode, 10)
     rig.check("a clear answer", text.startswith("Erased all mail from or to the address")
               and f"expire at about {until:%Y-%m-%d}" in text, text)

@@ -41,7 +41,7 @@ def test_one_account_fills_the_tables(rig: IsolationRig) -> None:
     rig.check("the owner and a command", ": account shop " in text
               and "posthouse account delete shop" in text, text)
     rig.wait_until_empty()
-    node.command("account", "delete", "shop", "--yes")
+    node.command("account", "delete", "shop", "--yes", "--no-keep-suppressions")
     wait_for("the end of the shortage", lambda: not shortage(rig))
     wait_for("free memory", lambda: node.metric("queue_memory_used_ratio") < 0.1)
 

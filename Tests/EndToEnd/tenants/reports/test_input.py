@@ -119,7 +119,7 @@ def test_doubts(rig: ReportRig) -> None:
         rig.equal("again", node.run("bounce", "show", stray["id"]).returncode, 66)
         rig.equal("all, unasked", node.run("bounce", "drop", "all").returncode, 77)
         node.restart()
-        node.command("account", "delete", "shop", "--yes")
+        node.command("account", "delete", "shop", "--yes", "--no-keep-suppressions")
         rig.equal("the accounts", {one["account"] for one in rig.kept()}, {None})
         node.command("bounce", "drop", "all", "--yes")
         rig.equal("left", rig.kept(), [])

@@ -149,7 +149,7 @@ def test_forgotten(rig: ReportRig) -> None:
     rig.equal("bounces passed on", len(rig.passed_on(shop)), 2)
     rig.equal("doubts", [one["cause"] for one in rig.kept()], ["unknown_message"] * 2)
     with rig.case("a later account of the name"):
-        node.command("account", "delete", "shop", "--yes")
+        node.command("account", "delete", "shop", "--yes", "--no-keep-suppressions")
         shop = rig.customer("shop")
         rig.accepted(rig.bring(complaint(new[0]), COMPLAINTS))
         rig.equal("entries and events", (entries(shop), rig.late(new[0])), ([], []))

@@ -165,7 +165,7 @@ def test_editing(rig: AccountRig) -> None:
         node.restart()
         rig.equal("the entries", (club.get("/v1/suppressions")["total"], len(entries(club))),
                   (2500, 2500))
-    node.command("account", "delete", "club", "--yes")
+    node.command("account", "delete", "club", "--yes", "--no-keep-suppressions")
     rig.equal("a new account of that name", entries(rig.application("club")), [])
     rig.equal("the other lists", (len(entries(shop)), node.ask("suppress list")["total"]), (3, 1))
 

@@ -44,7 +44,7 @@ struct SuppressExportTests {
             "Ghost", reason: "", hasTime: false,
             "email,subscribed_to_emails\ncy@a.example,true\nann@a.example,false"),
         Export(
-            "Substack", reason: "", hasTime: false,
+            "Substack", reason: "unsubscribed", hasTime: false,
             "email,email_disabled\ncy@a.example,false\nann@a.example,true"),
         Export(
             "Buttondown", reason: "unsubscribed", hasTime: false,
@@ -144,14 +144,16 @@ struct SuppressExportTests {
         let wide: [UInt8] =
             [0xFE, 0xFF] + windows.utf16.flatMap { [UInt8($0 >> 8), UInt8($0 & 0xFF)] }
         for bytes in [Array(export.text.utf8), [0xEF, 0xBB, 0xBF] + windows.utf8, wide] {
-            let list = ImportedList(bytes: bytes, ["-o", "json"])
+            let list = ImportedList(bytes: bytes, ["-o", "json", "--unsubscribes-stop", "all"])
             #expect(list.reasons == ["ann@a.example": export.reason])
             #expect(list.times["ann@a.example"] == export.time)
             let active = export.text.contains("cy@") ? 1 : 0
             #expect(
                 list.outcome.out == #"{"schema":"posthouse.suppressed/1","changed":1,"#
-                    + #""addresses":1,"active":\#(active),"bad":0,"undated":0}"# + "\n")
-            #expect(list.outcome.status == 0 && list.outcome.messages.count == active)
+                    + #""addresses":1,"active":\#(active),"bad":0,"undated":0,"complete":true}"#
+                    + "\n")
+            let senders = export.text.contains(#""From":"#) ? 1 : 0
+            #expect(list.outcome.status == 0 && list.outcome.messages.count == active + senders)
         }
     }
 
@@ -182,7 +184,7 @@ struct SuppressExportTests {
     @Test func `SES's text with the token of a next page is pointed out`() {
         let row = "SUPPRESSEDDESTINATIONSUMMARIES\tann@a.example\t1772488800.0\tBOUNCE\n"
         let list = ImportedList("AYAB/x+9==\n" + row + "AYAC\n" + row.replacing("ann", with: "bob"))
-        #expect(list.addresses == ["ann@a.example", "bob@a.example"] && list.outcome.status == 0)
+        #expect(list.addresses == ["ann@a.example", "bob@a.example"] && list.outcome.status == 10)
         #expect(list.outcome.messages.first?.contains("incomplete") == true)
     }
 

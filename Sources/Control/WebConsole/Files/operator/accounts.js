@@ -47,8 +47,10 @@ export function showAccounts(owner) {
 
 async function create() {
   const made = await dialog({ title: "Add an account", verb: "Add",
-    body: field("Name", "name", { required: true, hint: "1 to 63 characters: a-z, 0-9, -, _ and ." }),
-    act: ({ name }) => post("/v1/accounts", { name }) });
+    body: [field("Name", "name", { required: true, hint: "1 to 63 characters: a-z, 0-9, -, _ and ." }),
+      field("If a deleted account of this name has left a suppression list", "keep",
+        { options: [["", "do not add the account"], ["true", "take it over"], ["false", "delete it"]] })],
+    act: ({ name, keep }) => post("/v1/accounts", { name, keep_suppressions: keep && keep === "true" }) });
   if (made) go(placeOf(made.name));
 }
 
@@ -114,8 +116,12 @@ function askForLimits(account, target) {
 /** @param {any} account @param {string} target */
 const askToDelete = ({ name, queued_messages: queued }, target) => dialog({
   title: `Delete ${name}?`, verb: "Delete", danger: true,
-  body: [h("p", "The account's API keys, domains, webhooks and suppressions are deleted too. This cannot be undone."),
+  body: [h("p", "The account's API keys, domains and webhooks are deleted too. This cannot be undone."),
     field("Type the account's name", "name", { required: true, pattern: name.replace(/\./g, "\\.") }),
+    field("Its suppression list", "keep", { options: [["", "delete it if it has only bounces"], ["true", "keep it"],
+      ["false", "delete it, with its unsubscribes and complaints"]] }),
     queued > 0 && field(`Drop its ${counted(queued, "queued message")}`, "drop", { type: "checkbox" })],
-  command: `posthouse account delete ${shellWord(name)}`,
-  act: ({ drop }) => request("DELETE", target, { query: { drop_mail: Boolean(drop) } }) });
+  command: ({ keep }) => `posthouse account delete ${shellWord(name)}`
+    + (keep ? ` --${keep === "true" ? "" : "no-"}keep-suppressions` : ""),
+  act: ({ drop, keep }) => request("DELETE", target,
+    { query: { drop_mail: Boolean(drop), keep_suppressions: keep } }) });
