@@ -45,6 +45,16 @@ package final class APIKeyDirectory: Sendable {
         var owners: [RowKey: String] = [:]
         var owned: [String: Set<RowKey>] = [:]
 
+        /// The hash of each applied key's secret, and the set of these hashes.
+        var hashOfKey: [RowKey: [UInt8]] = [:]
+        var hashes: Set<[UInt8]> = []
+
+        mutating func index(_ key: RowKey, hash: [UInt8]?) {
+            if let old = self.hashOfKey[key] { self.hashes.remove(old) }
+            self.hashOfKey[key] = hash
+            if let hash { self.hashes.insert(hash) }
+        }
+
         mutating func index(_ key: RowKey, under account: String?) {
             if let old = self.owners[key] {
                 self.owned[old]?.remove(key)
@@ -75,7 +85,11 @@ package final class APIKeyDirectory: Sendable {
             self.known.withLock { known in
                 known.applied = rows
                 known.hasKeys = known.hasKeys || !changed.isEmpty
-                for key in changed { known.index(key, under: rows[key]?.account) }
+                for key in changed {
+                    let row = rows[key]
+                    known.index(key, under: row?.account)
+                    known.index(key, hash: row?.hash)
+                }
             }
         }
     }
@@ -91,6 +105,12 @@ package final class APIKeyDirectory: Sendable {
         let (rows, logged) = self.known.withLock { ($0.applied, $0.unapplied[key]) }
         guard let rows else { return nil }
         return logged?.revokedAt != nil ? logged : rows[key] ?? logged
+    }
+
+    /// Whether any key has this secret, even a revoked or expired one.
+    func hasKey(withSecret secret: String) -> Bool {
+        let hash = APIKey.hash(ofSecret: secret)
+        return self.known.withLock { $0.hashes.contains(hash) }
     }
 
     /// Call after reading by an account's name, and before acting on what was read. A name is used

@@ -95,6 +95,8 @@ package final class ClusterUsers: UserDirectory {
 
     package func key(_ id: String) -> SignInKey? { self.keys.key(id) }
 
+    package func isOfKey(_ text: String) -> Bool { self.keys.isOfKey(text) }
+
     package func verifier(ofKey id: String) -> StoredPassword { self.keys.verifier(of: id) }
 
     package func isAdopted(_ name: String) -> Bool {

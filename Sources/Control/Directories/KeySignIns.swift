@@ -41,6 +41,11 @@ final class KeySignIns: Sendable {
             stream: key.stream, networks: key.networks, hash: key.hash)
     }
 
+    /// The prefix is enough for a token, which may be cut off, or belong to a removed key.
+    func isOfKey(_ text: String) -> Bool {
+        text.contains(KeyToken.prefix + "PH") || self.keys.hasKey(withSecret: text)
+    }
+
     func noteUse(of id: String) { self.keys.uses.note(id) }
 
     func verifier(of id: String) -> StoredPassword {

@@ -226,9 +226,10 @@ struct RecipientRewritingTests {
     ])
     func `a rewrite holds only for its clients`(client: String, name: String, sent: String) throws {
         let tables = [
-            ("ann@*", "wide", "'10.0.0.0/8'"), ("*@*", "narrow", "'10.0.0.0/24'"),
+            ("ann@*", "wide", "clients = ['10.0.0.0/8']"),
+            ("*@*", "narrow", "clients = ['10.0.0.0/24']"),
             ("*@*", "all", ""),
-        ].map { "[[rewrite]]\nfrom = '\($0)'\nto = '\($1)@ours.test'\nclients = [\($2)]\n" }
+        ].map { "[[rewrite]]\nfrom = '\($0)'\nto = '\($1)@ours.test'\n\($2)\n" }
         let principal = Principal(http: IPAddress(client), localUser: nil, hasToken: true)
         let rewriting = AdmissionPolicy(try settings(tables.joined())).rewriting(for: principal)
         #expect(rewriting.sender("\(name)@a.test") == "\(sent)@ours.test")

@@ -11,6 +11,7 @@ import Testing
 private final class FakeDirectory: UserDirectory {
     var hasAccounts: Bool { false }
     func key(_ id: String) -> SignInKey? { nil }
+    func isOfKey(_ text: String) -> Bool { false }
     func noteUse(ofKey id: String) {}
     func stream(of name: String) -> StreamMark? { nil }
     func verifier(ofKey id: String) -> StoredPassword { .none }

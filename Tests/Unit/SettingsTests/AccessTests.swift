@@ -135,7 +135,7 @@ struct AccessTests {
     }
 
     @Test(arguments: [
-        ("from = []; do = 'refuse'", "f:7: from is empty, so this rule would refuse mail of any"),
+        ("from = []; do = 'refuse'", "f:7: access.from is empty, so it would not restrict"),
         ("from = ['spam.example']; do = 'refuse'", "did you mean \"*@spam.example\"?"),
         ("to = ['root']; do = 'refuse'", "did you mean \"root@*\""),
         ("from = ['@spam.example']; do = 'refuse'", "did you mean \"*@spam.example\"?"),

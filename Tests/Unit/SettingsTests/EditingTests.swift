@@ -196,7 +196,8 @@ struct EditingTests {
     @Test func `a rule that sinks below an unrelated rule names that rule`() throws {
         var text = try SettingsText("")
         let notes = try [
-            "to = ['a@x.example']", "from = ['*@y.example']", "domains = ['x.example']",
+            "to = ['a@x.example']", "from = ['*@y.example']\nvia = 'discard'",
+            "domains = ['x.example']",
         ]
         .map { try text.add("[[route]]\n\($0)\n", name: "fragment", folder: "/") }
         #expect(notes.map(\.count) == [0, 1, 1])

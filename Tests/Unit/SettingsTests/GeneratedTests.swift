@@ -48,7 +48,8 @@ struct GeneratedTests {
             .map { $0.hasPrefix("#") && !$0.hasPrefix("# ") ? $0.dropFirst() : $0 }
             .joined(separator: "\n")
         #expect(text.contains("\n[[rewrite]]\n") && text.contains("\n[cluster]\n"))
-        let found = faults(text, files: [:])
+        // The example shows both conditions of a copy, which exclude each other.
+        let found = faults(text, files: [:]).filter { !$0.contains("from or to, not both") }
         #expect(found.allSatisfy { $0.contains("/etc/posthouse/") }, "\(found)")
     }
 

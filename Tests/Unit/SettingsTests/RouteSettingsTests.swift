@@ -24,6 +24,7 @@ struct RouteSettingsTests {
 
     static let faulty: [(String, String)] = [
         (route(all, host) + shop, "f:9: mail never uses this route: the route on line 6"),
+        (route(all, "from = []", host), "f:8: route.from is empty"),
         (route("from = ['shop.test']", host), "f:7: route.from: "),
         (shop + "verify = 'rcpt'", "f:9: verify does not apply to a route by sender"),
         (shop + "unverified = 'accept'", "f:9: unverified does not apply"),
@@ -91,7 +92,6 @@ struct RouteSettingsTests {
         (route("domains = ['a.test']", "to = ['x@*']", host), ""),
         (shop + fixed + "'relay@b.test'", "f:7: this route never matches: the [[rewrite]]"),
         (shop + fixed + "'relay@shop.test'", ""),
-        (route(all, "from = []", host, "user = 'u'", "password = 'p'"), "f:8: from is empty"),
     ]
 
     @Test(arguments: unused)

@@ -58,16 +58,6 @@ extension Check {
         self.exceptions(in: rule.users, "\(path).users")
         self.exceptions(in: rule.from, "\(path).from")
         self.exceptions(in: rule.to, "\(path).to")
-        guard rule.action != .accept, !rule.clients.isStated, !rule.users.isStated,
-            !rule.from.isStated, !rule.to.isStated
-        else { return }
-        for key in ["clients", "users", "from", "to"]
-        where self.places.written["\(path).\(key)"] != nil {
-            self.fault(
-                "\(path).\(key)",
-                "\(key) is empty, so this rule would \(rule.action.rawValue) mail of any address",
-                "add entries; to match all mail, remove this line")
-        }
     }
 
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")

@@ -56,8 +56,7 @@ extension Catalogue {
         let clients = Key.patterns(
             "clients", \Settings.Access.clients, example: "\"192.0.2.0/24\"",
             "Matches the client's IP address, which is 127.0.0.1 for sendmail. In all four "
-                + "lists, an entry that begins with \"!\" is an exception, and an empty list "
-                + "matches all mail.")
+                + "lists, an entry that begins with \"!\" is an exception.")
         let users = Key.patterns(
             "users", \Settings.Access.users, example: "\"jo\"",
             "Matches the authenticated user, the local user, or the name or id of the API key. "
@@ -86,12 +85,14 @@ extension Catalogue {
         [
             Key(
                 "ways_in", .waysIn, \.waysIn,
-                "Matches mail from these submission methods. An empty list matches all methods."),
+                "Matches mail from these submission methods."
+            ).shown(as: "[\"smtp\"]"),
             Key(
                 "listeners", .list(of: .listen, name: "list of listeners"),
                 \.listeners,
-                "Matches mail that arrives at the listeners with these addresses. An empty list "
-                    + "matches all mail, including mail from HTTP and sendmail."),
+                "Matches mail that arrives at the listeners with these addresses. Without this "
+                    + "key, a rule also matches mail from HTTP and sendmail."
+            ).shown(as: "[\"0.0.0.0:25\"]"),
             Key(
                 "may_relay", .flagOrAuto, \.mayRelay,
                 "true matches only clients that may relay, false matches only other clients, and "

@@ -55,7 +55,8 @@ extension Catalogue {
                 .list(of: .providerName, limit: 100, name: "list of providers"),
                 \.reportingProviders,
                 "The providers that send you complaints. Complaint rates include only mail to "
-                    + "these providers."),
+                    + "these providers."
+            ).adding(to: \.reportingProviders),
         ]
     }
 

@@ -78,8 +78,8 @@ extension Catalogue {
                 "auth_accept_any", .flag, \.authAcceptsAny,
                 "Supports applications that insist on authenticating. If true, listeners without "
                     + "TLS offer AUTH to clients that may already relay. An unknown user name "
-                    + "is accepted with any password, and is then ignored. This setting has no "
-                    + "effect with Dovecot."
+                    + "is accepted with any password except an API key, and is then ignored. This "
+                    + "setting has no effect with Dovecot."
             ).since(.v4),
             Key(
                 "client_ca", .file, \.clientCA,

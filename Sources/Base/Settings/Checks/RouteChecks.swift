@@ -37,27 +37,12 @@ extension Check {
     ) {
         self.load(&route.to, "\(path).to")
         self.load(&route.from, "\(path).from")
-        for key in Catalogue.selectionKeys
-        where key.print(route) == "[]" && self.places.written["\(path).\(key.name)"] != nil
-            && !self.faulty.contains("\(path).\(key.name)")
-        {
-            self.fault(
-                "\(path).\(key.name)", "\(key.name) is empty, so it would not restrict the route",
-                "add entries, or remove the key or the route")
-        }
-        let keys =
-            ["domains", "to", "from", "accounts", "name"] + Catalogue.selectionKeys.map(\.name)
+        let keys = ["name"] + Catalogue.routeConditionNames
         let isFaulty = ([path] + keys.map { "\(path).\($0)" }).contains(where: self.faulty.contains)
         if route.domains.isEmpty, route.isByDomain, route.name.isEmpty, !isFaulty {
-            if self.places.written["\(path).domains"] != nil {
-                self.fault(
-                    "\(path).domains", "route.domains is empty: the route matches nothing",
-                    "name domains, or \"*\" for all")
-            } else {
-                self.fault(
-                    path, "route.domains is missing",
-                    "add domains = [\"example.org\"] or [\"*\"], or another condition")
-            }
+            self.fault(
+                path, "route.domains is missing",
+                "add domains = [\"example.org\"] or [\"*\"], or another condition")
         }
         if route.isByClient, route.verify == .rcpt {
             self.fault(
@@ -271,16 +256,6 @@ extension Warnings {
             let path = "route[\(number)]"
             self.openCredentials(of: route, path)
             self.userPatterns(of: route, path)
-            // A template may have left the list empty.
-            for key in ["from", "accounts"]
-            where !route.isByClient && !route.selection.isStated && !route.user.isEmpty
-                && self.places.written["\(path).\(key)"] != nil
-            {
-                self.warn(
-                    "\(path).\(key)",
-                    "\(key) is empty, so all senders get this route and its sign-in",
-                    "add entries, or remove the key")
-            }
             if Self.contradicts(route) {
                 self.warn(
                     "\(path).to", "this route never matches: no entry of to is in its domains",

@@ -12,6 +12,9 @@ package struct Origins: Hashable, Sendable {
     /// The settings whose values come from the cluster, such as `history.keep` or `account`.
     package var ofCluster: Set<String> = []
 
+    /// Those of the cluster's settings; see `EmptyCondition`.
+    package var emptyConditions: [SettingsFault] = []
+
     /// What the node's files state where the cluster's settings state another value. Release 0.4.0
     /// has applied the files' values, so they protect content until the upgrade is finalized.
     package var displacedKeepContent: Duration?

@@ -54,6 +54,7 @@ package struct Reading {
     package private(set) var faults: [SettingsFault] = []
     /// Paths whose values could not be read: what depends on them is not checked.
     private(set) var faulty: Set<String> = []
+    package private(set) var emptyConditions: [EmptyCondition] = []
     /// What the documents state; only of a layer.
     private(set) var tables: [WrittenTable] = []
     private var texts: [String: String] = [:]
@@ -141,6 +142,7 @@ package struct Reading {
                 var value = self.merge([table], section, as: path)
                 section.nested?.read(&self, table, path, &value)
                 values.append(value)
+                self.emptyConditions += EmptyCondition.all(in: table, of: section.name, as: path)
             }
         } else {
             let tables = documents.compactMap { document in

@@ -154,12 +154,16 @@ package enum SettingsParser {
     ) throws(SettingsFaults) -> Settings {
         let reading = Reading(documents, mainFile: path)
         var settings = reading.settings
-        var check = Check(places: reading.places, faulty: reading.faulty, files: files)
+        let empty = reading.emptyConditions.filter { !$0.isStored }
+        let faulty = reading.faulty.union(empty.map(\.path))
+        var check = Check(places: reading.places, faulty: faulty, files: files)
         check.all(&settings)
         check.zone(&settings.node)
-        let faults = reading.faults + check.faults
+        let faults = reading.faults + empty.map(\.fault) + check.faults
         guard faults.isEmpty else { throw SettingsFaults(path: path, faults: faults) }
         settings.origins = Origins(reading.places)
+        settings.origins.emptyConditions = reading.emptyConditions.map(\.faultOfVersion)
+        settings.warnings += settings.origins.emptyConditions
         settings.warnings += check.warnings + documents.flatMap(\.warningsOfLiteralText)
         settings.warnings = Warnings.of(settings, path: path, places: reading.places, files: files)
         return settings

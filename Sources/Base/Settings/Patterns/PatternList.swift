@@ -176,7 +176,8 @@ extension Key {
         file.read = { node, table throws(ValueFault) in
             table[keyPath: path].file = try kind.parse(node)
         }
-        return [list, file]
+        // An empty list is a fault, so the example file shows a value instead.
+        return [list.shown(as: "[\(example)]"), file]
     }
 }
 

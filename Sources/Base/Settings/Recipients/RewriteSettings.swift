@@ -69,9 +69,8 @@ extension Catalogue {
             Key(
                 "clients", .ranges(limit: listLimit),
                 \.clients,
-                "Restricts the rule to these clients. The address of sendmail is 127.0.0.1. An "
-                    + "empty list matches all clients."
-            ).since(.v4),
+                "Restricts the rule to these clients. The address of sendmail is 127.0.0.1."
+            ).since(.v4).shown(as: "[\"10.0.0.0/8\"]"),
             Key(
                 "reply_to", .flagOrAuto, \.statedReplyTo,
                 "Copies the original From address to Reply-To, unless the message already has "

@@ -90,7 +90,8 @@ extension Catalogue {
                 .domains(allowAll: false),
                 \.from,
                 "The domains that the account may send from. Other senders are rejected with 550 "
-                    + "5.7.1. An empty list allows all domains."),
+                    + "5.7.1. Without this key, all domains are allowed."
+            ).shown(as: "[\"shop-a.example\"]"),
             Key(
                 "rate", .optional(.rate), \.rate,
                 "The account's rate limit across all nodes, such as \"50000/h\". The units are "

@@ -29,7 +29,8 @@ extension Catalogue {
             Key(
                 "deny", ranges, \.deny,
                 "Addresses to which no account's webhooks may connect, such as your own public "
-                    + "addresses. This list takes precedence over `allow`."),
+                    + "addresses. This list takes precedence over `allow`."
+            ).adding(to: \.deny),
             Key(
                 "plain_http", .flag, \.allowsPlainHTTP,
                 "Allows plain HTTP to public addresses too."),

@@ -290,7 +290,8 @@ extension Catalogue {
             Key(
                 "accounts", .list(of: .throttleName(), name: "list of names"),
                 \.accounts,
-                "Matches only mail from these accounts."),
+                "Matches only mail from these accounts."
+            ).shown(as: "[\"shop-a\"]"),
             routeTableKey,
         ]
 

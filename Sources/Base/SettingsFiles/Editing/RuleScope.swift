@@ -3,6 +3,9 @@
 // The first matching rule applies. A new catch-all alias for *@example.com must therefore follow
 // the stored alias for payroll@example.com, but precede a stored alias for *@*. Only the written
 // conditions are compared, because the command has neither the stored files nor the lookup tables.
+//
+// Two rules can also overlap without either being narrower, such as a route by sender and a route
+// by domain. The new rule then comes first, unless it would lift a restriction; see `yields`.
 
 import Settings
 
@@ -35,6 +38,7 @@ struct RuleScope {
     private static let notesMax = 5
 
     private let rule: RawNode
+    private let section: String
     /// All patterns of recipients are under "to". A condition for all recipients is left out.
     private var conditions: [String: (members: Entries, exceptions: Entries)] = [:]
     /// A route with only a name gets no mail by itself.
@@ -42,6 +46,7 @@ struct RuleScope {
 
     init(_ rule: RawNode, _ section: SectionText) {
         self.rule = rule
+        self.section = section.name
         // The keys are sorted, so `to` replaces the wider `domains`.
         for entry in rule.entries where entry.value != .list([]) {
             let isTable = entry.key == "via" && entry.value.toml.hasPrefix("\"table:")
@@ -63,8 +68,8 @@ struct RuleScope {
             && self.conditions.isEmpty
     }
 
-    /// Puts each new rule after the stored rules that it would hide, but before the first one that
-    /// would hide it. Tables that are not rules are appended.
+    /// Puts each new rule after the stored rules that it would hide or yields to, but before the
+    /// first one that would hide it. Tables that are not rules are appended.
     ///
     /// - Parameter notes: gains a sentence if the order decides between a new and a stored rule.
     static func place(
@@ -84,9 +89,12 @@ struct RuleScope {
             }
             // A second route for "*" must not take all mail from the first.
             let isGeneral = rule["domains"] != nil && new.conditions.isEmpty
-            let limit = rivals.first { !isGeneral && scopes[$0].covers(new) } ?? stored.count
-            let hidden = rivals.last { $0 < limit && new.hides(scopes[$0]) } ?? -1
-            position = min(limit, max(position, hidden + 1))
+            let wider = rivals.first { scopes[$0].covers(new) || scopes[$0].surrounds(new) }
+            let limit = isGeneral ? stored.count : wider ?? stored.count
+            let earlier = rivals.last {
+                $0 < limit && (new.hides(scopes[$0]) || new.yields(to: scopes[$0]))
+            }
+            position = min(limit, max(position, (earlier ?? -1) + 1))
             before[position].append(rule)
             for rival in rivals where new.overlaps(scopes[rival]) {
                 // A narrower rule stays first on purpose, and a rule for all mail stays last.
@@ -123,6 +131,37 @@ struct RuleScope {
 
     private var selectsRecipients: Bool { self.conditions.keys.contains { $0.hasPrefix("to") } }
 
+    private var endsMail: Bool { self.stopsMail || self.rule["via"] == .text("discard") }
+
+    /// 2 if the route states that it verifies its host, 1 if it states encryption, and else 0.
+    private var statedTLS: Int {
+        if self.rule["tls"] == .text("verify") || self.rule["ca"] != nil { return 2 }
+        return self.rule["tls"] == .text("encrypt") ? 1 : 0
+    }
+
+    /// Whether this new rule must follow a stored rule that it does not hide.
+    private func yields(to stored: Self) -> Bool {
+        if self.section == "account" {
+            // One condition of an account is enough, and a user can connect from any network.
+            guard let networks = self.conditions["networks"]?.members else { return false }
+            return stored.conditions.contains { key, theirs in
+                key != "networks" || theirs.members.texts.contains(where: networks.include)
+            }
+        }
+        guard self.section == "route", !self.endsMail, self.overlaps(stored) else { return false }
+        // As in Postfix, the route of a recipient takes precedence over that of a sender.
+        return stored.endsMail || stored.statedTLS > self.statedTLS
+            || stored.selectsRecipients && !self.selectsRecipients
+    }
+
+    /// Whether this account has a network around one of the other account's, and not the same one.
+    private func surrounds(_ other: Self) -> Bool {
+        guard let own = self.conditions["networks"]?.members,
+            let theirs = other.conditions["networks"]?.members
+        else { return false }
+        return theirs.texts.subtracting(own.texts).contains(where: own.include)
+    }
+
     /// Whether this rule matches all mail of the other rule.
     private func covers(_ other: Self) -> Bool {
         self.conditions.allSatisfy { key, own in
@@ -136,6 +175,12 @@ struct RuleScope {
     private func overlaps(_ other: Self) -> Bool {
         self.conditions.allSatisfy { key, own in
             guard let theirs = other.conditions[key] else { return true }
+            // The entries of files and tables are unknown, and a message can have several tags.
+            let hasFile = self.conditions["\(key)_file"] ?? other.conditions["\(key)_file"]
+            if hasFile != nil || key.hasSuffix("_file") || key.hasSuffix("_table") || key == "tags"
+            {
+                return true
+            }
             return own.members.texts.union(theirs.members.texts).contains { text in
                 text.hasPrefix("/") || text.hasSuffix("@*")
                     || [own, theirs].allSatisfy {

@@ -172,12 +172,19 @@ extension SettingsText {
         guard faults.isEmpty else { throw SettingsFaults(path: name, faults: faults) }
     }
 
+    /// These lists of repeated tables grow too. A client that dropped out of one would escape the
+    /// account's limits, or the filter.
+    private static let memberLists = [
+        "account.users", "account.networks", "account.local_users", "filter.listeners",
+    ]
+
     private func merging(_ table: RawNode, into present: RawNode?, at name: String) -> RawNode {
         var result = present ?? .table([])
         for entry in table.entries {
             let path = [PathStep.key(name), .key(entry.key)]
             var value = entry.value
-            if let key = self.catalogue.keys[path.name], key.isAdditive {
+            let addsMembers = Self.memberLists.contains(path.name) && !value.elements.isEmpty
+            if let key = self.catalogue.keys[path.name], key.isAdditive || addsMembers {
                 let old = (result[entry.key] ?? key.preset.flatMap(RawNode.init(toml:)))?.elements
                 // An entry that the key refuses is kept, so that the reader reports it.
                 let spelled = { (node: RawNode) in (try? key.spell(.list([node]))) ?? node.toml }

@@ -103,6 +103,12 @@ extension SettingsParser {
 }
 
 extension SettingsBundle {
+    package var emptyConditions: [EmptyCondition] {
+        // Loading the bundle reports a text that cannot be read.
+        guard let document = try? self.document(version: nil) else { return [] }
+        return Reading([document], mainFile: "", isLayer: true).emptyConditions
+    }
+
     /// Lists the keys and forms that the bundle uses, on a node that has the given settings.
     package func features(on node: Settings) -> [SettingsFeature] {
         // Loading the bundle reports a text that cannot be read.

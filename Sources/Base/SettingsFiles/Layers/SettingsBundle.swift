@@ -182,11 +182,15 @@ package struct SettingsBundle: Hashable, Sendable {
     /// - Parameter onlyCredentials: certificates, keys and secrets; no lists, aliases or users.
     package func namedFiles(onlyCredentials: Bool = false) throws(SettingsFaults) -> [String] {
         let settings = try SettingsParser.written(in: [self.document(version: nil)], path: "")
-        let values = settings.flatMap(\.values).filter { value in
-            let isCredential = Self.credentialEndings.contains { value.key.name.hasSuffix($0) }
-            return value.key.content == .file && (isCredential || !onlyCredentials)
+        let values = settings.flatMap(\.values).filter {
+            onlyCredentials ? Self.isCredentialFile($0) : $0.key.content == .file
         }
         return Set(values.compactMap(\.reference)).sorted()
+    }
+
+    static func isCredentialFile(_ value: WrittenValue) -> Bool {
+        value.key.content == .file
+            && Self.credentialEndings.contains { value.key.name.hasSuffix($0) }
     }
 
     /// The file or secret that a value of `text` refers to.

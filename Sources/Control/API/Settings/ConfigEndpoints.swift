@@ -46,7 +46,9 @@ extension API {
         .post, "/v1/config/rollback", name: "rollBackConfig", topic: "Settings",
         permission: .administer, summary: "Stores an earlier version again, as a new one.",
         request: ConfigRollbackRequest.self, answer: ConfigChangeDocument.self,
-        errors: [.noSuchVersion, .badSettings] + .ofChanging)
+        errors: [.noSuchVersion, .badSettings] + .ofChanging,
+        details: "A certificate or secret file that was renewed since keeps its newer content, "
+            + "unless `force` is true, or the rollback undoes only that renewal.")
 
     package static let adoptConfig = HTTPEndpoint(
         .post, "/v1/config/adopt", name: "adoptConfig", topic: "Settings", permission: .administer,

@@ -34,9 +34,13 @@ enum ConfigChange: Sendable {
     case apply(SettingsBundle)
     /// A refresh works like `apply`, but never reverts a file to an earlier content.
     case refresh(SettingsBundle)
-    case rollBack(to: UInt64)
+    /// - Parameter isExact: whether renewed certificates and secrets are reverted too.
+    case rollBack(to: UInt64, isExact: Bool)
     /// - Parameter again: whether to include the objects that were adopted before.
     case adopt(again: Bool)
+
+    /// It returns to a stored version as that version was.
+    fileprivate var isExact: Bool { if case .rollBack(_, true) = self { true } else { false } }
 }
 
 struct ConfigPlan: Sendable {
@@ -76,6 +80,7 @@ extension ConfigService {
         if case .apply(let given) = change, options.base == nil, let present {
             try self.checkAge(of: given.written ?? "", bundle, over: present.bundle, plan.earlier)
         }
+        if !change.isExact { try Self.checkConditions(of: bundle, over: present?.bundle) }
         try await self.compare(&bundle, with: present?.bundle, for: change, &plan)
         if !Set(present?.bundle.adoptedHashes ?? []).isSubset(of: bundle.adoptedHashes) {
             plan.document.opensRelaying.append(
@@ -229,8 +234,9 @@ extension ConfigService {
             case .refresh(let given):
                 return try self.withoutOldCopies(given, over: present, &plan).completed(
                     from: present)
-            case .rollBack(let number):
-                return try self.bundle(of: Self.find(number, in: plan.earlier))
+            case .rollBack(let number, let isExact):
+                let old = try self.bundle(of: Self.find(number, in: plan.earlier))
+                return isExact ? old : self.renewing(old, version: number, &plan)
             case .adopt:
                 let draft = try SettingsBundle.adopting(self.reloader.path, over: present)
                 plan.document.left = draft.left
@@ -253,6 +259,27 @@ extension ConfigService {
             change.note = "the file has moved here"
             return change
         }
+    }
+
+    /// A certificate that was renewed since the old version may have expired, and a replaced secret
+    /// may be revoked. They return only if the rollback undoes nothing but the last renewal.
+    private func renewing(_ old: SettingsBundle, version: UInt64, _ plan: inout ConfigPlan)
+        -> SettingsBundle
+    {
+        let later = plan.earlier.filter { $0.number > version }
+        if later.count == 1, later[0].text == old.text { return old }
+        var bundle = old
+        for row in later where row.hasFiles {
+            // A version whose secrets are lost has nothing to take.
+            guard let newer = try? self.bundle(of: row) else { continue }
+            bundle.renewCredentials(from: newer)
+        }
+        for name in old.files.keys.sorted() where bundle.files[name] != old.files[name] {
+            plan.document.warnings.append(
+                "\(name) was renewed after version \(version), and keeps its newer content. To "
+                    + "return to the old content, add --force")
+        }
+        return bundle
     }
 
     /// A colleague may have stored a newer file from another machine, or rolled this one back.
@@ -311,7 +338,7 @@ extension ConfigService {
             switch change {
             case .apply: "apply"
             case .refresh: "refresh"
-            case .rollBack(let number): "rollback to \(number)"
+            case .rollBack(let number, _): "rollback to \(number)"
             case .adopt: "adopt"
             }
         let keys = found.changes.map { FormerNames.current($0.key) }

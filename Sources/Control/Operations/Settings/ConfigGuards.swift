@@ -44,6 +44,22 @@ extension ConfigService {
                 + "run `posthouse cluster finalize` first. Nothing was stored.")
     }
 
+    /// Nodes load a version with empty conditions, so they cannot be the ones that refuse it. The
+    /// conditions that are stored already must not block other changes, such as a new certificate.
+    static func checkConditions(
+        of bundle: SettingsBundle, over present: SettingsBundle?
+    ) throws(APIError) {
+        let found = bundle.emptyConditions
+        guard !found.isEmpty else { return }
+        let counts = Dictionary(grouping: found, by: \.name).mapValues(\.count)
+        let known = Dictionary(grouping: present?.emptyConditions ?? [], by: \.name)
+        let added = found.filter { counts[$0.name, default: 0] > known[$0.name, default: []].count }
+        guard !added.isEmpty else { return }
+        let faults = SettingsFaults(
+            path: "cluster settings", faults: added.prefix(Self.shownMax.changes).map(\.fault))
+        throw APIError(.badSettings, "\(faults.description)\nNothing was stored.")
+    }
+
     /// Refuses a file that began as an earlier version, unless it has all changes made since.
     ///
     /// Versions that were stored from the same file do not count. The author of a version makes no

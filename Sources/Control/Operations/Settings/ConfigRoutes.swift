@@ -38,7 +38,9 @@ extension RouteList<ConfigService> {
                 return Response(json: try await service.make(call, change, body.options))
             })
         routes.add(API.rollbackConfig) { service, call, input in
-            try await service.make(call, .rollBack(to: input.body.version), input.body.options)
+            let isExact = input.body.options.force == true
+            return try await service.make(
+                call, .rollBack(to: input.body.version, isExact: isExact), input.body.options)
         }
         routes.add(API.adoptConfig) { service, call, input in
             try await service.make(

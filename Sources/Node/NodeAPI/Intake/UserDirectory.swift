@@ -62,6 +62,9 @@ package protocol UserDirectory: Sendable {
     /// Nil if no key has this id, if it has ended, or if it has no account.
     func key(_ id: String) -> SignInKey?
 
+    /// Whether the text is the token or the secret of an API key, valid or not.
+    func isOfKey(_ text: String) -> Bool
+
     /// A client has signed in with that key.
     func noteUse(ofKey id: String)
 

@@ -57,8 +57,9 @@ struct ConfigRollbackCommand: CLICommand {
         commandName: "rollback",
         abstract: "Restore an earlier version of the settings as a new version.",
         discussion: """
-            The version's files and secrets are restored too. Users, keys and domains do not \
-            change.
+            The version's files and secrets are restored too. A certificate or secret file that \
+            was renewed since keeps its newer content, unless you add --force, or the rollback \
+            undoes only that renewal. Users, keys and domains do not change.
             """)
     @Argument(help: "A version from `config history`.")
     var version: UInt64

@@ -68,17 +68,30 @@ struct RelayDryRun: ~Copyable {
     private mutating func enter(user: String?, sender: String) -> String {
         var out = ByteBuffer()
         self.session.greet(into: &out)
-        var last = self.say("EHLO client.example")
+        // Like a real client, the check uses only what the listener offers.
+        let offers = self.lines(answering: "EHLO client.example").map { $0.dropFirst(4) }
         if let user {
-            let text = Base64.text([0] + Array(user.utf8) + [0] + Array("password".utf8))
-            last = self.say("AUTH PLAIN \(text)")
-            guard last.hasPrefix("235") else { return last }
+            let mechanisms = offers.first { $0.hasPrefix("AUTH ") }?.split(separator: " ") ?? []
+            let reply = self.signIn(user, usesLogin: !mechanisms.contains("PLAIN"))
+            guard reply.hasPrefix("235") else { return reply }
         }
-        return self.say("MAIL FROM:<\(sender)> SMTPUTF8")
+        return self.say("MAIL FROM:<\(sender)>" + (offers.contains("SMTPUTF8") ? " SMTPUTF8" : ""))
+    }
+
+    private mutating func signIn(_ user: String, usesLogin: Bool) -> String {
+        let (name, password) = (Array(user.utf8), Array("password".utf8))
+        guard usesLogin else {
+            let response: [UInt8] = [0] + name + [0] + password
+            return self.say("AUTH PLAIN \(Base64.text(response))")
+        }
+        let reply = self.say("AUTH LOGIN \(Base64.text(name))")
+        return reply.hasPrefix("334") ? self.say(Base64.text(password)) : reply
     }
 
     /// The last line of the reply.
-    private mutating func say(_ line: String) -> String {
+    private mutating func say(_ line: String) -> String { self.lines(answering: line).last ?? "" }
+
+    private mutating func lines(answering line: String) -> [String] {
         var out = ByteBuffer()
         self.session.receive(ByteBuffer(string: line + "\r\n"))
         while true {
@@ -95,8 +108,7 @@ struct RelayDryRun: ~Copyable {
             case .refused: continue
             case .read, .wait, .flush, .close, .startTLS, .begin, .content, .abandon, .finish,
                 .beginExchange, .continueExchange, .xclient, .unknownCommand:
-                let lines = String(buffer: out).split(separator: "\r\n")
-                return lines.last.map(String.init) ?? ""
+                return String(buffer: out).split(separator: "\r\n").map(String.init)
             }
         }
     }

@@ -15,6 +15,6 @@ struct UpgradeCheck {
             self.faults = []
             return
         }
-        self.faults = []
+        self.faults = settings.origins.emptyConditions
     }
 }

@@ -78,8 +78,9 @@ extension SessionHandler {
             let isRight = Secrets.equal(SHA256.digest(password).bytes, key.hash)
             return self.decide(isRight ? .user(name) : .failed, for: user, credential)
         }
-        let isMadeUp = credential.isMadeUp || rules.signIn.isDev
-        if isMadeUp, self.session.isTrusted, rules.listener.acceptsAnyLogin {
+        if self.session.isTrusted, rules.listener.acceptsAnyLogin,
+            rules.signIn.mayIgnore(credential, password: password)
+        {
             return self.refuse(credential, as: .ignored) { $0.authenticate(user, password, $1) }
         }
         let bound = NIOLoopBound(self, eventLoop: context.eventLoop)
@@ -200,7 +201,10 @@ extension SessionHandler {
         if let refusal = decision.refusal {
             self.shared.meters.authFailures.increment()
             if let context = self.context {
-                self.logLoginRefusal(user, refusal, reason: reason, context)
+                // Some services take the token as the name, and it must not reach the log.
+                let isSecret = self.shared.currentRules.signIn.isOfKey(user)
+                let name = isSecret ? Array("(an API key)".utf8) : user
+                self.logLoginRefusal(name, refusal, reason: reason, context)
             }
         }
         self.session.answerAuth(decision, into: &self.out)

@@ -65,7 +65,7 @@ final class SignInPolicy: Sendable {
     private let clientNames: DomainPatterns?
     let acceptsProxiedUsers: Bool
     /// No mail can leave, so a key of another cluster is as good as any other login.
-    let isDev: Bool
+    private let isDev: Bool
 
     /// - Parameter users: the content of `relay.users`; nil if there is no such file.
     init(_ settings: Settings, users: UserFile?, cluster: (any UserDirectory)? = nil) {
@@ -153,6 +153,18 @@ final class SignInPolicy: Sendable {
         return Credential(
             name: credential.name, stored: cluster.verifier(ofKey: credential.name),
             isFromFile: false, decoy: self.decoy, key: credential.key)
+    }
+
+    /// Whether `relay.auth_accept_any` applies to this login. A client that gives an API key in any
+    /// form expects the key's limits, so its mail must not pass as the mail of its network.
+    func mayIgnore(_ credential: Credential, password: [UInt8]) -> Bool {
+        if self.isDev { return true }
+        return credential.isMadeUp && !self.isOfKey(password)
+            && !self.isOfKey(Array(credential.name.utf8))
+    }
+
+    func isOfKey(_ text: [UInt8]) -> Bool {
+        self.cluster?.isOfKey(String(decoding: text, as: UTF8.self)) == true
     }
 
     /// Whether the name's password is no longer the one in `credential`.

@@ -1,5 +1,6 @@
 """`check config` and `doctor` judge certificates and files as clients and the relay will."""
 
+import json
 import os
 import subprocess
 
@@ -68,6 +69,21 @@ def test_check_relay_explains_a_login_without_tls(rig: Rig) -> None:
         ended = command(rig, "check", "relay", "--user", "ann", *options, "a@x.test", "b@far.test")
         rig.equal(f"exit code and advice with {options}",
                   (ended.returncode, "add --tls" in ended.stderr), (status, status == 77))
+
+
+def test_check_relay_uses_only_offered_extensions(rig: Rig) -> None:
+    write_secret(pem := rig.folder / "tls.pem", Certificate("relay.test").pem())
+    write_secret(users := rig.folder / "users", b"ann:!\n")
+    rig.relay.settings["relay"]["users"] = str(users)
+    rig.relay.settings["listener"][0] |= {
+        "tls": "starttls", "certificate": str(pem), "key": str(pem),
+        "hide_extensions": ["SMTPUTF8", "AUTH PLAIN"]}
+    for options, to, code in ((("--from", "127.0.0.1"), "b@far.test", 250),
+                              (("--from", "127.0.0.1"), "bj\u00f6rn@far.test", 553),
+                              (("--tls", "--user", "ann"), "b@far.test", 250),
+                              (("--tls", "--user", "eve"), "b@far.test", 535)):
+        ended = command(rig, "check", "relay", "-o", "json", *options, "a@x.test", to)
+        rig.equal(f"{options} to {to}", json.loads(ended.stdout)["recipients"][0]["code"], code)
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="only root can act as another user")

@@ -6,8 +6,10 @@ import subprocess
 import pytest
 
 from kit import sasl
+from kit.application import Application
 from kit.messages import MESSAGE
 from kit.node import toml
+from kit.rig import Rig
 from kit.smtp_client import Client
 from kit.system import LOOPBACK, PATIENCE_SECONDS, Daemon, free_port, wait_for, write_secret
 from operators.start.start_rig import PASSWORD, StartRig
@@ -177,6 +179,26 @@ def test_an_application_that_insists_on_a_login(rig: StartRig):
     key = rig.relay.ask("key create old --role read")["id"]
     rig.relay.command("key", "revoke", key, "--yes")
     assert answers("10.1.0.1", key, "thing") == (True, 535, True)
+
+
+def test_an_api_key_is_never_ignored(rig: Rig):
+    node = rig.relay
+    node.settings["relay"]["auth_accept_any"] = True
+    rig.start()
+    key = Application(node, "shop", "send", "--test")
+
+    def code(*login):
+        with Client(node.port) as client:
+            client.hello()
+            return sasl.plain(client, *login).code
+
+    assert code(key.id, key.secret) == code("apikey", "x" * len(key.secret)) == 235
+    for state in "valid", "revoked":
+        for login in (("apikey", key.token), ("shop send", key.secret), (key.token, "x"),
+                      ("apikey", f"Bearer {key.token}"), ("apikey", f"phk_PH{'A' * 18}_x")):
+            rig.equal(f"the reply to a {state} {login}", code(*login), 535)
+        node.run("key", "revoke", key.id, "--yes")
+    assert not node.daemon.find("phk_")
 
 
 def test_a_file_expands_no_variables(rig: StartRig):
