@@ -18,5 +18,6 @@ struct UpgradeCheck {
         self.faults =
             VerificationCheck.faultsOfUpgrade(settings)
             + HTTPUpgradeCheck(settings: settings, running: running).faults
+            + settings.origins.emptyConditions
     }
 }
