@@ -34,6 +34,7 @@ def leaves(root: Path) -> set[str]:
 
 def test_purge(tmp_path: Path) -> None:
     others = ("etc/posthouse/posthouse.d/a.toml", "var/lib/posthouse/seal.key",
+              "etc/posthouse/dkim/new/a.key", "etc/posthouse/dkim/live.key",
               "var/lib/posthouse/.hidden", "var/lib/posthouse/bodies/00/1",
               "var/spool/posthouse/drop/a.mail", "var/spool/posthouse/drop/decoy/new/1")
     create(tmp_path, *others, "var/mail/maildirs/")

@@ -55,8 +55,8 @@ struct AdminServerTests {
                     "rates":{"accepted":1.5,"delivered":0.0,"deferred":0.0,"bounced":0.0},\
                     "possible_duplicates":2,"alarms":[],"reasons":[],"notes":[\
                     {"label":"draining","node":"a","sentence":"a is drained",\
-                    "remedy":"undrain it"}],"rules":[],"node":"","feature_level":6,\
-                    "feature_level_newest":6,"local":{"applied":0,"committed":0,\
+                    "remedy":"undrain it"}],"rules":[],"node":"","feature_level":7,\
+                    "feature_level_newest":7,"local":{"applied":0,"committed":0,\
                     "voters":1,"voters_reachable":1,"waits_for":null,\
                     "leaderless_ms":null}}
 

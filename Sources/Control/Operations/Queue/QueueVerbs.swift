@@ -40,8 +40,15 @@ extension QueueService {
         _ verb: QueueAction.Verb, _ filter: QueueFilter, dryRun: Bool, reason: String,
         by: String = "", progress: WorkProgress? = nil
     ) async throws(NodeError) -> ActionDocument {
-        let action = QueueAction(verb: verb, deliveries: [], reason: reason, by: by)
-        return try await self.act(action, on: filter, dryRun: dryRun, progress: progress)
+        // Customers choose the names of their keys, and no name may read as the cause of a hold.
+        let name = HoldCause(agent: by) == nil ? by : "\"\(by)\""
+        let action = QueueAction(verb: verb, deliveries: [], reason: reason, by: name)
+        return switch verb {
+        case .hold: try await self.hold(action, on: filter, dryRun: dryRun, progress: progress)
+        case .release:
+            try await self.release(action, on: filter, dryRun: dryRun, progress: progress)
+        case _: try await self.act(action, on: filter, dryRun: dryRun, progress: progress)
+        }
     }
 
     /// - Parameters:
@@ -56,8 +63,7 @@ extension QueueService {
             try await self.node.awaitCurrentState()
         }
         try await self.refuseParts(filter)
-        var filter = filter
-        filter.sparesRules = verb == .release && (filter.heldBy != nil || filter.isConfined)
+        let pause = rule?.verb == .hold ? await self.pause() : nil
         var result = ActionDocument(isDryRun: dryRun)
         var expiring = 0
         var due = 0
@@ -79,7 +85,9 @@ extension QueueService {
                     if view.stop == nil, view.cause == .sourcePaused { charged = view.destination }
                 }
                 // A rule leaves held mail to whoever has held it, which may be the mail's account.
-                let changing = found.filter { rule?.verb != .hold || !$0.isOnHold }
+                let changing = found.filter {
+                    rule?.verb != .hold || !$0.isOnHold || pause != nil && $0.heldBy == pause
+                }
                 let batches = QueueAction.batches(verb, changing, reason: reason, by: by)
                 for var batch in batches where !dryRun {
                     batch.isBySender = filter.isConfined
@@ -106,7 +114,6 @@ extension QueueService {
         if let charged, !filter.isConfined {
             result.add(ReasonDocument(Self.note(onCharged: charged)))
         }
-        if filter.heldBy != nil, verb == .release, !dryRun { result.add(await self.noteOnHeld()) }
         if expiring > 0 { result.add(Self.note(onExpiring: expiring, of: result.recipients ?? 0)) }
         return result
     }
@@ -138,19 +145,6 @@ extension QueueService {
             "at this rate, about \(count) of the \(all) queued "
                 + "recipients cannot leave before their mail expires, and may bounce",
             "choose a higher rate or a shorter time, or raise the mail's expiry")
-    }
-
-    private func noteOnHeld() async -> ReasonDocument? {
-        let (count, level) = await self.node.peek { queue, _ in
-            (queue.core.counts.held, queue.level)
-        }
-        guard count > 0 else { return nil }
-        let stay = count == 1 ? "1 other delivery stays" : "\(count) other deliveries stay"
-        let earlier =
-            level < FeatureLevel.holdCauses
-            ? "; until the upgrade is finalized, so does mail that was queued before a rule" : ""
-        return ReasonDocument(
-            "held", "\(stay) on hold\(earlier)", "review them: posthouse queue list --state held")
     }
 
     private static func note(onCharged destination: String) -> StatusReason {

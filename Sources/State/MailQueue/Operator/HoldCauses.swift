@@ -1,10 +1,13 @@
 // HoldCauses.swift - records why mail is held, and finds the mail that one cause holds.
 //
 // The first cause keeps the mail, so a pause takes over neither a quarantine nor an earlier hold.
-// Only an operator's own hold replaces a cause. For example:
+// An operator's own hold removes the cause. For example:
 // 1. An operator pauses the queue, because spam is leaving. Rule 32 holds all mail.
 // 2. The operator finds the stolen key, and holds its mail. That mail loses its cause.
 // 3. `queue release --held-by 32` releases all other mail.
+//
+// A rule takes mail from a pause, since a pause says nothing about that mail. A rule also takes the
+// mail that it selects when another cause is released; see QueueService's HoldVerbs.swift.
 //
 // Since     `FeatureLevel.holdCauses`. Below it, a hold of queued mail records no cause.
 // See       QueueModel's HoldCause.swift; HoldCauseTests.
@@ -22,11 +25,21 @@ extension MailQueue {
 
     /// Records a further hold of recipients that are held already.
     mutating func recordRepeatedHold(of recipients: [UInt16], in slot: UInt32, by agent: String) {
-        guard self.entryLevel >= FeatureLevel.holdCauses, HoldCause(agent: agent) == nil else {
-            return
+        guard self.entryLevel >= FeatureLevel.holdCauses else { return }
+        let cause = HoldCause(agent: agent)
+        let taken = recipients.filter { recipient in
+            switch self.holdCause(of: recipient, in: slot) {
+            case nil, .archive: false
+            case .recovery: true
+            case .rule(let id): cause == nil || !self.holdsSelectedMail(rule: id)
+            }
         }
-        let others = recipients.filter { self.holdCause(of: $0, in: slot) != .archive }
-        self.setHoldCause(nil, of: others, in: slot)
+        self.setHoldCause(cause, of: taken, in: slot)
+    }
+
+    /// Whether the rule is in force, and is not a pause of all mail.
+    private func holdsSelectedMail(rule id: UInt64) -> Bool {
+        self.records.holdRules(at: self.time).contains { $0.id == id && !$0.rule.isPause }
     }
 
     /// Removes verdicts that only state a hold, so that no bounce quotes them later.
@@ -52,8 +65,15 @@ extension MailQueue {
                 var verdict = last ?? cause.map({ Verdict(.deferred, $0.reply()) })
             else { continue }
             verdict.holdCause = cause
-            self.core.keep(
-                verdict, for: recipient, of: message, time: self.time, entryLevel: self.entryLevel)
+            if verdict.statedHoldCause == nil {
+                self.core.keep(
+                    verdict, for: recipient, of: message, time: self.time,
+                    entryLevel: self.entryLevel)
+            } else {
+                // `keep` may shorten the text, which states the cause.
+                let number = self.core.verdicts.retain(verdict)
+                self.core.setVerdict(number, for: recipient, of: message)
+            }
         }
     }
 
@@ -71,8 +91,7 @@ extension MailQueue {
 
     /// The rules in force that hold mail, except for the rule of `cause`.
     func holdingRules(besides cause: HoldCause?) -> [Selection] {
-        self.records.standingRules(at: self.time)
-            .filter { $0.rule.verb == .hold && HoldCause.rule($0.id) != cause }
+        self.records.holdRules(at: self.time).filter { HoldCause.rule($0.id) != cause }
             .map { Selection($0.rule.filter) }
     }
 }

@@ -79,9 +79,39 @@ def test_pause_releases_only_its_own_mail(rig: Rig, is_cluster: bool) -> None:
     rig.check("a count of the rest", "6 other deliveries stay on hold" in said, said)
     shop.request("/v1/queue/release", {"filter": {"all": True}})
     rig.arrived("own@x.test")
-    node.ask(loop["cancel"])
+    end_pause(node, loop)
+    rig.arrived("loop@x.test")
     node.ask("queue release --all --yes")
     rig.host.wait_for(others)
+
+
+def test_overlapping_rules(rig: Rig) -> None:
+    node = start(rig)
+    pause = node.ask("queue hold --all --for 2h --yes")["rule"]
+    node.send("before@x.test", sender=SPAMMER)
+    spam = node.ask(f"queue hold --from {SPAMMER} --for 2h --yes")["rule"]
+    node.send("after@x.test", sender=SPAMMER)
+    node.ask(spam["cancel"])
+    loop = node.ask(f"queue hold --from {LOOPER} --for 2h --yes")["rule"]
+    node.send("loop@x.test", sender=LOOPER)
+    end_pause(node, loop)
+    rig.equal("the mail during the pause", len(node.held()), 3)
+    end_pause(node, pause)
+    rig.arrived("loop@x.test")
+    rig.equal("the mail of the ended rule", node.held().keys(), {"before@x.test", "after@x.test"})
+    rig.equal("its count", node.ask(f"queue drop --held-by {spam['id']} --yes")["recipients"], 2)
+
+
+def test_name_of_a_key_is_no_cause(rig: Rig) -> None:
+    node = start(rig)
+    shop = rig.customer()
+    token = node.ask("key create 'rule 77' --role manage --account shop")["token"]
+    rig.host.replies["own@x.test"] = LATER
+    post(shop, "own@x.test")
+    wait_for("the deferral", lambda: node.last_replies("deferred"))
+    shop.request("/v1/queue/hold", {"filter": {"all": True}}, {"Authorization": f"Bearer {token}"})
+    rig.equal("the rule's mail", node.ask("queue release --held-by 77 --yes")["matched"], 0)
+    rig.equal("the held mail", node.ask("queue drop --state held --yes")["recipients"], 1)
 
 
 def test_held_by_is_only_for_held_mail(rig: Rig) -> None:
@@ -106,6 +136,9 @@ def test_pause_across_an_upgrade(rig: Rig) -> None:
     node.send("review@x.test", sender=INTERN)
     node.program = rig.program
     node.restart()
+    ended = node.call("queue hold --to new@x.test --yes")
+    rig.check("a hold that cannot be recorded", ended.returncode and "with --for" in ended.stderr,
+              ended.stderr)
     said = end_pause(node, pause)
     rig.arrived("new@x.test")
     rig.equal("the rest", node.held().keys(), {waiting, "review@x.test"})

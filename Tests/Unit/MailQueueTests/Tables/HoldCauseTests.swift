@@ -86,8 +86,19 @@ private struct Holds {
         #expect(at.held(by: rule).isEmpty)
     }
 
-    @Test func `a release spares the mail that another rule in force selects`() throws {
+    @Test(arguments: [true, false])
+    func `a pause leaves new mail to a narrower rule`(isPauseFirst: Bool) throws {
         let at = Holds()
+        if isPauseFirst { _ = try at.setRule() }
+        let rule = try at.setRule(QueueFilter(from: "cron@here.example"))
+        if !isPauseFirst { _ = try at.setRule() }
+        _ = at.rig.enqueue(at.session)
+        let loop = at.rig.enqueue(at.session, from: "cron@here.example")
+        #expect(at.held(by: rule) == [loop])
+    }
+
+    @Test func `a release spares the mail that another rule in force selects`() throws {
+        let at = Holds(level: FeatureLevel.holdCauses - 1)
         let pause = try at.setRule()
         _ = try at.setRule(QueueFilter(from: "cron@here.example"))
         let usual = at.rig.enqueue(at.session)

@@ -76,6 +76,9 @@ package struct StandingRule: Hashable, Sendable {
         }
     }
 
+    /// Whether the rule holds all mail.
+    package var isPause: Bool { self.verb == .hold && self.filter == QueueFilter() }
+
     package var order: SteeringOrder? {
         if case .steer(let order) = self.action { order } else { nil }
     }
@@ -264,6 +267,10 @@ extension ClusterRecords {
         guard self.usesTables else { return self.legacy.rules.rows.filter { now < $0.until } }
         guard self.tables.count(of: RuleRow.table) > 0 else { return [] }
         return self.tables.rows(RuleRow.self, at: now).all().sorted { $0.id < $1.id }
+    }
+
+    package func holdRules(at now: QueueTime) -> [RuleRow] {
+        self.standingRules(at: now).filter { $0.rule.verb == .hold }
     }
 
     package func action(setting rule: StandingRule) -> Command.Action {
