@@ -71,10 +71,11 @@ package final class Services: Sendable {
         self.history.attach(to: admission, settings)
         self.history.serveTranscripts()
         self.stats = StatsService(node, accounts: accounts)
-        self.accounts = AccountService(
-            node, settings, accounts: accounts, keys: keys, queue: self.queue)
-        self.domains = DomainService(node, self.tokens)
         self.webhooks = WebhookService(node, accounts: accounts, history: self.history)
+        self.accounts = AccountService(
+            node, settings, accounts: accounts, keys: keys, queue: self.queue,
+            webhooks: self.webhooks)
+        self.domains = DomainService(node, self.tokens)
         self.keys = KeyService(
             node, admission: admission, accounts: accounts, keys: keys, webhooks: self.webhooks)
         self.suppression = SuppressionService(node, accounts: accounts)

@@ -151,6 +151,20 @@ package struct PauseRequest: Document {
     }
 }
 
+package struct AccountUpdateQuery: Document {
+    package var keepsPlatformAccess: Bool?
+
+    package init() {}
+
+    package mutating func visitMembers(_ visitor: inout MemberVisitor) {
+        visitor.visitIfPresent(
+            "keep_platform_access", &self.keepsPlatformAccess,
+            "Only with `platform`. False revokes the keys and disables the webhooks that other "
+                + "platforms have set up in the account, and true keeps them. Required if the "
+                + "account has any when it leaves a platform.")
+    }
+}
+
 package struct AccountDeletionQuery: Document {
     package var dropsMail: Bool?
     package var keepsSuppressions: Bool?

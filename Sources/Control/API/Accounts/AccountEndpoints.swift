@@ -23,8 +23,9 @@ extension API {
         .patch, "/v1/accounts/{name}", name: "updateAccount", topic: "Accounts",
         permission: .operateCluster,
         isForPlatforms: true, summary: "Changes an account's limits.",
-        parameters: AccountPath.self, request: AccountRequest.self, answer: AccountDocument.self,
-        errors: [.noSuchAccount, .fromFile, .noSuchPlatform] + .ofChanging,
+        parameters: AccountPath.self, query: AccountUpdateQuery.self,
+        request: AccountRequest.self, answer: AccountDocument.self,
+        errors: [.noSuchAccount, .fromFile, .noSuchPlatform, .accessNeedsChoice] + .ofChanging,
         details:
             "Members that are left out stay as they are. The change applies to queued mail too."
     )
@@ -69,6 +70,9 @@ extension ErrorCode {
     package static let listNeedsChoice = Self(
         "list_needs_choice", 409,
         "Say with `keep_suppressions` what becomes of the account's suppression list.")
+    package static let accessNeedsChoice = Self(
+        "access_needs_choice", 409,
+        "Say with `keep_platform_access` what becomes of the former platform's keys and webhooks.")
     package static let accountQuota = Self(
         "account_quota", 429, "The account has reached its queue quota.")
 }

@@ -41,8 +41,15 @@ extension RouteList<AccountService> {
             if input.body.changesWhatIsKept, !call.isConfined, await !call.has(.administer) {
                 throw APIError(.forbidden, "only the role admin decides what content is kept")
             }
-            return try await call.change("account changed", input.body.facts(of: name)) {
-                try await service.updateAccount(name, input.body, of: $0, audit: $1)
+            let isKept = input.query.keepsPlatformAccess
+            guard isKept == nil || input.body.platform != nil else {
+                throw APIError.invalid("keep_platform_access needs platform")
+            }
+            let access = PlatformAccess(service: service, call: call, isKept: isKept)
+            var facts = input.body.facts(of: name)
+            facts["keep_platform_access"] = isKept.map { .string(String($0)) }
+            return try await call.change("account changed", facts) {
+                try await service.updateAccount(name, input.body, of: $0, access: access, audit: $1)
             }
         }
         routes.add(API.pauseAccount) { service, call, input in

@@ -37,6 +37,7 @@ package final class AccountService: Sendable {
     let accounts: ManagedAccounts
     let keys: APIKeyDirectory
     let queue: any TenantQueue  // `any`: Operations is beside this target
+    let webhooks: WebhookService
     /// The accounts that a task of this node is removing.
     let removals = Mutex<Set<String>>([])
     /// A platform makes one account at a time at this node.
@@ -45,12 +46,13 @@ package final class AccountService: Sendable {
 
     package init(
         _ node: NodeAccess, _ settings: Settings, accounts: ManagedAccounts, keys: APIKeyDirectory,
-        queue: any TenantQueue
+        queue: any TenantQueue, webhooks: WebhookService
     ) {
         self.node = node
         self.accounts = accounts
         self.keys = keys
         self.queue = queue
+        self.webhooks = webhooks
         self.settings = Mutex(settings)
     }
 
@@ -205,12 +207,20 @@ package final class AccountService: Sendable {
     }
 
     func updateAccount(
-        _ name: String, _ request: AccountRequest, of platform: String?, audit: AuditRow
+        _ name: String, _ request: AccountRequest, of platform: String?,
+        access: PlatformAccess, audit: AuditRow
     ) async throws -> AccountDocument {
-        try await self.edit(name, of: platform, audit) { account, platform in
+        let changed = try await self.edit(name, of: platform, audit) { account, platform in
+            let former = account.platform
             try await self.apply(request, to: &account, within: platform)
             try await self.allow(request.senders, for: &account)
+            try await access.settle(account, formerPlatform: former)
         }
+        if access.isKept == false {
+            try await access.end(in: changed.name, except: changed.platform ?? "", false)
+            await self.node.waitUntilPeersApply()
+        }
+        return changed
     }
 
     /// A later pause replaces the reason of an earlier one.

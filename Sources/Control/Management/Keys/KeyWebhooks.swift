@@ -29,7 +29,8 @@ extension KeyService {
             of: hooks, suspect: key.id, since: key.createdAt, keys: self.keys.all)
         try await authors.read(from: self.node, isThorough: isStolen)
         let platform = key.role == Role.platform.rawValue ? key.name.lowercased() : nil
-        return try await self.settle(hooks, by: authors, call, disables: isStolen) { owner in
+        return try await self.settle(hooks, by: authors, call, stolen: isStolen ? key.id : nil) {
+            owner in
             guard let platform else { return isStolen }
             let isOwn =
                 owner == Platform.owner(platform)
@@ -55,7 +56,7 @@ extension KeyService {
             of: hooks, suspect: id, since: WallTime(milliseconds: 0), keys: keys)
         try await authors.read(from: self.node, isThorough: true)
         var answer = RevokedKeyDocument()
-        answer.webhooks = try await self.settle(hooks, by: authors, call, disables: true) {
+        answer.webhooks = try await self.settle(hooks, by: authors, call, stolen: id) {
             owners.contains($0) || owners.contains("")
         }
         guard !created.isEmpty || !answer.webhooks.isEmpty else { return nil }
@@ -71,9 +72,11 @@ extension KeyService {
             .all(prefix: account.map { RowKey($0) } ?? RowKey()).filter { $0.state == .enabled }
     }
 
-    /// - Parameter distrusts: whether this owner's webhooks of unknown origin count as the key's.
+    /// - Parameters:
+    ///   - stolen: the stolen key's id, or nil to disable nothing.
+    ///   - distrusts: whether this owner's webhooks of unknown origin count as the key's.
     private func settle(
-        _ hooks: [AccountWebhook], by authors: WebhookAuthors, _ call: Call, disables: Bool,
+        _ hooks: [AccountWebhook], by authors: WebhookAuthors, _ call: Call, stolen: String?,
         distrusts: (String) -> Bool
     ) async throws -> [KeyWebhookDocument] {
         var documents: [KeyWebhookDocument] = []
@@ -82,13 +85,17 @@ extension KeyService {
             guard finding == .suspect || finding == .unknown && distrusts(hook.account) else {
                 continue
             }
-            if disables { try await self.webhooks.disable(hook, stolenKey: authors.suspect, call) }
+            if let stolen {
+                try await self.webhooks.disable(
+                    hook, "webhook disabled: a stolen key may have chosen its URL",
+                    stolenKey: stolen, call)
+            }
             var document = KeyWebhookDocument()
             document.id = hook.id
             document.account = hook.account
             document.url = hook.maskedURL
             document.isCertain = finding == .suspect
-            document.isEnabled = !disables
+            document.isEnabled = stolen == nil
             documents.append(document)
         }
         return documents

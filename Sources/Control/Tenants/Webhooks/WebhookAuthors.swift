@@ -7,8 +7,10 @@
 // For example, a webhook has the revision 2, so it was created and then changed twice. If the log
 // has only two entries about it, the third may have been the thief's change of the URL.
 //
-// The suspect key answers for all keys that stem from it, including those that have ended.
+// The suspect key answers for all keys that stem from it, including those that have ended. When
+// an account leaves a platform, the keys of platforms are the suspects.
 
+import API
 package import Cluster
 package import Primitives
 package import QueueModel
@@ -34,7 +36,9 @@ package struct WebhookAuthors: Sendable {
         var authors: Set<String> = []
     }
 
-    package let suspect: String
+    private var suspects: Set<String> = []
+    /// If it is set, the keys of all other platforms are suspects.
+    private var trustedPlatform: String?
     /// What has happened before this time is not the suspect key's doing.
     private let start: Int64
     private var trails: [String: Trail] = [:]
@@ -43,10 +47,23 @@ package struct WebhookAuthors: Sendable {
 
     /// - Parameter since: when the suspect key was created.
     package init(of hooks: [AccountWebhook], suspect: String, since: WallTime, keys: [APIKey]) {
-        self.suspect = suspect
+        self.suspects = [suspect]
         self.start = since.milliseconds - Limit.clockMargin.inMilliseconds
         for hook in hooks { self.trails[hook.id] = Trail() }
         for key in keys { self.origins[key.id] = (key.creatorID ?? "", key.createdAt) }
+    }
+
+    /// - Parameter trusted: "" to suspect all platforms.
+    package init(of hooks: [AccountWebhook], platformsExcept trusted: String, keys: [APIKey]) {
+        self.init(of: hooks, suspect: "", since: WallTime(milliseconds: 0), keys: keys)
+        self.suspects = []
+        self.trustedPlatform = trusted
+        for key in keys { self.note(key: key.id, name: key.name, role: key.role) }
+    }
+
+    private mutating func note(key id: String, name: String?, role: String?) {
+        guard let trustedPlatform, role == Role.platform.rawValue else { return }
+        if name?.lowercased() != trustedPlatform { self.suspects.insert(id) }
     }
 
     /// - Parameter isThorough: reads the whole log. Otherwise `unknown` has no meaning.
@@ -68,6 +85,7 @@ package struct WebhookAuthors: Sendable {
         func fact(_ name: String) -> String? { row.facts.first { $0.name == name }?.value }
         if row.summary == "key created", let id = fact("id") {
             self.origins[id] = (row.keyID, row.time)
+            self.note(key: id, name: fact("name"), role: fact("role"))
         }
         // Other entries name a webhook without changing it, such as those of its tests.
         guard row.summary.hasPrefix("webhook"), let id = fact("id") else { return }
@@ -88,10 +106,10 @@ package struct WebhookAuthors: Sendable {
         return isComplete && !findings.contains(.unknown) ? .clear : .unknown
     }
 
-    private func finding(forKey id: String) -> Finding {
+    package func finding(forKey id: String) -> Finding {
         var id = id
         for _ in 0..<Limit.generations {
-            if id == self.suspect { return .suspect }
+            if self.suspects.contains(id) { return .suspect }
             if id.isEmpty { return .clear }
             guard let origin = self.origins[id] else { return .unknown }
             if origin.time.milliseconds < self.start { return .clear }

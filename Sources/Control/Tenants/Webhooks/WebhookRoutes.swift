@@ -130,10 +130,12 @@ extension WebhookService {
     }
 
     /// Does nothing if the webhook has been deleted meanwhile.
-    package func disable(_ hook: AccountWebhook, stolenKey: String, _ call: Call) async throws {
-        let message: Logger.Message = "webhook disabled: a stolen key may have chosen its URL"
+    package func disable(
+        _ hook: AccountWebhook, _ summary: String, stolenKey: String? = nil, _ call: Call
+    ) async throws {
+        let message: Logger.Message = "\(summary)"
         var facts = Self.facts(hook.id, hook.account, nil)
-        facts["stolen_key"] = .string(stolenKey)
+        facts["stolen_key"] = stolenKey.map { .string($0) }
         var row = await call.auditRow(message, facts)
         if row.keyID == stolenKey {
             // The caller has revoked its own key, and the cluster refuses that key's changes.

@@ -195,6 +195,13 @@ struct AccountUpdate: APICommand {
     @Flag(help: "Reset the account's queue quota to the default.") var defaultQuota = false
     @Flag(help: "Use the cluster's settings for retaining subjects and content.")
     var defaultHistory = false
+    @Flag(
+        inversion: .prefixedNo,
+        help: """
+            With --platform: keep or end the API keys and webhooks that a former platform has set \
+            up in the account. If there are any, one of the two forms is required.
+            """)
+    var keepPlatformAccess: Bool?
 
     func perform(_ api: APISession) throws(CommandFailure) {
         var request = self.limits.request
@@ -203,7 +210,11 @@ struct AccountUpdate: APICommand {
         guard request != AccountRequest() else {
             throw CommandFailure(.usage, "name what is to change, such as --rate 50000/h")
         }
-        try api.callAndShow(API.updateAccount, self.account.path, body: request) { $0.description }
+        var query = AccountUpdateQuery()
+        query.keepsPlatformAccess = self.keepPlatformAccess
+        try api.callAndShow(API.updateAccount, self.account.path, query: query, body: request) {
+            $0.description
+        }
     }
 }
 

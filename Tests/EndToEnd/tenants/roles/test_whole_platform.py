@@ -196,7 +196,7 @@ def test_addresses(rig: PlatformRig) -> None:
     rig.refused(post(APP, to), 403, "not verified")
     Key(node, "fair", "platform")
     rig.equal("the addresses at another platform",
-              node.ask("account update cafe --platform fair")["senders"], [])
+              node.ask("account update cafe --platform fair --keep-platform-access")["senders"], [])
 
 
 def test_queued_mail(rig: PlatformRig) -> None:

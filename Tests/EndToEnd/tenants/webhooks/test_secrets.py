@@ -5,7 +5,7 @@ import json
 from kit.application import Application
 from kit.http_client import request
 from kit.next_host import NextHost
-from kit.system import LOOPBACK, wait_for
+from kit.system import LOOPBACK, wait_for, write_secret
 from tenants.api.test_confinement import operations
 from tenants.roles.role_rig import Key
 from tenants.webhooks.webhook_rig import WebhookRig, change, send, status
@@ -24,6 +24,17 @@ add_headers = {{ "X-Token" = "{SECRET}-NUMBER" }}
 [[route.fallback]]
 via = "smtp://SPARE"
 add_headers.X-Other = "{SECRET}"
+
+[[route]]
+add_headers = {{ "X-First" = "{SECRET}" }}
+domains = ["inline.test"]
+via = "smtp://HOST"
+fallback = [{{ add_headers = {{ "X-Inline" = "{SECRET}" }}, via = "smtp://SPARE" }}]
+
+[[webhook]]
+url = "http://POSTED/{SECRET}?token={SECRET}"
+name = "operator"
+secret_file = "SIGNING"
 """
 
 
@@ -34,9 +45,10 @@ def test_every_endpoint(rig: WebhookRig) -> None:
     rig.start()
     spare = NextHost()
     rig.callback(spare.close)
+    signing = write_secret(rig.folder / "signing", b"whsec_" + b"A" * 32)
     routes = (ROUTES.replace("POSTED", f"{LOOPBACK}:{rig.endpoint(LOOPBACK).port}")
               .replace("HOST", f"{LOOPBACK}:{rig.host.port}")
-              .replace("SPARE", f"{LOOPBACK}:{spare.port}"))
+              .replace("SPARE", f"{LOOPBACK}:{spare.port}").replace("SIGNING", str(signing)))
     for number in "12":
         (file := rig.folder / "routes.toml").write_text(routes.replace("NUMBER", number))
         node.command("config", "apply", str(file), "--yes")
