@@ -24,6 +24,7 @@ private struct CredentialUse: Hashable {
     static func all(in bundle: SettingsBundle) -> [CredentialUse] {
         // Loading the bundle reports a text that cannot be read.
         guard let document = try? bundle.document(version: nil),
+            // The same holds for settings that have a fault.
             let settings = try? SettingsParser.written(in: [document], path: "")
         else { return [] }
         return Catalogue.all.flatMap { section -> [CredentialUse] in

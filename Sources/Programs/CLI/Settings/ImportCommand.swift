@@ -21,8 +21,8 @@ struct ImportPostfixCommand: CLICommand {
         discussion: """
             Reads main.cf, master.cf and the text files of their lookup tables, without modifying \
             them. Lines that cannot be converted are listed on standard error, the most serious \
-            first. Before you switch, review the lines that have a label in capital letters. If \
-            there are any, the exit code is 10. The output contains the passwords from sasl_passwd.
+            first. Before you switch, review the lines that have a label in capital letters. The \
+            output contains the passwords from sasl_passwd.
             """)
     @Argument(
         help: "The directory that contains main.cf, or a copy of that directory.",
@@ -82,7 +82,6 @@ struct ImportPostfixCommand: CLICommand {
             terminal.tell(error.description)
             throw CommandFailure(.configuration, "correct these lines of the printed settings")
         }
-        if files.notes.changesMailFlow { throw CommandFailure(.degraded) }
     }
 
     /// As an absolute path, since the settings name its files.

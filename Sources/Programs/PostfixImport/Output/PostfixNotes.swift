@@ -43,8 +43,6 @@ package final class PostfixNotes {
         if self.seen.insert(note.text).inserted { self.notes.append(note) }
     }
 
-    package var changesMailFlow: Bool { self.notes.contains { $0.kind.changesMailFlow } }
-
     /// By consequence, then by file and line.
     private var sorted: [Note] {
         Kind.allCases.flatMap { kind in

@@ -90,7 +90,7 @@ class Posthouse:
     def __init__(self, program: str) -> None:
         ended = subprocess.run([program, "import", "postfix", "-o", "json"], capture_output=True,
                                text=True, check=False)
-        if ended.returncode not in (0, 10):
+        if ended.returncode != 0:
             raise Failure(f"import postfix: exit code {ended.returncode}: {ended.stderr}")
         document = json.loads(ended.stdout)
         self.program, self.notes, self.settings = program, document["notes"], document["settings"]

@@ -2,14 +2,13 @@
 
 import contextlib
 import json
-import subprocess
 import tomllib
 
 from kit.messages import MESSAGE, STRANGER
 from kit.next_host import NextHost
 from kit.rig import Rig
 from kit.smtp_client import Client
-from kit.system import LOOPBACK, wait_for
+from kit.system import LOOPBACK, run, wait_for
 from smtp.filters.policy_services import ScriptedPolicy
 
 MAIN = """
@@ -29,12 +28,9 @@ TABLES = {"virtual-mailbox-domains": "shop.test\n", "virtual-alias-domains": "br
 def imported(rig: Rig, main: str, master: str = "") -> tuple[dict, str]:
     (rig.folder / "main.cf").write_text(MAIN + main)
     (rig.folder / "master.cf").write_text(f"smtp inet n - n - - smtpd\n{master}\n")
-    ended = subprocess.run([rig.program, "import", "postfix", ".", "-o", "json"], cwd=rig.folder,
-                           capture_output=True, check=False)
-    result = json.loads(ended.stdout)
-    serious = [note["text"] for note in result["notes"] if note["changes_mail_flow"]]
-    rig.equal("the exit code", ended.returncode, 10 if serious else 0)
-    return tomllib.loads(result["settings"]), "\n".join(serious)
+    result = json.loads(run(rig.folder, rig.program, "import", "postfix", ".", "-o", "json"))
+    return tomllib.loads(result["settings"]), "\n".join(
+        note["text"] for note in result["notes"] if note["changes_mail_flow"])
 
 
 def test_tables_and_policy(rig: Rig) -> None:

@@ -19,8 +19,7 @@ struct ImportPostfixTests {
         _ = self.folder.write("master.cf", "smtp inet n - y - - smtpd\n")
         for (name, text) in files { _ = self.folder.write(name, text) }
         let outcome = run("import", "postfix", self.folder.path, "--all")
-        let isExact = outcome.messages.last?.hasSuffix("where mail goes: 0") == true
-        #expect(outcome.status == (isExact ? 0 : 10))
+        #expect(outcome.status == 0)
         let notes = outcome.messages.joined(separator: "\n").replacing(
             self.folder.path + "/", with: "")
         return (try SettingsParser.parse(outcome.out, path: "stdout"), notes)

@@ -95,7 +95,7 @@ struct ImportTablesTests {
         _ = folder.write("token", #"{"refresh_token": "hunter2"}"#)
         _ = folder.write("sasl-xoauth2.conf", #"{"client_id": "app", "client_secret": "hunter3"}"#)
         let outcome = run("import", "postfix", folder.path, "--secrets", secrets.path, "-o", "json")
-        #expect(outcome.status == 10 && !outcome.out.contains("hunter"))
+        #expect(outcome.status == 0 && !outcome.out.contains("hunter"))
         let document = try JSON.parse(Array(outcome.out.utf8))
         let settings = try SettingsParser.parse(document["settings"]?.asText ?? "", path: "stdout")
         let oauth = try #require(settings.routes.last?.oauth)

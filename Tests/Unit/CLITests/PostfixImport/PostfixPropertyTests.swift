@@ -45,7 +45,7 @@ struct PostfixPropertyTests {
 
     @Test func `the way that a file is saved changes no setting`() {
         let plain = self.translate { Array($1.utf8) }
-        #expect(plain.status == 10 && plain.out.contains("hunter2"))
+        #expect(plain.status == 0 && plain.out.contains("hunter2"))
         for seed in Self.seeds {
             var dice = Generator(seed: seed)
             let saved = self.translate { _, text in
@@ -64,7 +64,7 @@ struct PostfixPropertyTests {
                     latin1,
                 ])
             }
-            #expect(saved.out == plain.out && saved.status == plain.status, "seed \(seed)")
+            #expect(saved.out == plain.out && saved.status == 0, "seed \(seed)")
         }
     }
 
@@ -85,7 +85,7 @@ struct PostfixPropertyTests {
                 return bytes
             }
             let told = outcome.messages.joined(separator: "\n")
-            #expect([0, 10, 65, 78].contains(outcome.status), "seed \(seed)")
+            #expect([0, 65, 78].contains(outcome.status), "seed \(seed)")
             #expect(!told.contains("hunter2") && !told.contains("not TOML"), "seed \(seed)")
         }
     }
