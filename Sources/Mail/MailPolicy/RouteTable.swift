@@ -125,7 +125,7 @@ package struct RouteTable: Sendable {
             settings.routes.contains { !$0.allowsMoves || $0.table != nil }
             && settings.routes.contains { !$0.selection.providers.isEmpty }
         self.conditions = ConditionSet(of: settings.routes.flatMap(\.selection.conditions))
-        var names = HopNames()
+        var names = HopNames(settings.routes)
         for (number, route) in settings.routes.enumerated() {
             if !route.name.isEmpty { self.numbersByRouteName[route.name] = number }
             if route.weight != nil { self.addShares(of: route, number: number, &names) }
@@ -148,9 +148,8 @@ package struct RouteTable: Sendable {
 
     private mutating func add(_ route: Settings.Route, _ names: inout HopNames) -> Hop {
         let name = names.name(of: route)
-        var next = route.fallbacks.first
-        next?.fallbacks = Array(route.fallbacks.dropFirst())
-        let hop = Hop(route, name: name, fallback: next.map { self.add($0, &names) })
+        let fallback = route.nextFallback.map { self.add($0, &names) }
+        let hop = Hop(route.withInheritedTLS, name: name, fallback: fallback)
         if self.hopsByName[name] == nil { self.hopsByName[name] = hop }
         return hop
     }
@@ -169,19 +168,9 @@ package struct RouteTable: Sendable {
     private mutating func addShares(
         of route: Settings.Route, number: Int, _ names: inout HopNames
     ) {
-        var hosts = [route] + route.fallbacks
-        hosts[0].fallbacks = []
-        var heads: [Settings.Route] = []
-        for index in hosts.indices where hosts[index].weight ?? 0 > 0 {
-            var head = hosts[index]
-            head.fallbacks = hosts
-            head.fallbacks.remove(at: index)
-            head.pool = route.pool
-            head.expire = route.expire
-            // A host gets its plain name where it comes first, and a number where it stands in.
-            _ = names.name(of: head)
-            heads.append(head)
-        }
+        let heads = route.weightedHosts
+        // A host gets its plain name where it comes first, and a number where it stands in.
+        for head in heads { _ = names.name(of: head) }
         for head in heads {
             let hop = self.add(head, &names)
             self.shares[number, default: []].append((UInt64(head.weight ?? 0), hop))
@@ -447,43 +436,6 @@ package struct RouteTable: Sendable {
         let isHop = Settings.Route.Scheme.allCases.contains { group.hasPrefix("\($0.rawValue):") }
         let parsed = QueueGroup(group)
         return isHop || parsed.hasHostOptions ? nil : self.destination(for: parsed.host)
-    }
-}
-
-/// Gives routes one name only if they may share connections and a queue group. A name shows no
-/// secret, so routes that differ only in a password are numbered.
-private struct HopNames {
-    private var known: [Settings.Route: String] = [:]
-    private var counts: [String: Int] = [:]
-
-    /// Mail without a route has the plain name of its domain.
-    init() {
-        var direct = Settings.Route()
-        direct.scheme = .mx
-        _ = self.name(of: direct)
-    }
-
-    mutating func name(of route: Settings.Route) -> String {
-        var handover = route.handover
-        if !route.namesHost { handover.via.port = 0 }
-        if let name = self.known[handover] { return name }
-        let plain = Self.plainName(of: route)
-        let number = self.counts[plain, default: 0] + 1
-        self.counts[plain] = number
-        let name = number == 1 ? plain : "\(plain);route=\(number)"
-        self.known[handover] = name
-        return name
-    }
-
-    private static func plainName(of route: Settings.Route) -> String {
-        if route.isDirect { return "" }
-        var name = route.namesHost ? "\(route.scheme.rawValue):\(route.via)" : route.viaText
-        if let url = route.posting.url { name = "\(route.scheme.rawValue):\(url.server)" }
-        if route.scheme == .refuse || route.scheme == .discard { name += ":route" }
-        if route.comparedTLS != .may { name += ";tls=\(route.comparedTLS.rawValue)" }
-        if !route.user.isEmpty { name += ";user=\(route.user)" }
-        if !route.certificate.isEmpty { name += ";certificate=\(route.certificatePath)" }
-        return name
     }
 }
 

@@ -22,7 +22,7 @@ extension Settings {
             }
             var isJoined = false
             for position in positions[frame] ?? [] where !isJoined {
-                isJoined = rules[position].join(rule)
+                isJoined = rules[position].join(rule, tagSeparators: self.relay.recipientDelimiter)
             }
             guard !isJoined else { continue }
             positions[frame, default: []].append(rules.count)
@@ -48,7 +48,7 @@ extension Settings.Access {
     }
 
     /// - Returns: false if the rules must stay apart.
-    fileprivate mutating func join(_ other: Self) -> Bool {
+    fileprivate mutating func join(_ other: Self, tagSeparators: String) -> Bool {
         let differences = [
             self.clients.differs(from: other.clients), self.users.differs(from: other.users),
             self.from.differs(from: other.from), self.to.differs(from: other.to),
@@ -56,10 +56,15 @@ extension Settings.Access {
         guard differences.count(where: { $0 }) == 1 else { return false }
         // "ann@*" overlaps with every domain, although neither pattern covers the other.
         let spansDomains = { (pattern: AddressPattern) in pattern.description.hasSuffix("@*") }
-        return self.clients.join(other.clients) { _ in false }
-            || self.users.join(other.users) { _ in false }
-            || self.from.join(other.from, mayOverlap: spansDomains)
-            || self.to.join(other.to, mayOverlap: spansDomains)
+        // The pattern ann@shop.example also covers ann+news@shop.example.
+        let subject = { (pattern: AddressPattern) -> AddressPattern? in
+            if spansDomains(pattern) { return nil }
+            return pattern.address.map { AddressPattern(address: $0, tagSeparators: tagSeparators) }
+                ?? pattern
+        }
+        return self.clients.join(other.clients) { $0 } || self.users.join(other.users) { $0 }
+            || self.from.join(other.from, subject: subject)
+            || self.to.join(other.to, subject: subject)
     }
 }
 
@@ -72,15 +77,19 @@ extension PatternList {
     fileprivate func differs(from other: Self) -> Bool { Set(self.entries) != Set(other.entries) }
 
     /// Adds the other list's exceptions, if the two lists cancel each other.
-    fileprivate mutating func join(_ other: Self, mayOverlap: (Pattern) -> Bool) -> Bool {
+    ///
+    /// - Parameter subject: what to look up in the other list, or nil if it may overlap with any.
+    fileprivate mutating func join(_ other: Self, subject: (Pattern) -> Pattern?) -> Bool {
         let (own, theirs) = (Set(self.entries), Set(other.entries))
         let added = other.entries.filter { !own.contains($0) }
         let sides = [(added, self), (self.entries.filter { !theirs.contains($0) }, other)]
         for (entries, list) in sides {
             let set = PatternSet(list)
-            let overlaps = entries.contains {
-                $0.pattern.shape == nil || mayOverlap($0.pattern)
-                    || set.entry(for: $0.pattern, isException: true) != nil
+            let overlaps = entries.contains { entry in
+                guard entry.pattern.shape != nil, let own = subject(entry.pattern) else {
+                    return true
+                }
+                return set.entry(for: own, isException: true) != nil
             }
             if entries.isEmpty || overlaps { return false }
         }

@@ -92,7 +92,12 @@ extension Settings {
                 }
                 guard !hasFile, host.maildir == nil, host.socket == nil else { return nil }
                 lines += section.lines(host)
-                if host.statesOptionalTLS { lines.append(Self.line("tls", host.tls.rawValue)) }
+                // These defaults have a meaning only if they are written.
+                let stated = host.statedTLSKeys + (host.statesOptionalTLS ? ["tls"] : [])
+                for key in section.keys
+                where stated.contains(key.name) && key.print(host) == key.preset {
+                    lines.append("\(key.name) = \(key.print(host))")
+                }
             }
         }
         for rule in self.tlsOverrides {

@@ -25,6 +25,7 @@ extension Check {
             }
             self.nextHost(&route, path)
             self.fallbacks(of: &route, path)
+            self.inheritTLS(in: &route, path)
             self.weights(of: route, path)
             self.recipientChecks(of: route, path)
             self.poolAndExpiry(of: route, path, in: settings)

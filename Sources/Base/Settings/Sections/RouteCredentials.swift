@@ -25,6 +25,13 @@ extension Settings.Route {
         self.tls = self.verifiesForLogin ? .verify : .may
     }
 
+    /// Whether only MX hosts inside the domain of `via` may get the login. Whoever forges an MX
+    /// record can have a valid certificate for another name. A client certificate is no secret.
+    package var keepsLoginInDomain: Bool {
+        self.scheme == .mx && self.verifiesForLogin
+            && (self.certificate.isEmpty || !self.user.isEmpty)
+    }
+
     /// `tls` as it appears in the names of next hops and in the digest of the routes. The queue
     /// stores those names, and nodes compare both with release 0.6.0. That release verifies by
     /// default only for OAuth, and for a password that would otherwise allow plain text.

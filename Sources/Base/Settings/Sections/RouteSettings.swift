@@ -63,6 +63,12 @@ extension Settings {
         package var verifiesForLogin = false
         /// If false, the route's TLS only protects the way to its own host.
         package var movesKeepTLS = true
+        /// Only a fallback has it. See `withInheritedTLS`.
+        package var inheritedTLS: InheritedTLS?
+        /// `tls` is inherited, so an override can still raise it.
+        var hasInheritedLevel = false
+        /// The keys that a fallback states in place of its route's requirement.
+        var statedTLSKeys: [String] = []
         package var minimumTLS = MinimumTLS.tls12
         /// Words of `Settings.hideableExtensions`.
         package var hiddenExtensions: [String] = []
@@ -177,7 +183,8 @@ extension Settings.Route {
 
     /// Whether a `[[tls_override]]` that demands TLS sets the TLS of this route.
     package var followsTLSOverrides: Bool {
-        self.crossesNetwork && self.tls == .may && !self.statesOptionalTLS
+        self.crossesNetwork && (self.tls == .may || self.hasInheritedLevel)
+            && !self.statesOptionalTLS
     }
 
     /// `via` as it is written, but without the secrets of a URL.
@@ -201,6 +208,8 @@ extension Settings.Route {
         route.posting.secretFile = ""
         route.verifiesForLogin = false
         route.movesKeepTLS = true
+        route.inheritedTLS = nil
+        route.statedTLSKeys = []
         route.signing.addedFields = []
         route.ca = MemoryFile.path(of: self.ca)
         route.fallbacks = self.fallbacks.map(\.handover)
@@ -242,8 +251,8 @@ extension Catalogue {
     static let routeFallback = Section<Settings.Route>(
         name: "route.fallback", storage: Storage(tables: { $0.routes.flatMap(\.fallbacks) }),
         text: "An alternative next hop for the preceding route. A fallback is used while the "
-            + "hosts before it are unreachable, but never after a 5xx reply. It inherits no "
-            + "settings from the route.",
+            + "hosts before it are unreachable, but never after a 5xx reply. Unless it sets "
+            + "`tls`, it inherits the route's TLS requirement. It inherits no other settings.",
         keys: nextHostKeys.map { $0.name == "via" ? $0.shown(as: "\"smtp://10.1.1.2:25\"") : $0 }
             + [weightKey] + signingKeys)
 
@@ -381,7 +390,8 @@ extension Catalogue {
         Key(
             "moves_keep_tls", .flag, \.movesKeepTLS,
             "Whether this route's TLS requirement still applies to mail that is moved to another "
-                + "route. Use false if TLS only protects the connection to a smart host."
+                + "route, and to fallbacks that do not set `tls`. Use false if TLS only protects "
+                + "the connection to a smart host."
         ).since(.v5),
         Key(
             "create", .flag, \.createsMailboxes,

@@ -62,6 +62,8 @@ package struct HostReport: Equatable, Sendable {
     package var refused: Refusal?
     /// Why an address of the host could not prove its name in the TLS handshake.
     package var failedVerification: String?
+    /// Why an address of the host could not provide TLS at all, or not the required TLS.
+    package var failedTLS: String?
     package var lines: [Line] = []
     package var works = false
     /// One sentence.

@@ -1,7 +1,8 @@
-// VerificationCheck.swift - finds routes whose mail waits because their host must be verified.
+// VerificationCheck.swift - finds routes whose mail waits because a host lacks the required TLS.
 //
-// Release 0.6.0 accepts any certificate on some routes that do not state `tls`. This check makes a
-// handshake with the hosts of those routes. A host that cannot be reached is no fault.
+// Release 0.6.0 accepts any certificate on some routes that do not state `tls`, and plain text at
+// their fallbacks. This check makes a handshake with those hosts. A host that cannot be reached is
+// no fault.
 //
 // Never     sends a credential: the trial uses a copy of the host that has none.
 
@@ -24,6 +25,10 @@ enum VerificationCheck {
         var host = Settings.Route()
         /// Says what demands the verification.
         let reason: String
+        /// The requirement is the route's, and the host is one of its fallbacks.
+        var inherits = false
+        /// The host may break the handshake off, because the trial shows no client certificate.
+        let wantsCertificate: Bool
 
         init(_ host: Settings.Route, of route: Settings.Route, reason: String) {
             self.place = host.place
@@ -35,6 +40,39 @@ enum VerificationCheck {
             self.host.minimumTLS = host.minimumTLS
             self.host.hiddenExtensions = host.hiddenExtensions
             self.host.pool = route.pool
+            self.host.verifiesForLogin = host.keepsLoginInDomain
+            self.wantsCertificate = !host.certificate.isEmpty
+        }
+
+        /// Returns nil unless the fallback inherits more than its own keys require.
+        init?(fallback: Settings.Route, of route: Settings.Route) {
+            let host = fallback.withInheritedTLS
+            let isRaised =
+                host.tls != fallback.tls && (host.tls == .verify || !fallback.requiresTLS)
+            guard isRaised || host.minimumTLS != fallback.minimumTLS else { return nil }
+            self.init(host, of: route, reason: "the route at \(route.place)")
+            self.host.tls = host.tls
+            self.host.ca = host.ca
+            self.inherits = true
+        }
+
+        func fault(after trial: HostReport) -> SettingsFault? {
+            let other = self.inherits && !self.wantsCertificate ? trial.failedTLS : nil
+            guard let failure = trial.failedVerification ?? other else { return nil }
+            let start =
+                "route at \(self.place): mail for \(self.host.viaText) waits in this release, "
+                + "because \(self.reason) requires"
+            guard self.inherits else {
+                let remedy = self.host.keepsLoginInDomain ? "name the host itself in via, or " : ""
+                return SettingsFault(
+                    what: "\(start) a verified host: \(failure)",
+                    remedy: remedy + "add ca = \"FILE\" with the host's CA to the route, or tls = "
+                        + "\"encrypt\" to accept any certificate")
+            }
+            return SettingsFault(
+                what: "\(start) its TLS from this fallback too: \(failure)",
+                remedy: "give the fallback its own tls, such as tls = \"encrypt\" to accept any "
+                    + "certificate, or tls = \"may\" to allow plain text")
         }
     }
 
@@ -43,14 +81,7 @@ enum VerificationCheck {
         let suspects = Self.suspects(settings)
         let failures = Self.failures(of: suspects.map(\.host).withoutDuplicates, settings)
         return suspects.compactMap { suspect in
-            failures[suspect.host].map { failure in
-                SettingsFault(
-                    what: "route at \(suspect.place): mail for \(suspect.host.viaText) waits in "
-                        + "this release, because \(suspect.reason) requires a verified host: "
-                        + failure,
-                    remedy: "add ca = \"FILE\" with the host's CA to the route, or tls = "
-                        + "\"encrypt\" to accept any certificate")
-            }
+            failures[suspect.host].flatMap { suspect.fault(after: $0) }
         }
     }
 
@@ -61,7 +92,20 @@ enum VerificationCheck {
                 SettingsFault(what: "route at \(route.place): \($0.what)", remedy: $0.remedy)
             }
         }
-        return plain + Self.faults(settings)
+        return plain + Self.faultsOfDirectFallbacks(settings) + Self.faults(settings)
+    }
+
+    /// No trial can show that the MX hosts of all recipients meet an inherited requirement.
+    private static func faultsOfDirectFallbacks(_ settings: Settings) -> [SettingsFault] {
+        guard settings.delivery.enabled else { return [] }
+        return settings.routes.flatMap(\.fallbacks).filter { $0.isDirect && $0.inheritedTLS != nil }
+            .map {
+                SettingsFault(
+                    what: "route at \($0.place): mail for the fallback \"mx\" waits in this "
+                        + "release if the recipient's MX hosts lack the TLS of its route",
+                    remedy: "add tls = \"may\" to the fallback; if you want the requirement, "
+                        + "remove that line after the upgrade")
+            }
     }
 
     private static func suspects(_ settings: Settings) -> [Suspect] {
@@ -69,10 +113,14 @@ enum VerificationCheck {
         var suspects: [Suspect] = []
         for (index, route) in settings.routes.enumerated() {
             let domain = settings.verifiedDomain(onRoute: index, at: now)
+            suspects += route.fallbacks.filter(\.namesHost).compactMap {
+                Suspect(fallback: $0, of: route)
+            }
             for host in [route] + route.fallbacks + [route.hostForChecks].compactMap(\.self) {
-                if host.connects, host.tls != host.comparedTLS {
+                if host.connects, host.tls != host.comparedTLS || host.keepsLoginInDomain {
                     suspects.append(Suspect(host, of: route, reason: "the route's credential"))
-                } else if let domain, host.followsTLSOverrides {
+                } else if let domain, host.followsTLSOverrides, host.withInheritedTLS.tls != .verify
+                {
                     let reason = "the tls_override for \(domain)"
                     suspects.append(Suspect(host, of: route, reason: reason))
                 }
@@ -96,21 +144,22 @@ enum VerificationCheck {
         }
     }
 
-    /// For each host that fails the verification, the reason.
+    /// For each host that fails, the report of its trial.
     private static func failures(of hosts: [Settings.Route], _ settings: Settings)
-        -> [Settings.Route: String]
+        -> [Settings.Route: HostReport]
     {
-        var failures: [Settings.Route: String] = [:]
-        guard hosts.isEmpty || SystemAuthorities.exist else {
-            for host in hosts { failures[host] = "this system has no certificate authorities" }
-            return failures
+        var failures: [Settings.Route: HostReport] = [:]
+        for host in hosts where host.tls == .verify && host.ca.isEmpty && !SystemAuthorities.exist {
+            var report = HostReport(via: host.viaText)
+            report.failedVerification = "this system has no certificate authorities"
+            failures[host] = report
         }
         var trial = settings
         trial.tlsOverrides = []
         var request = RouteCheckRequest()
         request.to = "example.invalid"
         for pool in hosts.map(\.pool).withoutDuplicates {
-            var rest = hosts.filter { $0.pool == pool }[...]
+            var rest = hosts.filter { $0.pool == pool && failures[$0] == nil }[...]
             while !rest.isEmpty {
                 let batch = Array(rest.prefix(Self.hostsAtOnce))
                 rest = rest.dropFirst(batch.count)
@@ -120,7 +169,7 @@ enum VerificationCheck {
                 // Without a resolver, no host can be reached. The node reports that at its start.
                 let report = try? CheckRouteCommand.report(request, trial)
                 for (host, result) in zip(batch, report?.hosts ?? []) where !result.works {
-                    failures[host] = result.failedVerification
+                    failures[host] = result
                 }
             }
         }

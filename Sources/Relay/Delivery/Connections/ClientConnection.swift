@@ -590,8 +590,9 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
             return self.leave(failure.remedy)
         }
         var reply = failure.reply
-        if let requirement = self.host.tls, [.startTLS, .handshake].contains(failure.stage) {
-            reply = requirement.explain(reply)
+        if [.startTLS, .handshake].contains(failure.stage) {
+            reply = self.host.tls?.explain(reply) ?? reply
+            self.owner.trial?.tlsFailed(reply)
         }
         let name = self.host.name
         self.leave(

@@ -40,7 +40,8 @@ extension DeliveryLoop {
         _ done: @escaping (HostPlanResult) -> Void
     ) {
         let least = destination.hostOptions.tls
-        self.findRequirements(of: result, for: destination) { result in
+        let trusted = self.trustedWithLogin(result, for: destination)
+        self.findRequirements(of: trusted, for: destination) { result in
             guard least == .encrypt || least == .verify, case .hosts(var hosts) = result else {
                 return done(result)
             }
@@ -51,6 +52,21 @@ extension DeliveryLoop {
             }
             done(.hosts(hosts))
         }
+    }
+
+    /// Leaves out the MX hosts that must not get the route's login.
+    private func trustedWithLogin(_ result: HostPlanResult, for destination: Destination)
+        -> HostPlanResult
+    {
+        guard let route = destination.host.hop?.settings, route.keepsLoginInDomain,
+            case .hosts(let hosts) = result, let first = hosts.first
+        else { return result }
+        let domain = route.via.host.lowercased()
+        let inside = hosts.filter { ".\($0.name.lowercased())".hasSuffix(".\(domain)") }
+        guard inside.isEmpty else { return .hosts(inside) }
+        let text = "the MX host \(first.name) gets no login, because it is outside \(domain)"
+        self.trial?.verificationFailed(text)
+        return .deferred(Reply(451, EnhancedCode(4, 7, 5), "\(text); name it in via"))
     }
 
     private func findRequirements(

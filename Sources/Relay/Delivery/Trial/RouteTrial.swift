@@ -158,8 +158,12 @@ final class RouteTrial {
         guard case .handshake(let error) = failure,
             ClientTrust.notGood.contains(error.label) || error.label == "tls_renegotiation"
         else { return }
-        self.report.failedVerification = failure.detail
+        self.verificationFailed(failure.detail)
     }
+
+    func verificationFailed(_ reason: String) { self.report.failedVerification = reason }
+
+    func tlsFailed(_ reply: Reply) { self.report.failedTLS = reply.summary }
 
     /// A connection has ended, or no host is found.
     func failed(_ reply: Reply) {

@@ -42,20 +42,24 @@ class RemoteHost:
         self.arrivals: list[Arrival] = []
         # The handshakes that the client has broken off.
         self.rejections = 0
+        self.offers_tls = True
         self._listener = Listener(address, port, self._serve)
 
     def close(self) -> None:
         self._listener.close()
 
+    def context(self) -> ssl.SSLContext:
+        return self.certificate.server_context()
+
     def _serve(self, connection: socket.socket) -> None:
         if self.scheme in ("smtp", "lmtp", "mx"):
             connection.sendall(b"220 remote.test\r\n")
-            if not self._converse(connection, offers_tls=True):
+            if not self._converse(connection, offers_tls=self.offers_tls):
                 return
         elif self.scheme == "http":
             self._answer_request(connection)
             return
-        context = self.certificate.server_context()
+        context = self.context()
         if self.client:
             context.verify_mode = ssl.CERT_OPTIONAL
             context.load_verify_locations(cadata=self.client.chain.decode())

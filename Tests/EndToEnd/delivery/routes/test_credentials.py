@@ -27,7 +27,7 @@ class CredentialRig(Rig):
     def prepare(self) -> None:
         own_all_addresses()
         self.dns.put(HOST, "A", REMOTE)
-        self.dns.put("exchanged.test", "MX", f"10 {HOST}.")
+        self.dns.put(HOST, "MX", f"10 {HOST}.")
         os.environ["SSL_CERT_FILE"] = write_secret(self.folder / "trusted.pem", PUBLIC_CA.chain)
         pem = write_secret(self.folder / "client.pem", CLIENT.pem())
         self.identity = {"certificate": pem, "key": pem}
@@ -40,7 +40,7 @@ class CredentialRig(Rig):
                address: str = REMOTE) -> tuple[RemoteHost, str]:
         """Returns a new host and its `via`."""
         host = RemoteHost(scheme, free_port(), certificate, address=address, client=CLIENT)
-        name = address if address != REMOTE else "exchanged.test" if scheme == "mx" else HOST
+        name = address if address != REMOTE else HOST
         return self.enter_context(contextlib.closing(host)), f"{scheme}://{name}:{host.port}"
 
     def send(self, domain: str = "far.test", header: str = "Subject: Hello") -> str:
@@ -81,6 +81,37 @@ def test_wrong_certificate(rig: CredentialRig, scheme: str, kind: str) -> None:
     rig.relay.restart()
     rig.gets_mail(first)
     rig.check("the credential", first.credentials)
+
+
+def test_mx_host_inside_the_domain(rig: CredentialRig) -> None:
+    host, via = rig.remote("mx", Certificate("mx.provider.test", PUBLIC_CA))
+    rig.dns.put("mx.provider.test", "A", REMOTE)
+    rig.dns.put("provider.test", "MX", "10 mx.provider.test.")
+    rig.relay.settings["route"] = [
+        {"domains": ["*"], "via": via.replace(HOST, "provider.test"), **LOGIN}]
+    rig.start()
+    rig.send()
+    wait_for("the login and the mail", lambda: host.credentials and host.arrivals)
+
+
+@pytest.mark.release("0.6.0")
+def test_mx_host_outside_the_domain(rig: CredentialRig) -> None:
+    """Its certificate is valid, but only the DNS says that it belongs to the route."""
+    host, via = rig.remote("mx", VALID)
+    rig.dns.put("provider.test", "MX", f"10 {HOST}.")
+    route = {"domains": ["*"], "via": via.replace(HOST, "provider.test"), **LOGIN}
+    rig.relay.settings["route"] = [route]
+    rig.relay.program = releases.program("0.6.0")
+    rig.start()
+    ended = rig.check_config()
+    rig.equal("the exit code", ended.returncode, 78)
+    rig.check("the reason", "outside provider.test" in ended.stderr, ended.stderr)
+    rig.relay.program = rig.program
+    rig.relay.restart()
+    rig.gets_nothing(host, rig.send())
+    route["tls"] = "verify"
+    rig.relay.reload()
+    rig.gets_mail(host)
 
 
 def test_exceptions(rig: CredentialRig) -> None:

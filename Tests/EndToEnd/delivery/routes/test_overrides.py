@@ -68,7 +68,7 @@ def test_demand_holds_on_routes(rig: Rig) -> None:
         rig.check("encryption", all(secure.mail_for(to).session.is_encrypted for to in waiting))
     with rig.case("a fallback, behind a host that states its own tls"):
         node.settings["route"][0] |= {"via": via(rig, "dead.test", free_port()), "tls": "encrypt",
-                                      "fallback": [{"via": plain}]}
+                                      "moves_keep_tls": False, "fallback": [{"via": plain}]}
         node.reload()
         partner = send_to_both(rig)
     with rig.case("a stated tls wins, and check config names the conflict"):

@@ -46,6 +46,16 @@ def test_lists_in_files(rig: Rig) -> None:
         rig.equal(f"the senders of {[rule['from'] for rule in rules]}", accepted(rig), expected)
 
 
+def test_address_with_a_tag_narrows_a_list(rig: Rig) -> None:
+    rig.relay.settings["relay"]["recipient_delimiter"] = "+"
+    rig.relay.settings["access"] = [allow("!ann@shop.test"), allow("!ann+news@shop.test")]
+    rig.start()
+    for sender, code in (("ann+news@shop.test", 250), ("ann@shop.test", 550)):
+        with Client(rig.relay.port) as client:
+            reply = client.envelope(["jo@far.test"], sender)
+            rig.equal(f"the code for {sender}", reply.code, code)
+
+
 def test_lists_of_recipients(rig: Rig) -> None:
     rig.relay.settings["access"] = [{"to": [entry], "do": "refuse"} for entry in (SHOP, BLOG)]
     rig.start()
