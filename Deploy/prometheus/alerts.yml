@@ -208,6 +208,12 @@ groups:
         annotations:
           summary: "{{ $labels.job }} drops failure reports that nobody has read."
           runbook: Docs/Reference/Alerts.md#posthousereportsdropped
+      - alert: PosthouseCopiesHeld
+        expr: max by (job, namespace, service) (posthouse_warnings{kind="copies_held"}) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "The archive of {{ $labels.job }} has not taken some mail."
+          runbook: Docs/Reference/Alerts.md#posthousecopiesheld
       - alert: PosthouseManyDeferrals
         expr: |
           sum by (job, namespace, service) (rate(posthouse_deferred_total[15m])) > 0.1

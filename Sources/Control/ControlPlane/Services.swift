@@ -100,7 +100,7 @@ package final class Services: Sendable {
         self.membership = MembershipService(node)
         self.config = ConfigService(node)
         self.recovery = RecoveryService(
-            node, settings, queue: self.queue, formerDeliveries: self.history.formerDeliveries)
+            node, settings, queue: self.queue, formerEnds: self.history.formerEnds)
         self.addresses = AddressService(
             node, accounts: accounts, history: self.history, reports: self.reports)
         self.seal = SealKeyService(node)

@@ -271,9 +271,10 @@ extension EventStore {
         }
     }
 
-    /// The deliveries of these messages that the history of former clusters shows.
-    package func formerDeliveries(of ids: [QueueID]) throws(HistoryFault) -> [Event] {
+    /// The events in the history of former clusters that have ended recipients of these messages.
+    package func formerEnds(of ids: [QueueID]) throws(HistoryFault) -> [Event] {
         let (wanted, keys) = (Set(ids), ids.map(SearchKey.of))
+        let kinds = [EventKind.delivered, .returned, .expired, .dropped].map(\.rawValue)
         return try self.repairing {
             guard self.isSettled else { throw HistoryFault(reason: "some files cannot be stored") }
             var events: [Event] = []
@@ -283,7 +284,7 @@ extension EventStore {
                     let table = numbers.isEmpty ? [] : try segment.table()
                     for number in numbers where number < table.count {
                         events += try segment.block(number, of: table).events(of: segment.cluster) {
-                            $0.kind == EventKind.delivered.rawValue && wanted.contains($0.id)
+                            kinds.contains($0.kind) && wanted.contains($0.id)
                         }
                     }
                 }

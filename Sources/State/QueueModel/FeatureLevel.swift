@@ -221,6 +221,8 @@ package enum FeatureLevel {
     package static let overlappedCopies: UInt8 = 6
     /// A hold of queued mail records its `HoldCause`.
     package static let holdCauses: UInt8 = 7
+    /// A sender's `expires_in` does not end an archive copy.
+    package static let lastingCopies: UInt8 = 7
     /// Checkpoint files have a format number that release 0.2.0 refuses.
     package static let laterCheckpoints: UInt8 = 4
 }

@@ -180,7 +180,7 @@ struct AdminServerTests {
             #expect(try await client.post("/v1/cluster/explode", waits).status == 404)
             let end = try await client.post("/v1/cluster/finalize", "{\"dry_run\":true}")
             #expect(end.status == 200)
-            #expect(end.body.hasSuffix("\"can_lose\":1,\"feature_level\":6,\"lacking\":[]}\n"))
+            #expect(end.body.hasSuffix("\"can_lose\":1,\"feature_level\":7,\"lacking\":[]}\n"))
         }
         #expect(
             node.asked() == [

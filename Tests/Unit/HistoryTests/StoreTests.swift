@@ -263,7 +263,7 @@ import Testing
         #expect(!store.upkeep(at: Log.start + .seconds(10)).errors.isEmpty && store.sync())
         let (position, all) = (EventPosition(index: synced), IndexRange(after: 0, last: .max))
         #expect(try store.page(after: position, EventFilter(), limit: 9, lost: [all]).isBlocked)
-        #expect(throws: HistoryFault.self) { try store.formerDeliveries(of: []) }
+        #expect(throws: HistoryFault.self) { try store.formerEnds(of: []) }
         self.shelf.disk.writeError.store(0, ordering: .relaxed)
         #expect(store.upkeep(at: Log.start + .seconds(20)).gaps.isEmpty)
         #expect(try store.all().events == self.log.events())
@@ -323,6 +323,6 @@ import Testing
         store.add(IndexRange(after: 1 << 40, last: 1 << 40), of: ClusterID(raw: 5), [])
         let event = try #require(try self.log.events().last)
         #expect(try store.all().events.isEmpty)
-        #expect(try store.formerDeliveries(of: [event.id]) == [event])
+        #expect(try store.formerEnds(of: [event.id]) == [event])
     }
 }

@@ -82,8 +82,8 @@ private struct Archive {
         let at = Archive()
         let id = at.enqueue()
         at.settle(id, .deferred)
-        let settings = at.rig.queue.settings
-        for _ in 0..<Int((settings.expire + .seconds(3600)) / .seconds(60)) {
+        at.rig.wait(at.rig.queue.settings.expire)
+        for _ in 0..<120 {
             at.rig.send(at.session, .suspend(destination: "there.example", reply: Rig.busy))
             at.rig.wait(.seconds(60))
         }

@@ -21,24 +21,38 @@ extension QueueService {
         }
     }
 
+    /// Fails if some of the mail keeps a cause, and so would leave when that cause is released.
     func hold(
         _ action: QueueAction, on filter: QueueFilter, dryRun: Bool, progress: WorkProgress?
     ) async throws(NodeError) -> ActionDocument {
         let result = try await self.act(action, on: filter, dryRun: dryRun, progress: progress)
-        guard !dryRun, !filter.isConfined, await self.node.peekLevel() < FeatureLevel.holdCauses
+        let isRecorded = await self.node.peekLevel() >= FeatureLevel.holdCauses
+        guard !dryRun, result.isStopped == nil, filter.isConfined || !isRecorded,
+            let cause = try await self.firstCause(in: filter)
         else { return result }
+        if filter.isConfined {
+            throw .conflict(
+                "the operator holds some of this mail, and may release it without asking you; the "
+                    + "rest is held. To stop that mail, drop it")
+        }
+        throw .conflict(
+            "the mail is held, but some of it would leave with `queue release --held-by "
+                + "\(cause.text)`, because the upgrade is not finalized. Next: drop that mail, or "
+                + "add --for 30d to `posthouse queue hold`, or finalize and hold it again")
+    }
+
+    private func firstCause(in given: QueueFilter) async throws(NodeError) -> HoldCause? {
+        var filter = given
+        // An account's view has no causes.
+        filter.isConfined = false
         var cursor = QueueCursor()
         while !cursor.isDone {
             let slice = try await self.list(filter, limit: .max, from: cursor)
             cursor = slice.next
             let causes = slice.messages.flatMap(\.deliveries).compactMap(\.heldBy)
-            guard let cause = causes.first(where: { $0 != .archive }) else { continue }
-            throw .conflict(
-                "the mail is held, but some of it would leave with `queue release --held-by "
-                    + "\(cause.text)`, because the upgrade is not finalized. Next: repeat the "
-                    + "command with --for, or after posthouse cluster finalize")
+            if let cause = causes.first(where: { $0 != .archive }) { return cause }
         }
-        return result
+        return nil
     }
 
     func release(

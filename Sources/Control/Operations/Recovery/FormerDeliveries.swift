@@ -1,6 +1,6 @@
 // FormerDeliveries.swift - drops held recipients that the cluster before a recovery had delivered.
 //
-// Why       a restore leaves out what its own node's history shows (DeliveredMail.swift), but a
+// Why       a restore leaves out what its own node's history shows (EndedMail.swift), but a
 //           newer history may be found afterwards, on another disk.
 // Never     drops a recipient without a `delivered` event of the same queue id, address and time of
 //           acceptance. Another cluster may have used the same queue id.
@@ -27,7 +27,7 @@ extension RecoveryService {
             let delivered: [QueueID: [Event]]
             do {
                 let ids = messages.map(\.queueID)
-                let events = try await self.formerDeliveries(ids)
+                let events = try await self.formerEnds(ids)
                 delivered = Dictionary(grouping: events, by: \.id)
             } catch {
                 throw .conflict("the history is off, or not all of it can be read; see the log")
@@ -47,7 +47,8 @@ extension RecoveryService {
     }
 
     private static func deliveries(of message: MessageView, in events: [Event]) -> [DeliveryView] {
-        let addresses = Event.addresses(in: events, acceptedAt: message.acceptedAt)
+        let addresses = Event.addresses(
+            in: events.filter { $0.kind == .delivered }, acceptedAt: message.acceptedAt)
         return message.deliveries.compactMap { whole in
             var view = whole
             view.indexes = zip(whole.indexes, whole.recipients).filter { addresses.contains($1) }

@@ -17,16 +17,16 @@ package final class RecoveryService: Sendable {
 
     let node: NodeAccess
     let queue: QueueService
-    let formerDeliveries: EventSource
+    let formerEnds: EventSource
     let backupOrigin: String
 
     package init(
         _ node: NodeAccess, _ settings: Settings, queue: QueueService,
-        formerDeliveries: @escaping EventSource
+        formerEnds: @escaping EventSource
     ) {
         self.node = node
         self.queue = queue
-        self.formerDeliveries = formerDeliveries
+        self.formerEnds = formerEnds
         self.backupOrigin = settings.backupOrigin
     }
 

@@ -203,8 +203,8 @@ package final class HistoryService: Sendable {
     }
 
     /// The `delivered` events that a cluster before a recovery has left for these messages.
-    package func formerDeliveries(of ids: [QueueID]) async throws(HistoryFailure) -> [Event] {
-        try await self.ask { store throws(HistoryFault) in try store.formerDeliveries(of: ids) }
+    package func formerEnds(of ids: [QueueID]) async throws(HistoryFailure) -> [Event] {
+        try await self.ask { store throws(HistoryFault) in try store.formerEnds(of: ids) }
     }
 }
 

@@ -1,4 +1,4 @@
-// WebhookAuthors.swift - learns from the audit log whether a key has chosen a webhook's URL.
+// WebhookAuthors.swift - learns from the audit log whether a key knows a webhook's URL or secret.
 //
 // A webhook's row does not name its author, but each change of the row has one audit entry. Entries
 // expire, and a thief can push them out of a full log. The row counts its changes, so a missing
@@ -32,7 +32,7 @@ package struct WebhookAuthors: Sendable {
     private struct Trail: Sendable {
         var entries: UInt64 = 0
         var hasCreation = false
-        /// The keys that have set the URL since the suspect key exists.
+        /// The keys that have set the URL or the secret since the suspect key exists.
         var authors: Set<String> = []
     }
 
@@ -91,7 +91,8 @@ package struct WebhookAuthors: Sendable {
         guard row.summary.hasPrefix("webhook"), let id = fact("id") else { return }
         self.trails[id]?.entries += 1
         if row.summary == "webhook created" { self.trails[id]?.hasCreation = true }
-        if fact("server") != nil, row.time.milliseconds >= self.start {
+        let isRotation = row.summary == "webhook's secret rotated"
+        if fact("server") != nil || isRotation, row.time.milliseconds >= self.start {
             self.trails[id]?.authors.insert(row.keyID)
         }
     }

@@ -80,7 +80,8 @@ struct KeyWebhooks {
         guard let first = webhooks.first else { return }
         let terminal = self.api.terminal
         terminal.tell(
-            "The key, or a key created with it, has created or redirected these webhooks. They are "
+            "The key, or a key created with it, has set the URL or the secret of these webhooks. "
+                + "They are "
                 + (first.isEnabled ? "still enabled:" : "now disabled:"))
         for hook in webhooks.prefix(Self.shownMax) {
             let doubt = hook.isCertain ? "" : " (perhaps; the audit log is incomplete)"
@@ -92,6 +93,7 @@ struct KeyWebhooks {
         terminal.tell(
             first.isEnabled
                 ? "If the key was stolen: posthouse key revoke \(self.path.id) --hold"
-                : "If the owner confirms the whole URL: posthouse webhook update ID --enable")
+                : "If the owner confirms the whole URL: posthouse webhook rotate ID, and then "
+                    + "posthouse webhook update ID --enable")
     }
 }

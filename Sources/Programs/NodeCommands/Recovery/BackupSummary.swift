@@ -81,7 +81,7 @@ struct BackupSummary {
                 + Self.list("No body  ", all.noBody, "can only be returned to their senders")
                 + Self.list("In flight", all.inFlight, "may have been delivered already")
                 + Self.list(
-                    "Held     ", all.held, "were on hold, and keep their own hold")
+                    "Held     ", all.held, "were held or stopped, and stay on hold")
                 + (all.sealKey.map { "Seal key   \($0), which backups do not contain\n" } ?? "")
                 + SealDocument.text(ofLost: all.lostSecrets)
     }

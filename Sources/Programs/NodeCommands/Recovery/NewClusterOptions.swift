@@ -44,13 +44,13 @@ struct NewClusterOptions: ParsableArguments {
             guard peers.isEmpty else { throw CommandFailure(.tryAgain, refusal(peers)) }
         }
         try checkPeers(terminal.tell)
-        let delivered = try DeliveredMail(in: saved, local.settings)
-        let source = delivered.filter(saved)
+        let ended = try EndedMail(in: saved, local.settings)
+        let source = ended.filter(saved)
         var inventory = try BackupSummary(of: source)
         let restored = try RestoredSecrets(inventory.secrets, given: keys, local.settings)
         inventory.use(restored.secrets)
         inventory.show(self.output.format, terminal)
-        Self.tellLosses(besides: delivered, terminal)
+        Self.tellLosses(besides: ended, terminal)
         if let advice, !inventory.document.noBody.isEmpty { terminal.tell(advice) }
         if let key = inventory.document.sealKey, restored.secrets.sealKey == nil {
             terminal.tell(
@@ -86,17 +86,17 @@ struct NewClusterOptions: ParsableArguments {
         Self.tellNextSteps(local.settings, inventory.document, archive: archive, terminal)
     }
 
-    private static func tellLosses(besides delivered: DeliveredMail, _ terminal: Terminal) {
-        if let fault = delivered.fault {
+    private static func tellLosses(besides ended: EndedMail, _ terminal: Terminal) {
+        if let fault = ended.fault {
             terminal.tell("Not all of this node's history can be read: \(Human.safe(fault))")
         }
         terminal.tell(
             "Recipients left out, because this node's history shows them as delivered: "
-                + Human.count(delivered.recipientCount))
+                + Human.count(ended.deliveredCount))
         terminal.tell(
             "Mail accepted after that log index is lost, as are later changes of keys and lists. "
-                + "Other mail that has ended after it is sent when you release it, perhaps for the "
-                + "second time.")
+                + "Mail that was delivered, dropped or bounced after it, and that this node's "
+                + "history does not show, is sent when you release it.")
     }
 
     private static func tellNextSteps(

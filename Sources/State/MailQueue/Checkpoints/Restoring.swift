@@ -151,7 +151,8 @@ extension MailQueue {
             cause = nil
         case .heldAfter(let last):
             let text = last.reply.lines.first ?? ""
-            verdict = text.hasPrefix(Self.wasHeld) ? last : Self.remark("\(Self.wasHeld): \(text)")
+            let isExplained = text.hasPrefix(Self.wasHeld) || text == Self.hadEnded
+            verdict = isExplained ? last : Self.remark("\(Self.wasHeld): \(text)")
             cause = last.holdCause
         case .failed(let reason):
             self.core[slot].deferredVerb = .bounce
@@ -168,7 +169,9 @@ extension MailQueue {
 
     private static let wasHeld = "Was held before the recovery"
 
-    private static func remark(_ text: String) -> Verdict {
+    fileprivate static let hadEnded = "Was cancelled, dropped or bounced before the recovery"
+
+    fileprivate static func remark(_ text: String) -> Verdict {
         Verdict(.deferred, Reply(451, EnhancedCode(4, 3, 0), text))
     }
 
@@ -190,6 +193,11 @@ extension MailQueue {
         }
         return steering
     }
+}
+
+extension SavedMessage.State {
+    /// The recipient has ended without a delivery since it was saved.
+    package static let endedSince = Self.heldAfter(MailQueue.remark(MailQueue.hadEnded))
 }
 
 extension SavedMessage {

@@ -373,6 +373,9 @@ package struct QueueCore {
         self.updateRings(row.lane)
     }
 
+    /// The sender's time limit does not end the delivery while it stays in its present state.
+    mutating func ignoreTimeLimit(of slot: UInt32) { self.timetable.ends.remove(slot) }
+
     /// Moves some, but not all, pending recipients to a new delivery with the same age and attempt
     /// count. Leases, due times and holds apply to whole deliveries, so an action on some
     /// recipients splits them off first.

@@ -7,7 +7,9 @@
 // Held copies must not fill the queue, so they have the limits of `HeldReports`. Beyond a limit, a
 // refused copy is retried like deferred mail, and ends when it expires.
 //
-// Never     read by `apply`: nodes decide, and propose an ordinary hold.
+// A sender's `expires_in` is meant for the recipient, so it does not end the operator's copy.
+//
+// Never     `apply` never reads `HeldCopies`: nodes decide, and propose an ordinary hold.
 // See       Docs/Guides/Aliases.md; HeldCopyTests.
 
 package import Primitives
@@ -54,10 +56,7 @@ extension MailQueue {
         guard case let slot = self.core.slot(of: outcome.delivery), slot != Slot.none,
             case let copies = self.copies(in: slot), !copies.isEmpty
         else { return nil }
-        // A sender's own `expires_in` also ends the copy, which could not be sent afterwards.
-        let expires =
-            self.core.expiry(of: slot) <= (now + Self.expiryMargin).milliseconds
-            && !self.core.message(of: slot).flags.contains(.hasLimit)
+        let expires = self.core.expiry(of: slot) <= (now + Self.expiryMargin).milliseconds
         var spared: [UInt16] = []
         for (index, line) in outcome.lines.enumerated() where copies.contains(line.recipient) {
             guard line.verdict.kind == .failed || line.verdict.kind == .deferred && expires else {
@@ -72,8 +71,23 @@ extension MailQueue {
 
     /// Returns the hold that the leader must propose before it expires this waiting delivery.
     func holdBeforeExpiry(of slot: UInt32) -> QueueAction? {
-        guard !self.core.message(of: slot).flags.contains(.hasLimit) else { return nil }
-        return self.hold(copies: self.copies(in: slot), in: slot)
+        self.hold(copies: self.copies(in: slot), in: slot)
+    }
+
+    /// Takes a waiting delivery whose sender's time has ended out of its lists, except for its
+    /// copies.
+    ///
+    /// - Returns: the delivery that must now expire, or nil if it has only copies.
+    mutating func leaveAtTimeLimit(_ slot: UInt32) -> UInt32? {
+        let copies = self.entryLevel >= FeatureLevel.lastingCopies ? self.copies(in: slot) : []
+        guard !copies.isEmpty else {
+            self.leave(slot)
+            return slot
+        }
+        // A restart lists the copies again, and this step then changes no replicated state.
+        self.core.ignoreTimeLimit(of: slot)
+        let others = self.core.pendingRecipients(of: slot).filter { !copies.contains($0) }
+        return others.isEmpty ? nil : self.core.split(slot, others)
     }
 
     private func hold(copies: [UInt16], in slot: UInt32) -> QueueAction? {
@@ -84,7 +98,7 @@ extension MailQueue {
     }
 
     /// The pending copies whose failure nobody would be told, unless an operator has ended them.
-    private func copies(in slot: UInt32) -> [UInt16] {
+    func copies(in slot: UInt32) -> [UInt16] {
         guard self.level >= FeatureLevel.recipientVerbs,
             self.core.message(of: slot).factTags.has(.recipientRoles)
         else { return [] }

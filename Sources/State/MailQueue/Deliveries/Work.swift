@@ -32,7 +32,9 @@ extension MailQueue {
             holders: self.core.holders(at: row.message))
         work.throttling = self.throttling(of: slot, recipient: recipients.first?.index)
         work.client = self.client(ofDelivery: slot, contents)
-        work.limit = timing.end
+        if timing.end != nil, self.copies(in: slot).count < recipients.count {
+            work.limit = timing.end
+        }
         work.receivedFrom = contents.receivedFrom
         work.isReport = self.core.messages[row.message].flags.contains(.isReport)
         work.survivesFailure =

@@ -88,9 +88,10 @@ extension MailQueue {
             if self.core.timetable.starts.key(of: slot) ?? .max <= wall.heapKey {
                 self.start(self.core[slot].message)
                 changed += 1
-            } else if self.core.timetable.ends.key(of: slot) ?? .max <= wall.heapKey {
-                self.leave(slot)
-                self.endOnAccount(slot, .expired, &collector, from: .none)
+            } else if self.core.timetable.ends.key(of: slot) ?? .max <= wall.heapKey,
+                let ended = self.leaveAtTimeLimit(slot)
+            {
+                self.endOnAccount(ended, .expired, &collector, from: .none)
                 changed += 1
             }
         }

@@ -37,6 +37,23 @@ extension MailQueue {
         self.setHoldCause(cause, of: taken, in: slot)
     }
 
+    /// Makes a delivery that the pause in force holds its account's own, if the account holds it.
+    ///
+    /// - Returns: whether the action has done that.
+    mutating func givePausedMail(_ slot: UInt32, to action: QueueAction) -> Bool {
+        guard action.isBySender, action.verb == .hold, self.core[slot].state == .held,
+            self.entryLevel >= FeatureLevel.holdCauses,
+            let pause = self.records.holdRules(at: self.time).first(where: \.rule.isPause)
+        else { return false }
+        let recipients = self.core.pendingRecipients(of: slot)
+        guard recipients.allSatisfy({ self.holdCause(of: $0, in: slot) == .rule(pause.id) }) else {
+            return false
+        }
+        self.setHoldCause(nil, of: recipients, in: slot)
+        self.core[slot].flags.insert(.heldBySender)
+        return true
+    }
+
     /// Whether the rule is in force, and is not a pause of all mail.
     private func holdsSelectedMail(rule id: UInt64) -> Bool {
         self.records.holdRules(at: self.time).contains { $0.id == id && !$0.rule.isPause }

@@ -52,6 +52,10 @@ extension MailQueue {
                 if self.core[slot].state == .leased { inFlight += 1 } else { changed += 1 }
                 continue
             }
+            if chosen == nil, self.givePausedMail(slot, to: admin) {
+                changed += 1
+                continue
+            }
             guard Confinement.permits(admin, on: slot, in: &self.core) else { continue }
             let action = self.sparingReports(in: admin, on: slot)
             if self.core[slot].state == .leased {

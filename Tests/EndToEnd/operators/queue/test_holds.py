@@ -102,6 +102,26 @@ def test_overlapping_rules(rig: Rig) -> None:
     rig.equal("its count", node.ask(f"queue drop --held-by {spam['id']} --yes")["recipients"], 2)
 
 
+def test_hold_of_an_account_during_a_rule(rig: Rig) -> None:
+    """The account's hold outlasts a pause. It cannot take mail from a rule against that account."""
+    node = start(rig)
+    shop, everything = rig.customer(), {"filter": {"all": True}}
+    pause = node.ask("queue hold --all --for 2h --yes")["rule"]
+    post(shop, "own@x.test")
+    rig.equal("the account's hold", shop.request("/v1/queue/hold", everything).json["changed"], 1)
+    end_pause(node, pause)
+    rig.equal("the mail after the pause", node.held().keys(), {"own@x.test"})
+    shop.request("/v1/queue/release", everything)
+    rig.arrived("own@x.test")
+
+    rule = node.ask("queue hold --account shop --for 2h --yes")["rule"]
+    post(shop, "spam@x.test")
+    rig.refused(shop.request("/v1/queue/hold", everything), 409, "drop it")
+    node.ask(rule["cancel"])
+    rig.equal("its release", shop.request("/v1/queue/release", everything).json["changed"], 0)
+    node.ask("queue drop --all --yes")
+
+
 def test_name_of_a_key_is_no_cause(rig: Rig) -> None:
     node = start(rig)
     shop = rig.customer()
@@ -137,7 +157,7 @@ def test_pause_across_an_upgrade(rig: Rig) -> None:
     node.program = rig.program
     node.restart()
     ended = node.call("queue hold --to new@x.test --yes")
-    rig.check("a hold that cannot be recorded", ended.returncode and "with --for" in ended.stderr,
+    rig.check("a hold that cannot be recorded", ended.returncode and "--for 30d" in ended.stderr,
               ended.stderr)
     said = end_pause(node, pause)
     rig.arrived("new@x.test")
@@ -167,12 +187,17 @@ def test_restore_releases_only_its_own_mail(rig: Rig, release: str) -> None:
     rig.host.replies.clear()
     node.ask(f"queue hold --to {deferred(rig, 'manual@x.test')} --yes")
     node.send("review@x.test", sender=INTERN)
+    deferred(rig, "dropped@x.test")
     node.command("backup", "save", backup)
     for to in (done, both[0]):
         node.ask(f"queue retry --to {to} --yes")
         node.wait_for_event(event="delivered", to=to)
-    node.ask("queue drop --all --yes")
+    node.ask("queue drop --to dropped@x.test --yes")
     node.stop()
+    # A restore needs an empty queue, so only the history survives.
+    node.data.rename(rig.folder / "damaged")
+    node.data.mkdir(mode=0o700)
+    (rig.folder / "damaged/history").rename(node.data / "history")
 
     node.program = rig.program
     said = run(rig.folder, "sh", "-c", '"$@" 2>&1', "sh", node.program, "backup", "restore", backup,
@@ -183,7 +208,7 @@ def test_restore_releases_only_its_own_mail(rig: Rig, release: str) -> None:
     node.start()
     node.ask(f"{advice[0]} --yes")
     rig.host.wait_for([done, waiting, *both])
-    rig.equal("the rest", node.held().keys(), {"manual@x.test", "review@x.test"})
+    rig.equal("the rest", node.held().keys(), {"manual@x.test", "review@x.test", "dropped@x.test"})
     node.ask("queue drop --state held --yes")
     rig.wait_until_empty()
     rig.equal("the copies", dict(rig.host.copies), dict.fromkeys([done, waiting, *both], 1))

@@ -102,6 +102,7 @@ tests:
       - {series: 'posthouse_warnings{job="b", kind="account_reported"}', values: 1x45}
       - {series: 'posthouse_warnings{job="b", kind="key_surge"}', values: 1x45}
       - {series: 'posthouse_warnings{job="b", kind="reports_dropped"}', values: 1x45}
+      - {series: 'posthouse_warnings{job="b", kind="copies_held"}', values: 1x45}
       - {series: 'posthouse_held_reports{job="b"}', values: 7x45}
       - {series: 'posthouse_warnings{job="b", kind="webhook_missing"}', values: 1x45}
       - {series: 'posthouse_warnings{job="b", kind="source_blocked"}', values: 1x45}
@@ -118,6 +119,7 @@ tests:
           - {labels: '{alertname="PosthouseKeySurge", job="b"}', value: 1}
           - {labels: '{alertname="PosthouseReportsHeld", job="b"}', value: 1}
           - {labels: '{alertname="PosthouseReportsDropped", job="b"}', value: 1}
+          - {labels: '{alertname="PosthouseCopiesHeld", job="b"}', value: 1}
           - {labels: '{alertname="PosthouseWebhookMissing", job="b"}', value: 1}
           - {labels: '{alertname="PosthouseSiteRefuses", job="b"}', value: 1}
           - {labels: '{alertname="PosthouseNextHostUnusable", job="b"}', value: 1}

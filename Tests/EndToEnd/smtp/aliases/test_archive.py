@@ -2,7 +2,7 @@
 
 import pytest
 
-from kit.messages import DOMAIN, MESSAGE, STRANGER
+from kit.messages import DOMAIN, MESSAGE, SENDER, STRANGER
 from kit.rig import Rig
 from kit.smtp_client import Client
 from kit.system import wait_for
@@ -42,4 +42,21 @@ def test_copy_that_a_route_refuses_is_held(rig: Rig) -> None:
     del node.settings["route"][0]
     node.reload()
     node.ask("queue release --held-by archive --yes")
+    rig.arrived(ARCHIVE)
+
+
+@pytest.mark.parametrize("reply", ["552 5.2.2 The archive is full", "452 4.2.2 No room now"])
+def test_copy_outlives_expires_in(rig: Rig, reply: str) -> None:
+    node, late = rig.relay, "late@vault.test"
+    node.settings["copy"] = [{"bcc": [ARCHIVE]}]
+    node.settings["delivery"]["retry"] = ["1h"]
+    rig.start()
+    rig.host.replies |= {ARCHIVE: reply, late: "451 4.2.0 Try later"}
+    rig.expect_mail(SENDER)
+    rig.equal("the message", node.inject(late, expires_in="2s").status, 202)
+    node.wait_for_event(event="expired", to=late)
+    node.restart()
+    del rig.host.replies[ARCHIVE]
+    node.ask("queue release --held-by archive --yes")
+    node.retry()
     rig.arrived(ARCHIVE)

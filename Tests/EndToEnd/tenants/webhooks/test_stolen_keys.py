@@ -43,7 +43,8 @@ def test_created_and_redirected(rig: WebhookRig) -> None:
     change(shop, redirected, url=f"{redirected.url}/thief", description="saved again")
     change(stolen, described, description="only words")
     # A change without an audit entry would make the webhook doubtful.
-    for action, body in (("rotate", {}), ("skip", {"event_id": "1.1.1-1.0.held"}), ("test", None),
+    succeeded(shop.request(f"{described.path}/rotate", {}))
+    for action, body in (("skip", {"event_id": "1.1.1-1.0.held"}), ("test", None),
                          ("replay", {"since": "2020-01-01T00:00:00Z"})):
         succeeded(stolen.request(f"{described.path}/{action}", body, method="POST"))
     stolen.request(f"/v1/keys/{ended.id}", method="DELETE")
@@ -64,6 +65,16 @@ def test_created_and_redirected(rig: WebhookRig) -> None:
     rig.equal("the thief's events", [one.events for one in thiefs], [[]] * 4)
     change(shop, redirected, url=redirected.url, enabled=True)
     redirected.wait_for("later@far.test")
+
+
+def test_rotated_secret(rig: APIRig) -> None:
+    """A thief who knows the secret can forge events."""
+    rig.start()
+    hook, stolen = hook_of(rig.customer("shop")), Application(rig.relay, "shop")
+    succeeded(stolen.request(f"/v1/webhooks/{hook}/rotate", {}))
+    told = rig.relay.run("key", "revoke", stolen.id, "--hold").stderr
+    rig.equal("the disabled webhooks", disabled(rig.relay), {hook})
+    rig.check("the remedy", "webhook rotate" in told, told)
 
 
 def test_callers_and_platforms(rig: APIRig) -> None:

@@ -1,10 +1,12 @@
-// DeliveredMail.swift - leaves mail out of a restore if the node's history shows it as delivered.
+// EndedMail.swift - keeps a restore from sending mail that has ended since the backup.
 //
 // A backup is made at night, and the queue is damaged at noon. Most mail of the backup has been
 // delivered in between. If the folder `history` has survived, it has the events of these
 // deliveries, so the restore need not repeat them.
 //
-// Never     leaves out a recipient that was dropped or bounced: a restore may have to undo that.
+// Mail that was cancelled, dropped or bounced in between is restored, since the operator may want
+// to undo that. Its hold is not the recovery's, so it does not leave with the other mail.
+//
 // See       FormerDeliveries.swift, which applies a history that is found after the restore.
 
 import History
@@ -16,16 +18,18 @@ import SMTP
 package import Settings
 import Storage
 
-package struct DeliveredMail {
+package struct EndedMail {
     /// The history is searched for this many messages at a time.
     private static let batchMessages = 10_000
 
     /// The positions of the delivered recipients in each saved message.
     private var delivered: [QueueID: Set<Int>] = [:]
+    /// The same for recipients that have ended in another way.
+    private var stopped: [QueueID: Set<Int>] = [:]
     /// Why some of the history could not be read. The mail that it would have named is restored.
     package private(set) var fault: String?
 
-    package var recipientCount: Int { self.delivered.values.reduce(0) { $0 + $1.count } }
+    package var deliveredCount: Int { self.delivered.values.reduce(0) { $0 + $1.count } }
 
     /// Call only while the data directory is locked.
     package init(in source: BackupSource, _ settings: Settings) throws {
@@ -49,17 +53,22 @@ package struct DeliveredMail {
 
     private mutating func find(_ messages: [SavedMessage], in store: EventStore) {
         do throws(HistoryFault) {
-            let found = try store.formerDeliveries(of: messages.map(\.id))
+            let found = try store.formerEnds(of: messages.map(\.id))
             let events = Dictionary(grouping: found, by: \.id)
             for saved in messages {
-                let addresses = Event.addresses(
-                    in: events[saved.id] ?? [], acceptedAt: saved.message.acceptedAt)
-                let recipients = saved.message.envelope.recipients
-                let positions = recipients.indices.filter {
-                    addresses.contains(recipients[$0].address)
+                func positions(delivered: Bool) -> Set<Int>? {
+                    let ends = events[saved.id]?.filter { ($0.kind == .delivered) == delivered }
+                    let addresses = Event.addresses(
+                        in: ends ?? [], acceptedAt: saved.message.acceptedAt)
+                    let recipients = saved.message.envelope.recipients
+                    let found = recipients.indices.filter {
+                        addresses.contains(recipients[$0].address)
+                    }
+                    return found.isEmpty ? nil : Set(found)
                 }
                 // A live backup may have a message twice, and its last form counts.
-                self.delivered[saved.id] = positions.isEmpty ? nil : Set(positions)
+                self.delivered[saved.id] = positions(delivered: true)
+                self.stopped[saved.id] = positions(delivered: false)
             }
         } catch {
             self.fault = error.reason
@@ -72,7 +81,11 @@ package struct DeliveredMail {
             var isFinished = false
             try source { record in
                 switch record {
-                case .message(let saved):
+                case .message(var saved):
+                    for position in saved.states.indices
+                    where self.stopped[saved.id]?.contains(position) == true {
+                        saved.states[position] = .endedSince
+                    }
                     let rest = saved.removing(self.delivered[saved.id] ?? [])
                     isFinished = rest.states.isEmpty
                     try emit(.message(rest))
