@@ -1,14 +1,17 @@
 """The threads of a node: idle ones sleep, and the queue may have one to itself."""
 
+import os
 import re
 import time
 from pathlib import Path
 
 from kit.node import Node, form_cluster
 from kit.rig import Rig
-from kit.system import wait_for
+from kit.system import stat_fields, wait_for
 
 TICKS_PER_SECOND = 50
+# Field 41 of proc_pid_stat(5).
+POLICY_FIELD = 38
 
 
 def sleeps_of_loops(node: Node) -> list[int]:
@@ -46,3 +49,11 @@ def test_own_loop(rig: Rig) -> None:
     rig.relay.send(refused, sender=sender)
     for to in by_smtp, by_http, sender:
         rig.arrived(to)
+
+
+def test_all_threads_are_batch_work(rig: Rig) -> None:
+    rig.start()
+    threads = [stat_fields(task.name)
+               for task in Path(f"/proc/{rig.relay.daemon.process.pid}/task").iterdir()]
+    policies = {int(fields[POLICY_FIELD]) for fields in threads if fields}
+    rig.equal("the scheduling policies", policies, {os.SCHED_BATCH})

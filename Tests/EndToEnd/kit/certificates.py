@@ -2,6 +2,7 @@
 
 import datetime
 import hashlib
+import ipaddress
 import ssl
 import tempfile
 
@@ -28,7 +29,9 @@ class Certificate:
         builder = builder.not_valid_before(self.valid_from).not_valid_after(self.valid_until)
         builder = builder.add_extension(x509.BasicConstraints(is_ca, None), critical=True)
         if has_san and not is_ca:
-            names = x509.SubjectAlternativeName([x509.DNSName(name)])
+            is_address = name.replace(".", "").isdigit()
+            names = x509.SubjectAlternativeName([
+                x509.IPAddress(ipaddress.ip_address(name)) if is_address else x509.DNSName(name)])
             builder = builder.add_extension(names, critical=False)
         self.signed = builder.sign((issuer or self).key, hashes.SHA256())
         self.chain: bytes = self.signed.public_bytes(Encoding.PEM)

@@ -2,6 +2,7 @@
 
 import base64
 import collections
+import contextlib
 import dataclasses
 import enum
 import re
@@ -10,12 +11,12 @@ import socket
 import ssl
 import threading
 import time
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import BinaryIO, ClassVar
 
 from kit.certificates import Certificate
 from kit.messages import OURS, split
-from kit.system import LOOPBACK, Listener, free_port, wait_for
+from kit.system import LOOPBACK, PATIENCE_SECONDS, Listener, free_port, wait_for
 
 # The stages at which a script is asked, with the reply if it gives none.
 USUAL = {"connect": "220 {} ESMTP", "mail": "250 2.1.0 ok", "rcpt": "250 2.1.5 ok",
@@ -311,6 +312,27 @@ class NextHost:
         self.copies.update(mail.recipients)
         for recipient in mail.recipients:
             self.mails.setdefault(recipient, mail)
+
+
+@contextlib.contextmanager
+def withheld(host: NextHost, stage: str, count: int = 1) -> Iterator[list[Session]]:
+    """The next `count` replies at this stage wait for the end of the block."""
+    sessions: list[Session] = []
+    places, released, script = threading.Semaphore(count), threading.Event(), host.script
+
+    def wait(current: str, session: Session) -> str | None:
+        if current == stage and places.acquire(blocking=False):
+            sessions.append(session)
+            # Longer than any wait within the block, so that one fails first.
+            released.wait(2 * PATIENCE_SECONDS)
+        return script(current, session)
+
+    host.script = wait
+    try:
+        yield sessions
+    finally:
+        host.script = script
+        released.set()
 
 
 def say(session: Session, reply: str) -> None:

@@ -131,11 +131,12 @@ class Node:
         self.launch()
         self.wait_until_ready()
 
-    def reload(self) -> None:
-        count = len(self.daemon.find("settings reloaded"))
+    def reload(self, outcome: str = "settings reloaded") -> None:
+        """Waits for a new line of the log with these words."""
+        count = len(self.daemon.find(outcome))
         self.path.write_text(toml(self.settings))
         self.daemon.process.send_signal(signal.SIGHUP)
-        wait_for("the reload", lambda: len(self.daemon.find("settings reloaded")) > count)
+        wait_for("the reload", lambda: len(self.daemon.find(outcome)) > count)
 
     def stop(self) -> None:
         """With SIGTERM. Fails if that does not end it."""
@@ -262,6 +263,12 @@ class Node:
         options = ["--server", self.url, *(["--token-file", token] if token else [])]
         return subprocess.run([self.program, *words, *options], input=content, text=True,
                               capture_output=True, timeout=PATIENCE_SECONDS)
+
+    def offline(self, *words: str) -> subprocess.CompletedProcess[str]:
+        """A command on this node's settings and files, which may fail."""
+        self.path.write_text(toml(self.settings))
+        return subprocess.run([self.program, *words, "--config", str(self.path)], input="",
+                              text=True, capture_output=True, timeout=PATIENCE_SECONDS)
 
     def call(self, line: str) -> subprocess.CompletedProcess[str]:
         """As `run`, with a line that the program itself may have printed as advice."""

@@ -5,6 +5,7 @@ import contextlib
 import itertools
 import os
 import reprlib
+import subprocess
 import tempfile
 import time
 import traceback
@@ -23,6 +24,8 @@ from kit.smtp_client import Client, Reply
 from kit.system import LOOPBACK, PATIENCE_SECONDS, Failure, need, wait_for
 
 DUE_MAIL_SECONDS = 2
+# The interval of `Node.eachSecond` in Sources/Node/Cluster/Node/NodeUpkeep.swift.
+UPKEEP_SECONDS = 1
 SHORT = reprlib.Repr()
 SHORT.maxlist = SHORT.maxdict = 20
 SHORT.maxstring = SHORT.maxother = 200
@@ -124,6 +127,35 @@ class Rig(contextlib.ExitStack):
             relay for relay in self.running
             if relay.get("/v1/cluster").get("leader") == relay.name])[0]
 
+    def settle(self) -> None:
+        """Waits until all running nodes have applied the log and have then done their upkeep.
+
+        What the leader's upkeep writes to the log is applied too. The nodes need a quorum.
+        """
+        def positions(name: str) -> list[int]:
+            return [relay.get("/v1/cluster")["local"][name] for relay in self.running]
+
+        def is_settled() -> bool:
+            committed = max(positions("committed"))
+            wait_for("all nodes to apply the log", lambda: min(positions("applied")) >= committed)
+            # One event loop answers for the status and runs the upkeep, whose timer is due after
+            # this sleep. However late the loop is, it runs a due timer in the same pass as the
+            # first request, or earlier. So the upkeep has ended before the second answer.
+            time.sleep(UPKEEP_SECONDS)
+            positions("applied")
+            applied = positions("applied")
+            # The upkeep samples these gauges after it has made its proposals.
+            samples = [relay.metrics() for relay in self.running]
+            return (len(set(applied)) == 1 and applied == positions("committed")
+                    and any(sample.get("posthouse_leader") for sample in samples)
+                    and all(sample.get("posthouse_commit_lag") == 0 for sample in samples))
+
+        wait_for("the nodes to settle", is_settled, pause_seconds=0)
+
+    def wait_until_healthy(self) -> None:
+        wait_for("a healthy cluster", lambda: all(
+            relay.get("/v1/cluster")["status"] == "healthy" for relay in self.running), 0.2)
+
     def wait_until_empty(self) -> None:
         wait_for("an empty queue", lambda: all(
             relay.get("/v1/queue?limit=1").get("total") == 0 for relay in self.running))
@@ -224,6 +256,12 @@ class Rig(contextlib.ExitStack):
     def refused(self, answer: Answer, status: int, words: str) -> None:
         self.check(f"{status} with {words!r}", answer.status == status and words in answer.text,
                    (answer.status, answer.text))
+
+    def exits(self, ended: subprocess.CompletedProcess[str], status: int, *words: str) -> None:
+        """Checks a command's exit code, and words of its standard error."""
+        self.check(f"exit code {status} with {words}",
+                   ended.returncode == status and all(word in ended.stderr for word in words),
+                   (ended.returncode, ended.stderr))
 
     def has_content(self, mail: Mail, fields: list[bytes] = FIELDS, body: bytes = TEXT) -> None:
         self.equal("the header", mail.fields, [OURS, *fields])

@@ -5,7 +5,7 @@ import pytest
 from kit.system import run_isolated
 from tutorials.reader import GUIDES, PAGES
 
-# JoinTests and the tests of enrollment form clusters with the same commands.
+# The tests of enrollment form clusters with the same commands.
 LONG = {"Cluster"}
 
 

@@ -1,18 +1,15 @@
 """Nodes that sign their mail, and a next host with an address of its own for each case."""
 
-import contextlib
-import threading
-from collections.abc import Iterator
 from typing import Any
 
 from delivery.shortcuts.quirky_host import QuirkyHost
 from kit.certificates import PUBLIC_CA, Certificate
 from kit.dkim_key import Key
 from kit.messages import MESSAGE, SENDER
-from kit.next_host import Mail, NextHost, Session
+from kit.next_host import Mail, NextHost
 from kit.node import Node, Table
 from kit.rig import Rig
-from kit.system import PATIENCE_SECONDS, free_port, wait_for, write_secret
+from kit.system import free_port, wait_for, write_secret
 
 KEY = Key()
 
@@ -110,24 +107,3 @@ class ShortcutRig(Rig):
         """Waits for the delivery, since that event follows them."""
         self.running[0].wait_for_event(to=to, event="delivered")
         return len(self.running[0].events(to=to, event="possible_duplicate"))
-
-
-@contextlib.contextmanager
-def withheld(host: NextHost, stage: str, count: int = 1) -> Iterator[list[Session]]:
-    """The next `count` replies at this stage wait for the end of the block."""
-    sessions: list[Session] = []
-    places, released, script = threading.Semaphore(count), threading.Event(), host.script
-
-    def wait(current: str, session: Session) -> str | None:
-        if current == stage and places.acquire(blocking=False):
-            sessions.append(session)
-            # Longer than any wait within the block, so that one fails first.
-            released.wait(2 * PATIENCE_SECONDS)
-        return script(current, session)
-
-    host.script = wait
-    try:
-        yield sessions
-    finally:
-        host.script = script
-        released.set()

@@ -1,9 +1,9 @@
 """When BDAT is used, what arrives by it, and what its failures cost."""
 
 from delivery.shortcuts.quirky_host import HangUp, Quirk, QuirkyHost
-from delivery.shortcuts.shortcut_rig import ShortcutRig, withheld
+from delivery.shortcuts.shortcut_rig import ShortcutRig
 from kit.messages import FIELDS, MESSAGE, SENDER, TEXT, long_text, message
-from kit.next_host import Script, Session, say
+from kit.next_host import Script, Session, say, withheld
 from kit.system import run, wait_for
 
 ALONE_BYTES, CLUSTER_BYTES = 131_072, 65_536

@@ -6,11 +6,12 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 from delivery.shortcuts.quirky_host import Quirk, QuirkyHost
-from delivery.shortcuts.shortcut_rig import ShortcutRig, withheld
+from delivery.shortcuts.shortcut_rig import ShortcutRig
 from delivery.tls_policy.policy_server import PolicyServer, Site, policy
 from delivery.tls_policy.zones import SIGNED, UNSIGNED, Zones
 from kit.certificates import PRIVATE_CA, PUBLIC_CA, UNRELATED, Certificate
 from kit.messages import MESSAGE
+from kit.next_host import withheld
 from kit.smtp_client import Client, tls_context
 from kit.system import LOOPBACK, wait_for, write_secret
 

@@ -34,8 +34,8 @@ SERIAL_TARGETS = {
 }
 # Targets and suites that start first.
 SLOW = {
-    "AllocationTests", "BodyRepairTests", "ClusterLedgerTests", "ClusterProxyTests", "JoinTests",
-    "MailQueueTests", "RaftTests", "RecoveryTests", "ReplicationTests", "SMTPTests",
+    "AllocationTests", "BodyRepairTests", "ClusterLedgerTests",
+    "MailQueueTests", "RaftTests", "ReplicationTests", "SMTPTests",
     "SettingsTests", "SigningTests", "SimulatedClusterTests", "StoredReleaseTests", "UpgradeTests",
 }
 # Variables that lengthen a test, such as POSTHOUSE_CLUSTER_MINUTES.

@@ -113,11 +113,6 @@ class MachineRig(Rig):
             self.callback(machine.kill)
         return made
 
-    def ends(self, ended: Ended, status: int, *words: str) -> None:
-        self.check(f"exit code {status} with {words}",
-                   ended.returncode == status and all(word in ended.stderr for word in words),
-                   (ended.returncode, ended.stderr))
-
     def is_refused(self, machine: Machine) -> None:
         """Starts it, and waits until it is told the next step."""
         machine.launch()

@@ -47,7 +47,7 @@ def test_replacement(rig: MachineRig) -> None:
     a.do("domain", "add", SENDER.partition("@")[2], "--verified", "--ed25519")
     token = a.token()
     b.do(*b.joining(a), content=token)
-    rig.ends(b.local(*b.joining(a), content=token), 0, "needs no further DNS records")
+    rig.exits(b.local(*b.joining(a), content=token), 0, "needs no further DNS records")
     b.start()
     c.enter(a, b.token())
     a.reaches("healthy a:voter b:voter c:voter")
@@ -102,7 +102,7 @@ def test_removal(rig: MachineRig) -> None:
     with rig.case("nor with the token that it has used"):
         b.wipe()
         (b.folder / "posthouse.d/cluster.toml").unlink()
-        rig.ends(b.local(*b.joining(a), content=token), 77, "already used by b")
+        rig.exits(b.local(*b.joining(a), content=token), 77, "already used by b")
     with rig.case("a new token admits it"):
         b.enter(a)
         a.reaches("healthy a:voter b:worker")
@@ -143,7 +143,7 @@ def test_tokens(rig: MachineRig) -> None:
                                  (c, d), (a, b)))
         rig.equal("joins", sum(ended.returncode == 0 for ended in ends), 1)
         winner, loser = (c, d) if ends[0].returncode == 0 else (d, c)
-        rig.ends(loser.local(*loser.joining(b), content=early[1]), 77, f"used by {winner.name}")
+        rig.exits(loser.local(*loser.joining(b), content=early[1]), 77, f"used by {winner.name}")
         audit = b.do("audit", "-o", "json")
         rig.check("the join in the audit", f'"{winner.name}"' in audit and "join token" in audit)
         rig.check("no secret there", early[1].split(".")[2] not in audit)
@@ -151,14 +151,14 @@ def test_tokens(rig: MachineRig) -> None:
         token = b.token()
         revoked = json.loads(a.do("token", "revoke", "-o", "json"))
         rig.equal("what is revoked", (revoked["tokens"], revoked["nodes"]), (1, [winner.name]))
-        rig.ends(e.local(*e.joining(b), content=token), 77, "revoked", "token create")
+        rig.exits(e.local(*e.joining(b), content=token), 77, "revoked", "token create")
         rig.is_refused(winner)
     with rig.case("only an admin makes tokens"):
         for role, status in (("operate", 77), ("admin", 0)):
             key = rig.folder / f"{role}.key"
             key.write_text(json.loads(
                 a.do("key", "create", role, "--role", role, "-o", "json"))["token"])
-            rig.ends(a.local("token", "create", "--token-file", str(key)), status)
+            rig.exits(a.local("token", "create", "--token-file", str(key)), status)
     with rig.case("the node's files hold neither a token nor the authority's key"):
         secrets = [a.token().split(".")[2], (a.pki / "ca.key").read_text().splitlines()[1]]
         for machine in (a, b):
@@ -178,9 +178,9 @@ def test_adoption(rig: MachineRig) -> None:
     with rig.case("a hand-made cluster takes certificates, and tokens where the key is"):
         d.start()
         d.stop()
-        rig.ends(b.local("token", "create"), 78, "cluster.ca_key")
+        rig.exits(b.local("token", "create"), 78, "cluster.ca_key")
         token = a.token()
-        rig.ends(e.local(*e.joining(b), content=token), 69, "cluster.ca_key", a.peer)
+        rig.exits(e.local(*e.joining(b), content=token), 69, "cluster.ca_key", a.peer)
         e.do(*e.joining(a), content=token)
         rig.check("no renewal", not a.renewed.exists())
     a.do("config", "adopt", "--yes")
