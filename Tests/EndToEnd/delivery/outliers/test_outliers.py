@@ -326,8 +326,7 @@ def test_host_defers_one_node(rig: Fleet) -> None:
     deferred = [rig.submit(c, domain) for _ in range(3)]
     for to in deferred:
         rig.wait_for_deferrals(to)
-    for relay in rig.relays:
-        wait_for("each node to know", lambda relay=relay: len(relay.events(event="deferred")) == 3)
+    rig.settle()
     fresh = rig.submit(c, domain)
     rig.check("new mail to try another node", rig.arrived(fresh).session.source != SOURCES["c"])
     for relay in rig.relays:

@@ -157,7 +157,7 @@ def test_provider_while_the_usual_pool_has_no_address(rig: Rig) -> None:
     rig.dns.put("own.test", "MX", "10 mx.own.test.")
     rig.dns.faults["failing.test", "MX"] = Fault.SERVFAIL
     rig.start()
-    wait_for("the queue to know the pools", lambda: "total" in node.get("/v1/queue?pool=news"))
+    rig.settle()
     node.send("a@failing.test", "a@hosted.test", "a@own.test")
     rig.equal("the route's pool", chosen.mail_for("a@hosted.test").session.source, NEWS)
     rig.equal("the later route's pool", rig.arrived("a@own.test").session.source, NEWS)

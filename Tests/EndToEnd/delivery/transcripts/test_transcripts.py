@@ -228,7 +228,7 @@ def test_following_and_erasing_in_a_cluster(rig: TranscriptRig) -> None:
     rig.start()
     a, b, c = rig.relays
     rule = a.ask("queue transcribe --domain far.test --for 1h")["rules"][0]["id"]
-    wait_for("the rule", lambda: all(node.get("/v1/rules").get("rules") for node in rig.relays))
+    rig.settle()
     output = rig.folder / "followed"
     follower = subprocess.Popen(
         [rig.program, "queue", "rule", "transcripts", rule, "-f", "-o", "json", "--server", a.url],

@@ -74,7 +74,8 @@ def test_pause_releases_only_its_own_mail(rig: Rig, is_cluster: bool) -> None:
     for to in (waiting, "new@x.test"):
         rig.arrived(to)
     others = {f"{name}@x.test" for name in ("manual", "review", "own", "late-review", "spam", "loop")}
-    wait_for("the node to apply the release", lambda: node.held().keys() == others)
+    rig.settle()
+    rig.equal("the mail on hold", set(node.held()), others)
     rig.check("a count of the rest", "6 other deliveries stay on hold" in said, said)
     shop.request("/v1/queue/release", {"filter": {"all": True}})
     rig.arrived("own@x.test")

@@ -213,7 +213,8 @@ def test_adoption(rig: Rig) -> None:
     with rig.case("adopt"), connect(a) as session:
         sasl.plain(session, "ann", "of a").must_be(235)
         a.command("config", "adopt", "--yes")
-        wait_for("all nodes", lambda: codes(rig, "ann", "of a") == [235] * 3)
+        rig.settle()
+        rig.equal("the adopted password", codes(rig, "ann", "of a"), [235] * 3)
         rig.deliver(session)
         rig.equal("the name in another form", code(c, "jo\u0308rg", "slow"), 235)
         rig.equal("a user of one file", codes(rig, "bob", "only b"), [535, 235, 535])

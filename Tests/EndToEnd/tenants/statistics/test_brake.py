@@ -5,7 +5,7 @@ import subprocess
 from kit.application import Application
 from kit.next_host import Session
 from kit.node import Table, toml
-from kit.system import PATIENCE_SECONDS, wait_for
+from kit.system import PATIENCE_SECONDS
 from tenants.statistics.stats_rig import FEEDBACK, GONE, StatsRig, by_name, stats
 
 
@@ -14,12 +14,10 @@ def account(rig: StatsRig, app: Application) -> Table:
 
 
 def start(rig: StatsRig, **brake: object) -> None:
-    """Returns once the settings are in the cluster's state, which takes the leader a second."""
+    """The leader's upkeep puts these settings into the cluster's state."""
     rig.relay.settings["brake"] = {"min_recipients": 1, **brake}
     rig.start()
-    probe = rig.customer("probe")
-    rig.send(probe, *["ok"] * rig.relay.settings["brake"]["min_recipients"], domain="near.test")
-    wait_for("the settings", lambda: account(rig, probe)["results"]["bad_mailboxes"]["enough"])
+    rig.settle()
 
 
 def test_bad_list(rig: StatsRig) -> None:
