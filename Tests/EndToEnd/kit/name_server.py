@@ -118,7 +118,12 @@ class NameServer:
             answer.set_rcode(dns.rcode.NXDOMAIN)
         elif kind in self.records[name]:
             answer.answer.append(self.records[name][kind])
-        return answer.to_wire()
+        try:
+            return answer.to_wire(max_size=MESSAGE_BYTES if is_tcp else answer.request_payload)
+        except dns.exception.TooBig:
+            answer.answer.clear()
+            answer.flags |= dns.flags.TC
+            return answer.to_wire()
 
     def _forward(self, query: bytes, is_tcp: bool) -> bytes:
         with socket.socket(type=socket.SOCK_STREAM if is_tcp else socket.SOCK_DGRAM) as resolver:

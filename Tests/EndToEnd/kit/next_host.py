@@ -99,6 +99,11 @@ class Mail:
     def body(self) -> bytes:
         return split(self.content)[1]
 
+    def values(self, name: str) -> list[str]:
+        """The values of the header fields with this name, unfolded."""
+        fields = (field.decode().partition(":") for field in split(self.content)[0])
+        return [" ".join(text.split()) for key, _, text in fields if key.lower() == name.lower()]
+
 
 # Gives a reply instead of the usual one, or None. It may wait. After 421 the host hangs up.
 Script = Callable[[str, Session], str | None]

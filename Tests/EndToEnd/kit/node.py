@@ -163,6 +163,14 @@ class Node:
             raise Failure(f"{self.name} does not run")
         return time.clock_gettime(clock.value)
 
+    def peak_bytes(self) -> int:
+        """The most memory that the current process has had resident."""
+        status = Path(f"/proc/{self.daemon.process.pid}/status").read_text()
+        return int(status.partition("VmHWM:")[2].split()[0]) * 1024
+
+    def wait_for_log(self, *parts: str) -> None:
+        wait_for(f"a line with {parts} from {self.name}", lambda: self.daemon.find(*parts))
+
     def logged(self, message: str, *parts: str) -> list[Table]:
         return [json.loads(line) for line in self.daemon.find(f'"msg":"{message}"', *parts)]
 
@@ -225,6 +233,11 @@ class Node:
                 for message in self.get(f"/v1/queue?state={state}&limit=1000")["messages"]
                 for delivery in message["deliveries"] if delivery["state"] == state
                 for recipient in delivery["recipients"]}
+
+    def deferral(self, recipient: str) -> str:
+        """Waits until the queue has deferred this recipient, and returns the reply."""
+        return wait_for(f"a deferral of {recipient}",
+                        lambda: self.last_replies("deferred").get(recipient))
 
     def held(self) -> dict[str, str]:
         return self.last_replies("held")

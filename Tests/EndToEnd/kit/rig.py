@@ -217,6 +217,11 @@ class Rig(contextlib.ExitStack):
         """Checks a reply's stage, code and text, as in "RCPT: 550 5.7.1"."""
         self.check(" or ".join(map(repr, starts)), str(reply).startswith(starts), str(reply))
 
+    def contains(self, what: str, text: str | bytes, *parts: str) -> None:
+        text = text.decode(errors="replace") if isinstance(text, bytes) else text
+        for part in parts:
+            self.check(f"{part!r} in {what}", part in text, text)
+
     def accepted(self, reply: Reply) -> None:
         self.checks += 1
         reply.must_be(250)

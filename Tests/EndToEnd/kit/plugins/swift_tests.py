@@ -36,7 +36,7 @@ SERIAL_TARGETS = {
 SLOW = {
     "AllocationTests", "BodyRepairTests", "ClusterLedgerTests", "ClusterProxyTests", "JoinTests",
     "MailQueueTests", "RaftTests", "RecoveryTests", "ReplicationTests", "SMTPTests",
-    "SettingsTests", "SigningTests", "SimulatedClusterTests", "StoredReleaseTests", "UpgradeTests",
+    "SettingsTests", "SimulatedClusterTests", "StoredReleaseTests", "UpgradeTests",
 }
 # Variables that lengthen a test, such as POSTHOUSE_CLUSTER_MINUTES.
 SIZE_VARIABLE = re.compile(r"POSTHOUSE_\w+_(ROUNDS|MINUTES)")

@@ -6,6 +6,7 @@ import subprocess
 import pytest
 
 from kit.certificates import PRIVATE_CA, PUBLIC_CA, Certificate
+from kit.name_server import Fault
 from kit.node import toml
 from kit.rig import Rig
 from kit.system import PATIENCE_SECONDS, write_secret
@@ -96,3 +97,15 @@ def test_as_the_relays_user(rig: Rig) -> None:
             file.chmod(0o644)
     os.chown(node.data, 0, 0)
     rig.start()
+
+
+def test_next_hops_that_the_dns_cannot_tell(rig: Rig) -> None:
+    rig.dns.put("known.test", "A", "127.0.0.2")
+    rig.dns.faults = {("mute.test", kind): Fault.SERVFAIL for kind in ("A", "AAAA")}
+    rig.relay.settings["route"] = [{"domains": [f"at.{name}"], "via": f"smtp://{name}"}
+                                   for name in ("known.test", "mute.test", "unknown.test")]
+    ended = command(rig, "check", "config")
+    rig.equal("the exit code and the warnings", (ended.returncode, ended.stderr.count("next hop")),
+              (0, 2))
+    rig.contains("the warnings", ended.stderr, "mute.test cannot be looked up",
+                 "the next hop unknown.test has no")

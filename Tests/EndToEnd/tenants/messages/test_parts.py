@@ -242,3 +242,22 @@ def test_large(rig: Rig) -> None:
     for members in ({"attachments": [attachment(file + bytes(2000))]},
                     {"text": "=" * (limit // 2)}):
         rig.refused(rig.relay.inject(to, **members), 413, str(limit))
+
+
+def test_each_member_is_honoured_or_refused(rig: Rig) -> None:
+    rig.start()
+    to, blind, author = rig.recipient(), rig.recipient(), '[Tea] Ltd, "X" <a@büro.test>'
+    for headers in ({"Bcc": "c@far..test"}, {"Bcc": "c far.test"}, {"Resent-Bcc": "c@x"},
+                    {"Reply-To": "ü@far.test"}):
+        rig.equal(f"the status for {headers}", rig.relay.inject(to, headers=headers).status, 400)
+    headers = {"BCC": f"Lee, C <{blind}>", "Reply-To": "d@büro.test"}
+    rig.relay.inject(to, html="", message="", headers=headers, **{"from": author})
+    mail = rig.arrived(blind)
+    rig.equal("the recipients", rig.arrived(to).recipients, [to, blind])
+    rig.equal("the fields", [mail.values(name) for name in ("From", "Reply-To", "Content-Type")], [
+        [r'"[Tea] Ltd, \"X\"" <a@xn--bro-hoa.test>'], ["d@xn--bro-hoa.test"],
+        ["text/plain; charset=utf-8"]])
+    rig.check("no blind copy in the content", blind.encode() not in mail.content)
+    # PHP writes an empty map as an empty list.
+    rig.relay.inject(to := rig.recipient(), headers=[], meta=[])
+    rig.arrived(to)

@@ -1,0 +1,1 @@
+"""Retries, and the reports that senders get."""

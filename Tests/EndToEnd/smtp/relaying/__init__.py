@@ -1,0 +1,1 @@
+"""Mail goes in and comes out: plain sessions, odd ones, and the limits of a node."""
