@@ -72,15 +72,6 @@ final class Connection: @unchecked Sendable {  // used by one thread at a time
         self.descriptor = -1
     }
 
-    /// Ends the connection with RST.
-    func reset() {
-        guard self.descriptor >= 0 else { return }
-        var option = linger(l_onoff: 1, l_linger: 0)
-        setsockopt(
-            self.descriptor, SOL_SOCKET, SO_LINGER, &option, socklen_t(MemoryLayout<linger>.size))
-        self.close()
-    }
-
     /// The other end's port.
     var peerPort: Int? {
         var target = sockaddr_in()
@@ -91,13 +82,6 @@ final class Connection: @unchecked Sendable {  // used by one thread at a time
             }
         }
         return result == 0 ? Int(in_port_t(bigEndian: target.sin_port)) : nil
-    }
-
-    /// Whether a read would not wait: bytes, or the end.
-    var hasInput: Bool {
-        if self.pendingStart < self.pending.count { return true }
-        var entry = pollfd(fd: self.descriptor, events: Int16(POLLIN), revents: 0)
-        return poll(&entry, 1, 0) > 0
     }
 
     /// Wakes a thread that waits in a read here; the descriptor stays until `close`.

@@ -40,7 +40,7 @@ final class Fleet: @unchecked Sendable {
             if starts { try self.start() }
             return
         }
-        let addresses = isFixed ? settings.listeners.count + 1 : 0
+        let addresses = isFixed ? 2 : 0
         let ports = try Self.freePorts(6 + 3 * addresses)
         self.peerPorts = Array(ports[0..<3])
         let seedPorts = isWired ? Array(ports[3..<6]) : self.peerPorts
@@ -84,7 +84,7 @@ final class Fleet: @unchecked Sendable {
     deinit { for wire in self.wires { wire.stop() } }
 
     /// Authority and certificates, made by the product's own commands.
-    static func certify(_ path: String, _ names: [String]) throws {
+    private static func certify(_ path: String, _ names: [String]) throws {
         var calls = [["ca", "init", path]]
         calls += names.map { ["ca", "issue", path, "--node", $0, "--address", "127.0.0.1"] }
         for call in calls {
@@ -94,7 +94,7 @@ final class Fleet: @unchecked Sendable {
     }
 
     /// The settings that make a node one of a cluster.
-    static func table(
+    private static func table(
         _ name: String, listen: Int, advertise: Int?, seeds: [Int], authority: String,
         hosts: [String] = Array(repeating: "127.0.0.1", count: 3)
     ) -> String {
@@ -215,22 +215,6 @@ final class Fleet: @unchecked Sendable {
         guard areReady else { throw Failure("a node takes no mail: \(self.story)") }
     }
 
-    /// The others have heard how far this node's log goes, as it says once a second.
-    func waitUntilKnown(_ place: Int) throws {
-        let own = Self.applied(self.nodes[place].settings.name, in: try self.nodes[place].cluster())
-        let isKnown = eventually(within: Self.timeout) {
-            self.answers().allSatisfy {
-                Self.applied(self.nodes[place].settings.name, in: $0.status) >= own
-            }
-        }
-        guard isKnown else { throw Failure("the others do not hear node \(place): \(self.story)") }
-    }
-
-    private static func applied(_ name: String, in status: [String: Any]) -> Int {
-        let nodes = status["nodes"] as? [[String: Any]] ?? []
-        return Int(any: nodes.first { $0["name"] as? String == name }?["applied"]) ?? 0
-    }
-
     /// All nodes say that the queue is empty.
     func waitUntilEmpty(seconds: Double = 90) throws {
         let isEmpty = eventually(within: seconds) {
@@ -261,8 +245,4 @@ final class Fleet: @unchecked Sendable {
 extension Relay {
     func pause() { self.process?.signal(SIGSTOP) }
     func resume() { self.process?.signal(SIGCONT) }
-
-    func metric(_ name: String) throws -> Double {
-        try Metric.value(name, in: self.get("/metrics").body)
-    }
 }

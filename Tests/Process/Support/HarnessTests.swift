@@ -18,19 +18,17 @@ extension ProcessTests {
             #expect(arrival.marker == "m1")
         }
 
-        @Test func `the sink refuses, hangs up and stays silent as it is told`() throws {
+        @Test func `the sink refuses as it is told`() throws {
             let sink = try Sink { stage, text in
                 if stage == .rcpt && text.contains("bad@") { return .reply("550 5.1.1 no") }
                 if stage == .dot && text.contains("later") { return .reply("451 4.3.0 later") }
-                if stage == .dot && text.contains("gone") { return .close }
                 return nil
             }
             let client = try MailClient(port: sink.port)
             #expect(try client.send(to: ["bad@x.example"], "A: b\r\n\r\n").code == 550)
             _ = try client.command("RSET")
             #expect(try client.send("Subject: later\r\n\r\n").code == 451)
-            #expect(throws: Failure.self) { try client.send("Subject: gone\r\n\r\n") }
-            #expect(sink.arrivals.current.count == 2)
+            #expect(sink.arrivals.current.count == 1)
             #expect(sink.accepted.isEmpty)
         }
 
@@ -84,24 +82,10 @@ extension ProcessTests {
             #expect(failures.count == 3 - awaited)
         }
 
-        @Test func `a metric that does not exist cannot be read`() throws {
-            let name = "posthouse_smtp_probes_total"
-            let page = name + "{kind=\"local\"} 3\n"
-            #expect(try Metric.value(name + "{kind=\"local\"}", in: page) == 3)
-            #expect(try Metric.value(name + "{kind=\"silent\"}", in: page) == 0)
-            for wrong in [name, name + "{kind=\"loud\"}", "posthouse_smtp_probes"] {
-                #expect(throws: Failure.self) { try Metric.value(wrong, in: page) }
-            }
-        }
-
         @Test func `the name server answers as dig expects`() throws {
             try need("dig", package: "bind9-dnsutils")
-            let names = try NameServer([
-                "dest.example": [.mx(10, "mx1.dest.example"), .mx(20, "mx2.dest.example")],
-                "mx1.dest.example": [.a("127.0.0.2")],
-                "alias.example": [.cname("mx1.dest.example")],
-                "broken.example": [.fails],
-            ])
+            let names = try NameServer()
+            names.set("mx.dest.example", "127.0.0.2")
             func dig(_ name: String, _ type: String) throws -> String {
                 try run(
                     "dig",
@@ -111,11 +95,9 @@ extension ProcessTests {
                     ]
                 ).outputText
             }
-            #expect(
-                try dig("dest.example", "MX") == "10 mx1.dest.example.\n20 mx2.dest.example.\n")
-            #expect(try dig("alias.example", "A") == "mx1.dest.example.\n127.0.0.2\n")
+            #expect(try dig("mx.dest.example", "A") == "127.0.0.2\n")
+            #expect(try dig("mx.dest.example", "AAAA") == "")
             #expect(try dig("dest.example", "A") == "")
-            #expect(names.questions.current.map(\.type) == [15, 1, 1])
         }
     }
 }

@@ -7,30 +7,23 @@ struct Reply: Equatable, CustomStringConvertible {
     let code: Int
     let lines: [String]
     var description: String { self.lines.joined(separator: "\n") }
-    /// The queue id of `250 2.0.0 Ok id=…`.
-    var queueID: String? {
-        self.lines.first?.range(of: "id=").map { String(self.lines[0][$0.upperBound...]) }
-    }
 }
 
 /// One SMTP session; throws when the server ends it.
 final class MailClient {
     let connection: Connection
     let banner: Reply
-    private(set) var greeting = Reply(code: 0, lines: [])
 
-    /// Connects, and says EHLO unless `greets` is false or the banner is none.
+    /// Connects, and says EHLO unless the banner is a refusal.
     init(
-        port: Int, greets: Bool = true, address: String = "127.0.0.1", space: NetworkSpace? = nil,
+        port: Int, address: String = "127.0.0.1", space: NetworkSpace? = nil,
         seconds: Double = underLoad(20)
     ) throws {
         self.connection = try Connection(
             port: port, address: address, space: space, seconds: seconds)
         self.connection.seconds = seconds
         self.banner = try Self.reply(on: self.connection)
-        if greets, self.banner.code == 220 {
-            self.greeting = try self.command("EHLO client.example")
-        }
+        if self.banner.code == 220 { _ = try self.command("EHLO client.example") }
     }
 
     static func reply(on connection: Connection) throws -> Reply {

@@ -36,7 +36,7 @@ final class NodeServices {
         let entering = network.outside.entering
         self.front = try ChildProcess(
             entering[0], [entering[1], "haproxy", "-db", "-f", folder.write("front", settings)])
-        self.resolvers = try network.nodes.map { try NameServer([:], space: $0) }
+        self.resolvers = try network.nodes.map { try NameServer(space: $0) }
         for (place, node) in fleet.nodes.enumerated() {
             self.setResolver(place, lies: false)
             try self.setTrustStore(place, isEmpty: false)
@@ -55,7 +55,7 @@ final class NodeServices {
     }
 
     func setResolver(_ place: Int, lies: Bool) {
-        self.resolvers[place].set(Self.host, lies ? nil : [.a(NodeNetwork.outsideAddress)])
+        self.resolvers[place].set(Self.host, lies ? nil : NodeNetwork.outsideAddress)
     }
 
     func setTrustStore(_ place: Int, isEmpty: Bool) throws {

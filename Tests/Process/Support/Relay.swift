@@ -8,35 +8,27 @@ struct RelaySettings: Sendable {
     var data: String?
     /// The smart host; nil: by MX.
     var sinkPort: Int?
-    var mxPort: Int?
     var dnsPort: Int?
-    var retry = ["1s"]
     var expire = "1h"
     var allow = "127.0.0.0/8"
     var delivers = true
     /// The least severe messages that are logged; nil: the program's default.
     var log: String?
-    /// What the system lets the process open; nil: as many as the tests.
-    var openFiles: Int?
     /// More variables of the process.
     var environment: [String: String] = [:]
-    var postmaster = "postmaster@posthouse.example"
     /// More keys of `[delivery]`, and whole tables.
     var delivery = ""
     var relay = ""
     var extra = ""
     /// Tables that come before the route to the smart host.
     var routes = ""
-    /// Each becomes a listener: its keys but the address.
-    var listeners = ["mode = \"relay\"\ntls = \"off\""]
-    /// A port for each listener and one for the admin interface, that stay over a restart; empty:
+    /// The ports of the listener and of the admin interface, which stay over a restart; empty:
     /// chosen by the system at each start.
     var ports: [Int] = []
 
-    /// Where listeners are, and where the smart host is.
+    /// Where the listener is, and where the smart host is.
     var address = "127.0.0.1"
     var sinkAddress = "127.0.0.1"
-    var adminAddress = "127.0.0.1"
     /// The network that the process lives in; nil: that of the tests.
     var space: NetworkSpace?
     /// Another program than the one that is tested.
@@ -58,26 +50,25 @@ struct RelaySettings: Sendable {
 
             [delivery]
             enabled = \(self.delivers)
-            retry = [\(self.retry.map { "\"\($0)\"" }.joined(separator: ", "))]
+            retry = ["1s"]
             expire = "\(self.expire)"
             ipv6 = false
-            postmaster = "\(self.postmaster)"
+            postmaster = "postmaster@posthouse.example"
             \(self.delivery)
 
+            [[listener]]
+            address = "\(self.address):\(self.port(0))"
+            mode = "relay"
+            tls = "off"
+
             """
-        if let port = self.mxPort { text += "port = \(port)\n" }
-        for (place, listener) in self.listeners.enumerated() {
-            text +=
-                "\n[[listener]]\naddress = \"\(self.address):\(self.port(place))\"\n\(listener)\n"
-        }
         text += self.routes
         if let port = self.sinkPort {
             text += "\n[[route]]\ndomains = [\"*\"]\nvia = \"smtp://\(self.sinkAddress):\(port)\"\n"
             text += "tls = \"none\"\n"
         }
         if let port = self.dnsPort { text += "\n[dns]\nservers = [\"127.0.0.1@\(port)\"]\n" }
-        let admin = self.port(self.listeners.count)
-        text += "\n[admin]\nlisten = \"\(self.adminAddress):\(admin)\"\n"
+        text += "\n[admin]\nlisten = \"127.0.0.1:\(self.port(1))\"\n"
         return text + self.extra
     }
 }
@@ -91,13 +82,11 @@ final class Relay: @unchecked Sendable {  // used by one thread at a time
     let folder: Folder
     var settings: RelaySettings
     private(set) var process: ChildProcess?
-    /// In the order of the listeners.
-    private(set) var smtpPorts: [Int] = []
+    private(set) var port = 0
     private(set) var adminPort = 0
     /// Kept, since another thread than the test's may start the node.
     private let checks = FinalChecks.current
 
-    var port: Int { self.smtpPorts.first ?? 0 }
     var configuration: String { self.folder.path + "/posthouse.toml" }
     var server: String { "http://127.0.0.1:\(self.adminPort)" }
 
@@ -176,15 +165,14 @@ final class Relay: @unchecked Sendable {  // used by one thread at a time
             self.killProcess()
             throw Failure("the relay is not ready (\(state.status ?? -1)):\n\(state.errorText)")
         }
-        self.smtpPorts = Self.ports("listening smtp ", lines)
+        self.port = Self.ports("listening smtp ", lines).first ?? 0
         self.adminPort = Self.ports("listening admin ", lines).first ?? 0
     }
 
     /// The program and its arguments, in the network where the relay lives.
     private func call(_ arguments: [String]) throws -> (program: String, arguments: [String]) {
         let own = [try self.settings.program ?? Self.binary()] + arguments
-        let limited = self.settings.openFiles.map { ["prlimit", "--nofile=\($0)"] } ?? []
-        let whole = (self.settings.space?.entering ?? []) + limited + own
+        let whole = (self.settings.space?.entering ?? []) + own
         return (whole[0], Array(whole.dropFirst()))
     }
 
@@ -312,15 +300,6 @@ extension Int {
             self = number
         } else {
             return nil
-        }
-    }
-}
-
-extension Relay {
-    /// Whether `cluster status` comes to show `text`. It may follow the log line of the same event.
-    func waitForStatus(_ text: String) throws -> Bool {
-        try eventually(within: 20) {
-            try self.command("cluster", "status").outputText.contains(text)
         }
     }
 }

@@ -1,4 +1,4 @@
-"""The plain verbs of `queue`: list, show, cat, hold, release, drop and bounce."""
+"""The plain commands for queued mail: list, show, cat, hold, release, drop and bounce."""
 
 import email
 
@@ -19,7 +19,7 @@ def test_verbs(rig: Rig) -> None:
              lambda: second in node.call("queue list --state deferred -o json").stdout)
     rig.check("the id in the list", first in node.command("queue", "list"))
     rig.check("the recipient", to in node.command("queue", "show", first))
-    rig.check("the content", "X-Marker: first" in node.command("queue", "cat", first))
+    rig.check("the content", "X-Marker: first" in node.command("message", "cat", first))
     rig.exits(node.call("queue show nothing-like-this"), 66)
     rig.exits(node.call("queue drop --all"), 77)
     rig.exits(node.call(f"queue drop --id {first} --dry-run --yes"), 0)

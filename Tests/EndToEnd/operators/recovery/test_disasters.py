@@ -175,4 +175,4 @@ def test_only_a_usable_backup_is_restored(rig: DisasterRig) -> None:
     rig.all_is_held(node)
     for queue_id, (_, body) in rig.sent.items():
         rig.check(f"the body of {queue_id}",
-                  node.command("queue", "cat", queue_id).endswith(body.replace("\r", "")))
+                  node.command("message", "cat", queue_id).endswith(body.replace("\r", "")))
