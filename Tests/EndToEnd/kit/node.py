@@ -131,11 +131,12 @@ class Node:
         self.launch()
         self.wait_until_ready()
 
-    def reload(self) -> None:
-        count = len(self.daemon.find("settings reloaded"))
+    def reload(self, outcome: str = "settings reloaded") -> None:
+        """Waits for a new line of the log with these words."""
+        count = len(self.daemon.find(outcome))
         self.path.write_text(toml(self.settings))
         self.daemon.process.send_signal(signal.SIGHUP)
-        wait_for("the reload", lambda: len(self.daemon.find("settings reloaded")) > count)
+        wait_for("the reload", lambda: len(self.daemon.find(outcome)) > count)
 
     def stop(self) -> None:
         """With SIGTERM. Fails if that does not end it."""
@@ -162,6 +163,14 @@ class Node:
         if ctypes.CDLL(None).clock_getcpuclockid(self.daemon.process.pid, ctypes.byref(clock)):
             raise Failure(f"{self.name} does not run")
         return time.clock_gettime(clock.value)
+
+    def peak_bytes(self) -> int:
+        """The most memory that the current process has had resident."""
+        status = Path(f"/proc/{self.daemon.process.pid}/status").read_text()
+        return int(status.partition("VmHWM:")[2].split()[0]) * 1024
+
+    def wait_for_log(self, *parts: str) -> None:
+        wait_for(f"a line with {parts} from {self.name}", lambda: self.daemon.find(*parts))
 
     def logged(self, message: str, *parts: str) -> list[Table]:
         return [json.loads(line) for line in self.daemon.find(f'"msg":"{message}"', *parts)]
@@ -226,6 +235,11 @@ class Node:
                 for delivery in message["deliveries"] if delivery["state"] == state
                 for recipient in delivery["recipients"]}
 
+    def deferral(self, recipient: str) -> str:
+        """Waits until the queue has deferred this recipient, and returns the reply."""
+        return wait_for(f"a deferral of {recipient}",
+                        lambda: self.last_replies("deferred").get(recipient))
+
     def held(self) -> dict[str, str]:
         return self.last_replies("held")
 
@@ -262,6 +276,12 @@ class Node:
         options = ["--server", self.url, *(["--token-file", token] if token else [])]
         return subprocess.run([self.program, *words, *options], input=content, text=True,
                               capture_output=True, timeout=PATIENCE_SECONDS)
+
+    def offline(self, *words: str) -> subprocess.CompletedProcess[str]:
+        """A command on this node's settings and files, which may fail."""
+        self.path.write_text(toml(self.settings))
+        return subprocess.run([self.program, *words, "--config", str(self.path)], input="",
+                              text=True, capture_output=True, timeout=PATIENCE_SECONDS)
 
     def call(self, line: str) -> subprocess.CompletedProcess[str]:
         """As `run`, with a line that the program itself may have printed as advice."""

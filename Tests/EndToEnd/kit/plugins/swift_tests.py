@@ -34,9 +34,9 @@ SERIAL_TARGETS = {
 }
 # Targets and suites that start first.
 SLOW = {
-    "AllocationTests", "BodyRepairTests", "ClusterLedgerTests", "ClusterProxyTests", "JoinTests",
-    "MailQueueTests", "RaftTests", "RecoveryTests", "ReplicationTests", "SMTPTests",
-    "SettingsTests", "SigningTests", "SimulatedClusterTests", "StoredReleaseTests", "UpgradeTests",
+    "AllocationTests", "BodyRepairTests", "ClusterLedgerTests", "MailQueueTests", "RaftTests",
+    "ReplicationTests", "SMTPTests", "SettingsTests", "SimulatedClusterTests", "StoredReleaseTests",
+    "UpgradeTests",
 }
 # Variables that lengthen a test, such as POSTHOUSE_CLUSTER_MINUTES.
 SIZE_VARIABLE = re.compile(r"POSTHOUSE_\w+_(ROUNDS|MINUTES)")
