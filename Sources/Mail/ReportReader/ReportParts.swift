@@ -119,7 +119,7 @@ struct ReportParts {
         var bytes =
             switch SavedText.form(saved) {
             case .utf8(let markBytes): saved[markBytes...]
-            case .utf16: Charset.utf8(saved, from: "")[...]
+            case .utf16: ArraySlice(SavedText.readLeniently(saved).utf8)
             }
         if !bytes.contains(0x0A) { bytes = bytes.map { $0 == 0x0D ? 0x0A : $0 }[...] }
         bytes = bytes.drop { $0 <= 0x20 }

@@ -47,7 +47,8 @@ package struct NormalizedMessage {
             do {
                 input = Array(try SavedText.read(input).utf8)
             } catch {
-                throw CommandFailure(.badData, "line \(error.line) of the message: \(error.what)")
+                throw CommandFailure(
+                    .badData, "line \(error.line) of the message: \(error.what); save it as UTF-8")
             }
         }
         return Self.canonical(input)

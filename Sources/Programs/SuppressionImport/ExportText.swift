@@ -1,8 +1,8 @@
 // ExportText.swift - a window that moves over the text of an export, however long that is.
 //
 // Takes     whatever `SavedText.Decoder` reads.
-// Gives     UTF-8 with LF, and always a whole row ahead. Bytes of code pages pass unchanged, and
-//           the scanners decode them with `SavedText.readGuessing`.
+// Gives     UTF-8 with LF, and always a whole row ahead. A row that is not UTF-8 is refused when it
+//           is consumed.
 // Limits    `rowBytesMax`. The window holds about twice that.
 
 import CommandIO
@@ -17,8 +17,6 @@ struct ExportText {
     private(set) var start = 0
     /// The number of the line that contains `start`, counted from 1.
     private(set) var line = 1
-    /// The first line of the consumed text that is not UTF-8.
-    private(set) var firstLineInCodePage: Int?
 
     private let source: ExportSource
     private var hasEnded = false
@@ -51,10 +49,12 @@ struct ExportText {
     /// Afterwards, earlier places in `bytes` are no longer valid.
     mutating func consume(upTo end: Int) throws(CommandFailure) {
         let consumed = self.bytes[self.start..<end]
-        if self.firstLineInCodePage == nil, consumed.contains(where: { $0 >= 0x80 }),
+        if consumed.contains(where: { $0 >= 0x80 }),
             String(validating: consumed, as: UTF8.self) == nil
         {
-            self.firstLineInCodePage = self.line
+            let fault = SavedText.fault(inUTF8: consumed)
+            self.line += fault.line - 1
+            throw self.failure("\(fault.what); save the file as CSV in UTF-8")
         }
         self.line += consumed.count { $0 == .lineFeed }
         self.start = end

@@ -152,11 +152,6 @@ package struct ImportRun {
         self.counts.changed = self.upload?.changed ?? 0
         self.counts.isComplete = self.counts.bad == 0 && export.signOfMore == nil
         self.writeNotes(signOfMore: export.signOfMore)
-        if let line = export.text.firstLineInCodePage {
-            self.notes.append(
-                "line \(line) is not UTF-8, so such text was read as Windows-1252; if the file has "
-                    + "another encoding, save it as CSV in UTF-8")
-        }
         guard let advice = self.undoAdvice else { return }
         self.counts.importID = self.upload?.blank.importID
         self.notes.append(advice)

@@ -12,7 +12,7 @@ struct JSONScanner {
 
     /// A text without its quotes and padding, a number or a flag as written, and "" for null.
     static func text(of bytes: ArraySlice<UInt8>) -> String? {
-        let written = SavedText.readGuessing(bytes)
+        let written = String(decoding: bytes, as: UTF8.self)
         // The caller names the row that has the fault.
         guard let value = try? JSON.parse(Array(written.utf8)) else { return nil }
         return value.isNull ? "" : value.asText.map { SavedText.trimmed($0[...]) } ?? written

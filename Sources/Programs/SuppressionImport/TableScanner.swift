@@ -20,7 +20,7 @@ struct TableScanner {
             let quoted = self.quoted(&rest)
             let plain = rest.prefix { !self.endsCell($0) }
             rest = rest[plain.endIndex...]
-            cells.append(SavedText.trimmed(SavedText.readGuessing(quoted ?? plain)[...]))
+            cells.append(SavedText.trimmed(String(decoding: quoted ?? plain, as: UTF8.self)[...]))
             if rest.popFirst() ?? .lineFeed == .lineFeed { return (cells, rest.startIndex) }
         }
     }

@@ -43,7 +43,16 @@ package enum ImportCheck {
                 Finding(text.path, item.line, "import", $0)
             }
         }
-        return isPure ? findings + self.purity(text) : findings
+        return isPure ? findings + self.purity(text) + self.librariesInState(text) : findings
+    }
+
+    private static func librariesInState(_ text: CodeText) -> [Finding] {
+        guard text.path.hasPrefix(ImportRules.stateFolder) else { return [] }
+        return text.words.filter { ImportRules.stateBans.contains($0.word) }.map { word, offset in
+            Finding(
+                text.path, text.line(at: offset), "pure",
+                "`\(word)` depends on a library's version: put the result into the command")
+        }
     }
 
     private static func objection(to item: Import, in target: Manifest.Target, isPure: Bool)
@@ -99,6 +108,7 @@ package enum ImportCheck {
             let line = text.line(at: offset)
             if let remedy = ImportRules.pureBans[word] {
                 if self.isLabel(text, word, offset) { continue }
+                if word == "Date", ImportRules.calendarFiles.contains(text.path) { continue }
                 // `hash(into:)` only feeds a dictionary's hasher, as a synthesized one does.
                 let next = text.next(from: offset + word.utf8.count)?.byte
                 if word == "Hasher", next == UInt8(ascii: ")") { continue }

@@ -16,7 +16,8 @@ package enum ImportRules {
 
     /// What pure code may import beside pure targets: computations and plain values.
     static let pureImports: Set<String> = [
-        "CChecksum", "CIDN2", "CLines", "CText", "CZstd", "DequeModule", "Settings",
+        "CChecksum", "CIDN2", "CLines", "CText", "CZstd", "DequeModule", "FoundationEssentials",
+        "Settings",
         "NIOCore.ByteBuffer", "NodeAPI.ProblemKind", "NodeAPI.StatusReason", "NodeAPI.SignInNote",
         "NodeAPI.SourceUse",
     ]
@@ -28,7 +29,19 @@ package enum ImportRules {
     ]
 
     /// The modules of the toolchain that the program may use.
-    static let toolchain: Set<String> = ["Glibc", "Synchronization"]
+    static let toolchain: Set<String> = ["FoundationEssentials", "Glibc", "Synchronization"]
+
+    /// The code of `apply`. Every node must compute the same, whatever libraries it has.
+    static let stateFolder = "Sources/State/"
+
+    /// Words that `stateFolder` does not say: a library, and our types that wrap one.
+    static let stateBans: Set<String> = [
+        "Base64", "Charset", "Civil", "FoundationEssentials", "StatedTime", "SystemCharsets",
+        "rfc3339", "rfc5322",
+    ]
+
+    /// These files convert times that they are given, so they may say `Date`.
+    static let calendarFiles: Set<String> = ["Sources/Base/Primitives/Time/Civil.swift"]
 
     /// Tests, tools and plugins may use these too.
     static let toolchainForTools: Set<String> = [
@@ -51,7 +64,9 @@ package enum ImportRules {
         "ObjectIdentifier": "it differs from run to run; use an id of ours",
         "print": "return an action; a driver logs",
         "Logger": "return an action; a driver logs",
-        "Foundation": "use the standard library and Primitives",
+        "Foundation": "use FoundationEssentials",
+        "FileManager": "return an action; a driver has the files",
+        "ProcessInfo": "take the value as a parameter",
         "Dispatch": "return an action; a driver has the threads",
         "DispatchQueue": "return an action; a driver has the threads",
         "Thread": "return an action; a driver has the threads",

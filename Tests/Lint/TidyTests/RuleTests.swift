@@ -124,6 +124,16 @@ import Testing
         #expect(self.check("Delivery", "@preconcurrency import NIOCore\n") == [])
     }
 
+    @Test func `the essentials of Foundation are allowed outside the replicated state`() {
+        let text = "import FoundationEssentials\nlet a = Base64.text(b) + c.rfc3339\n"
+        #expect(self.check("Delivery", text) == [] && self.check("Primitives", text) == [])
+        #expect(self.check("Primitives", "let now = Date()\n").count == 1)
+        let queue = Manifest.Target(
+            name: "MailQueue", path: "Sources/State/MailQueue", targets: [], products: [])
+        let file = CodeText(path: "\(queue.path)/A.swift", text: text)
+        #expect(ImportCheck.check(file, target: queue).map(\.line) == [1, 2, 2])
+    }
+
     @Test func `a pure target may import the byte buffer alone`() {
         #expect(self.check("SMTP", "package import struct NIOCore.ByteBuffer\n") == [])
         #expect(self.check("SMTP", "import NIOCore\n").count == 1)

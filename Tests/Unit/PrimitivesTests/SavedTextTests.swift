@@ -75,11 +75,6 @@ struct SavedTextTests {
         decoder.append([], isLast: true, to: &text)
         #expect(text == Array("a\n\u{1F40E}\nb".utf8))
     }
-
-    @Test func `a cell in a code page is guessed, but an address in it is not`() {
-        let cell: [UInt8] = [0x80, 0xFC, 0x20, 0xFC, 0x40, 0x61]
-        #expect(SavedText.readGuessing(cell[...]) == "€ü \u{FFFD}@a")
-    }
 }
 
 @Suite("How much of the internet ranges hold")

@@ -34,6 +34,22 @@ struct TimeTests {
         }
     }
 
+    @Test func `every millisecond is read back as it was printed`() {
+        var generator = Generator(seed: 12)
+        for _ in 0..<2000 {
+            let time = WallTime(milliseconds: Int64(generator.below(250_000_000_000_000)))
+            #expect(WallTime(rfc3339: time.rfc3339) == time)
+        }
+    }
+
+    @Test(arguments: [
+        "2026-02-29T00:00:00Z", "2026-04-31T00:00:00Z", "2026-13-01T00:00:00Z",
+        "2026-03-00T00:00:00Z", "2026-03-02T24:00:00Z", "26-3-2T1:4:5Z", "2026-03-02T17:04:05Zx",
+    ])
+    func `a time that does not exist is refused`(text: String) {
+        #expect(WallTime(rfc3339: text) == nil)
+    }
+
     @Test func `milliseconds are printed with three digits`() {
         #expect(WallTime(milliseconds: 7).rfc3339 == "1970-01-01T00:00:00.007Z")
         #expect(WallTime(milliseconds: -1).rfc3339 == "1969-12-31T23:59:59.999Z")

@@ -119,6 +119,21 @@ struct TextReportTests {
         for message in byPostmaster { #expect(read(message).badMailboxes.isEmpty) }
     }
 
+    @Test func `a text is read in the charset that it states`() {
+        let reply = "ann@example.org: 550 5.1.1 "
+        let stated = Sample.multipart(
+            as: "mixed",
+            [
+                (
+                    "text/plain; charset=koi8-r\nContent-Transfer-Encoding: quoted-printable",
+                    reply + "=EE=C5=D4"
+                ), ("message/rfc822", Sample.original),
+            ])
+        let plain = [("text/plain", reply + "Нет"), ("message/rfc822", Sample.original)]
+        #expect(read(stated).addresses == ["ann@example.org"])
+        #expect(read(stated) == read(Sample.multipart(as: "mixed", plain)))
+    }
+
     @Test func `HTML and Japanese text are read`() {
         let html =
             "<style>a@b.c {}</style><p>Not delivered:</p><p>&lt;ann@example.org&gt;<br>550 User unknown"

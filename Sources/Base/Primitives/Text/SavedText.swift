@@ -36,38 +36,24 @@ package enum SavedText {
     package static func read(_ bytes: [UInt8]) throws(Fault) -> String {
         let (text, isBrokenUTF16) = Self.decode(bytes)
         if !isBrokenUTF16, let result = String(validating: text, as: UTF8.self) { return result }
+        guard isBrokenUTF16 else { throw Self.fault(inUTF8: text[...]) }
         let lines = text.split(separator: 0x0A, omittingEmptySubsequences: false)
-        if isBrokenUTF16 {
-            let index = lines.firstIndex { $0.firstRange(of: "\u{FFFD}".utf8) != nil }
-            throw Fault(line: (index ?? 0) + 1, what: "broken UTF-16")
-        }
+        let index = lines.firstIndex { $0.firstRange(of: "\u{FFFD}".utf8) != nil }
+        throw Fault(line: (index ?? 0) + 1, what: "broken UTF-16")
+    }
+
+    /// Describes the first line that is not UTF-8, in a text that has such a line.
+    package static func fault(inUTF8 text: ArraySlice<UInt8>) -> Fault {
+        let lines = text.split(separator: 0x0A, omittingEmptySubsequences: false)
         let index = lines.firstIndex { String(validating: $0, as: UTF8.self) == nil } ?? 0
         let byte = String(lines[index].first { $0 >= 0x80 } ?? 0, radix: 16, uppercase: true)
-        throw Fault(line: index + 1, what: "not UTF-8 (byte \(byte); \(Self.codePageHint))")
+        return Fault(line: index + 1, what: "not UTF-8 (byte \(byte); \(Self.codePageHint))")
     }
 
     /// Reads the files of other programs, which accept any bytes: old files often have comments in
     /// Latin-1. Bytes that cannot be decoded become U+FFFD, which `flaw(in:)` reports.
     package static func readLeniently(_ bytes: [UInt8]) -> String {
         String(decoding: Self.decode(bytes).text, as: UTF8.self)
-    }
-
-    /// Decodes one cell of a table. A cell that is not UTF-8 is taken for Windows-1252, in which
-    /// Western spreadsheets save their plain CSV. The caller must tell the user of that guess.
-    ///
-    /// A word with an "@" is never guessed, because the wrong code page would give somebody else's
-    /// address. Its undecodable bytes become U+FFFD.
-    package static func readGuessing(_ bytes: ArraySlice<UInt8>) -> String {
-        if let text = String(validating: bytes, as: UTF8.self) { return text }
-        let noBreakSpace: UInt8 = 0xA0
-        let words = bytes.split(omittingEmptySubsequences: false) {
-            $0 == UInt8(ascii: " ") || $0 == noBreakSpace
-        }
-        return words.map { word in
-            let mayGuess = word.contains { $0 >= 0x80 } && !word.contains(UInt8(ascii: "@"))
-            let guess = mayGuess ? SystemCharsets.text(Array(word), from: "WINDOWS-1252") : nil
-            return guess ?? String(decoding: word, as: UTF8.self)
-        }.joined(separator: " ")
     }
 
     /// Whether the file has neither a byte-order mark nor UTF-16 encoding.
@@ -77,6 +63,7 @@ package enum SavedText {
     }
 
     /// Detects the encoding. Without a mark, a zero byte in the first character indicates UTF-16.
+    /// Stored settings keep their files byte for byte, so such a file must remain readable.
     package static func form(_ bytes: [UInt8]) -> Form {
         if bytes.starts(with: [0xEF, 0xBB, 0xBF]) { return .utf8(markBytes: 3) }
         if bytes.starts(with: [0xFF, 0xFE]) { return .utf16(isBigEndian: false, markBytes: 2) }

@@ -47,7 +47,7 @@ package struct UserFile: Hashable, Sendable {
         do {
             text = try SavedText.read(bytes)
         } catch {
-            throw UserFileFault(line: error.line, what: error.what)
+            throw UserFileFault(line: error.line, what: "\(error.what); save it as UTF-8")
         }
         try self.init(text)
     }

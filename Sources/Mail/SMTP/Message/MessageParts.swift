@@ -26,8 +26,11 @@ package struct MessageParts: Sendable {
         /// Without its transfer encoding.
         package var content: [UInt8]
 
-        /// The content in UTF-8.
-        package var text: [UInt8] { Charset.utf8(self.content, from: self.charset) }
+        /// The content in UTF-8, without a byte-order mark.
+        package var text: [UInt8] {
+            let text = Charset.text(self.content, from: self.charset)
+            return Array(text.utf8.trimmingPrefix("\u{FEFF}".utf8))
+        }
     }
 
     package private(set) var fields: [Field] = []

@@ -78,7 +78,8 @@ struct AddressErase: APICommand {
         }
         let text: String
         do { text = try SavedText.read(bytes) } catch {
-            throw CommandFailure(.badData, "\(name), line \(error.line): \(error.what)")
+            throw CommandFailure(
+                .badData, "\(name), line \(error.line): \(error.what); save the file as UTF-8")
         }
         var lines = SavedText.entries(of: text, comments: .atWordStart).map {
             (number: $0.number, text: $0.text)

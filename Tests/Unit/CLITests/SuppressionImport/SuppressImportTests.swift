@@ -99,6 +99,18 @@ struct SuppressImportTests {
         #expect(list.outcome.messages[0] == "-:4102: 0 is not an address")
     }
 
+    @Test(arguments: [
+        "email,why\nann@a.example,\"Asked\nJörg\"\n", "ann@a.example\r\n\r\njörg@a.example\r\n",
+        "[{\"email\":\"ann@a.example\",\n\n\"reason\":\"Jörg\"}]",
+    ])
+    func `text in a code page is refused with its line and the remedy`(text: String) {
+        let list = ImportedList(bytes: text.utf16.map { UInt8($0) })
+        #expect(list.outcome.status == 65 && list.addresses.allSatisfy { $0 == "ann@a.example" })
+        let message = list.outcome.messages.last ?? ""
+        #expect(message.contains("-:3: not UTF-8 (byte F6"))
+        #expect(message.contains("save the file as CSV in UTF-8"))
+    }
+
     @Test func `a request that fails twice is repeated`() {
         let list = ImportedList(
             bytes: Array("ann@a.example".utf8), failingAt: "ann@a.example", failures: 2)

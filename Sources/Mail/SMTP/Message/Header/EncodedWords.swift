@@ -190,12 +190,12 @@ extension EncodedWords {
     static func decode(_ value: [UInt8]) -> [UInt8] {
         var (text, isAfterEncoded) = ([UInt8](), false)
         for word in value.split(whereSeparator: Syntax.isBlank) {
-            let decoded = Self.content(of: word).map { Charset.utf8($0.text, from: $0.charset) }
+            let decoded = Self.content(of: word).map { Charset.text($0.text, from: $0.charset) }
             if !text.isEmpty, decoded == nil || !isAfterEncoded { text.append(0x20) }
-            text += decoded ?? Array(word)
+            text += (decoded ?? Charset.text(Array(word), from: "")).utf8
             isAfterEncoded = decoded != nil
         }
-        return Charset.utf8(text, from: "")
+        return text
     }
 
     /// One long encoded word as several. Nil unless its charset can be cut between characters.

@@ -23,17 +23,13 @@ package enum HeaderText {
             }
             if plain.allSatisfy(Syntax.isBlank) { plain = [] }
             if !plain.isEmpty || word.charset != run.charset || word.charset == "utf-16" {
-                text += Charset.text(run.bytes, from: run.charset) + Self.unlabelled(plain)
+                text += Charset.text(run.bytes, from: run.charset) + Charset.text(plain, from: "")
                 run = (word.charset, [])
                 plain = []
             }
             run.bytes += word.bytes
         }
-        return text + Charset.text(run.bytes, from: run.charset) + Self.unlabelled(plain)
-    }
-
-    private static func unlabelled(_ bytes: [UInt8]) -> String {
-        Charset.text(bytes, from: bytes.contains("\u{1B}$B".utf8) ? "iso-2022-jp" : "")
+        return text + Charset.text(run.bytes, from: run.charset) + Charset.text(plain, from: "")
     }
 
     /// Reads `=?charset?encoding?text?=`. The last word may lack its end.
