@@ -110,7 +110,7 @@ extension EventStore {
     ///
     /// - Returns: false if that does not keep the size, so that whole segments must go.
     func thin(isOutOfSpace: Bool) throws -> Bool {
-        guard self.limits.isShared, self.limits.areKnown, self.isSettled, !isOutOfSpace else {
+        guard self.limits.areKnown, self.isSettled, !isOutOfSpace else {
             return false
         }
         // The segments from before a recovery go first.

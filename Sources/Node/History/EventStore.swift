@@ -39,8 +39,6 @@ package struct HistoryLimits: Equatable, Sendable {
     package var sparingBytes = 0
     /// While this is false, `keep` and `bytes` may not be the operator's, and delete nothing.
     package var areKnown = true
-    /// The largest owners' events are deleted first, which needs `FeatureLevel.owners`.
-    package var isShared = false
 
     package init(keep: Duration, bytes: Int, freeBytesMin: Int) {
         self.keep = keep

@@ -14,9 +14,9 @@ package struct Hello: Hashable, Sendable {
     /// This program's feature level: which kinds of log entries it can read. A test checks that it
     /// matches MailQueue's `FeatureLevel`.
     package static let featureLevel: UInt32 = 7
-    /// The lowest level of any log. A peer below it could apply nothing and would exit on every
-    /// start. Once a cluster raises its level, it also refuses peers below the new level.
-    package static let featureLevelLeast: UInt32 = 2
+    /// The level of the previous release. Once a cluster raises its level further, it also refuses
+    /// peers below the new level.
+    package static let featureLevelLeast: UInt32 = 6
     /// "PHHL". The first four bytes identify the protocol.
     private static let magic: UInt32 = 0x4C48_4850
     /// Longest node name in bytes of UTF-8.
@@ -132,9 +132,7 @@ package struct Hello: Hashable, Sendable {
     /// - Parameter memory: the state that disks reported earlier.
     package func refusal(of peer: Hello, memory: PeerMemory) -> Refusal? {
         if !self.versions.overlaps(peer.versions) { return .version(peer.versions) }
-        if peer.featureLevel < Self.featureLevelLeast {
-            return .featureLevel(peer.featureLevel, least: Self.featureLevelLeast)
-        }
+        if peer.featureLevel < Self.featureLevelLeast { return .oldRelease }
         if self.cluster.raw != 0, peer.cluster.raw != 0, peer.cluster != self.cluster {
             return peer.cluster.replaces(self.cluster) ? .successor : .otherCluster(peer.cluster)
         }
@@ -162,6 +160,8 @@ package struct Hello: Hashable, Sendable {
         case version(ClosedRange<UInt16>)
         /// The peer's level, and the level that this cluster's log requires.
         case featureLevel(UInt32, least: UInt32)
+        /// The peer's level or its inventory shows a release before `PreviousRelease`.
+        case oldRelease
         case otherCluster(ClusterID)
         /// The peer's cluster was recovered from ours, and replaces it.
         case successor
@@ -176,6 +176,9 @@ package struct Hello: Hashable, Sendable {
             case .featureLevel(let theirs, let least):
                 "you read feature level \(theirs), the cluster writes \(least): start the release "
                     + "of the other nodes, on the same data directory"
+            case .oldRelease:
+                "your release is older than \(PreviousRelease.text), and cannot work beside "
+                    + "\(Version.text): upgrade all nodes to \(PreviousRelease.text) first"
             case .otherCluster(let id): "you belong to another cluster (\(Base32.text(id.raw)))"
             case .successor: "your cluster has replaced mine, so I stop"
             case .ourName: "you bear this node's own name"
@@ -186,7 +189,7 @@ package struct Hello: Hashable, Sendable {
         package var label: StaticString {
             switch self {
             case .version: "version"
-            case .featureLevel: "feature_level"
+            case .featureLevel, .oldRelease: "feature_level"
             case .otherCluster: "other_cluster"
             case .successor: "successor"
             case .ourName: "our_name"

@@ -9,6 +9,9 @@ package struct NodeInventory: Equatable, Sendable {
     static let itemsMax = 256
     /// The size limit of each text; longer ones are left out.
     static let textBytesMax = 255
+    private static let noticesMax = 32
+    private static let noticeBytesMax = 1000
+    private static let gateNotice = ["gate", "", ""]
 
     /// The node has the authority's key, so it can admit machines that join.
     package let hasAuthority: Bool
@@ -23,10 +26,12 @@ package struct NodeInventory: Equatable, Sendable {
     /// Stands for the version of the cluster's settings and for what is adopted; 0 without either.
     /// Only the digests of nodes with the same basis can be compared.
     package var basis: UInt64 = 0
-    /// Tells the leader whether the node withholds mail.
-    package var notices = LegacyProblems()
+    /// The node's gate is closed, so the leader grants it no leases.
+    package var withholdsMail = false
     /// The version of the node's program.
     package var version = Version.text
+
+    package var isOfOldRelease: Bool { PreviousRelease.isNewer(than: self.version) }
 
     package init(
         hasAuthority: Bool, delivers: Bool, helo: String, sources: [String], webhooks: [String]
@@ -51,7 +56,12 @@ package struct NodeInventory: Equatable, Sendable {
         }
         out.putU64(self.sealKey)
         out.putU64(self.basis)
-        self.notices.put(&out)
+        // The flag has the form of a list of notices, each with three texts.
+        out.putVarint(self.withholdsMail ? 1 : 0)
+        if self.withholdsMail {
+            for text in Self.gateNotice { out.putString(text) }
+            out.putBool(true)
+        }
         out.putString(self.version)
     }
 
@@ -63,7 +73,12 @@ package struct NodeInventory: Equatable, Sendable {
         self.webhooks = try Self.list(&fields)
         self.sealKey = try fields.u64()
         self.basis = try fields.u64()
-        self.notices = try LegacyProblems(&fields, areNotices: true)
+        for _ in 0..<(try fields.count(atMost: Self.noticesMax)) {
+            // Only an old release sends other notices, and its version follows them.
+            var texts: [String] = []
+            for _ in 0..<3 { texts.append(try fields.string(atMost: Self.noticeBytesMax)) }
+            if try fields.bool(), texts == Self.gateNotice { self.withholdsMail = true }
+        }
         self.version = try fields.string(atMost: Self.textBytesMax)
     }
 

@@ -35,7 +35,6 @@ package enum PeerFrameKind: UInt8, Hashable, Sendable, CaseIterable {
     case signed = 25
     case referral = 26
     case digests = 27
-    case serviceFaults = 28
     case providerUse = 29
     case inventory = 30
     case signIn = 31
@@ -74,7 +73,6 @@ package enum PeerFrameKind: UInt8, Hashable, Sendable, CaseIterable {
         switch self {
         case .hello: PeerFrame.greetingBytesMax
         case .goodbye, .referral, .digests: 2048
-        case .serviceFaults: 8192
         case .providerUse: 32 << 10
         case .exchange: PeerExchange.bytesMax + 128
         case .inventory: 132 << 10

@@ -34,13 +34,10 @@ package enum PeerMessage: Equatable, Sendable {
     /// Tells where a member is: the leader to a newcomer, or any member after a link has opened.
     case referral(leader: NodeName, host: String, port: UInt16)
     case digests(SettingsDigests)
-    /// All of the sender's. Sent when a control link opens, and after each change.
-    case serviceFaults(LegacyProblems)
     case signIn(SignInNote)
-    /// From `FeatureLevel.inventories`: when a control link opens, and after a change.
+    /// Sent when a control link opens, and after a change.
     case inventory(NodeInventory)
     case providerUse(ProviderUse)
-    /// To peers of `FeatureLevel.peerRequests`.
     case exchange(PeerExchange)
 
     // MARK: Bulk

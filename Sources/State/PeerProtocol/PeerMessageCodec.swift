@@ -29,7 +29,6 @@ extension PeerMessage {
         case .signed: .signed
         case .referral: .referral
         case .digests: .digests
-        case .serviceFaults: .serviceFaults
         case .signIn: .signIn
         case .inventory: .inventory
         case .providerUse: .providerUse
@@ -70,7 +69,7 @@ extension PeerMessage {
             .fetchedEvents(_, let blocks):
             blocks
         case .raft, .forward, .forwardRefused, .renew, .renewed, .bootstrap, .status, .sign,
-            .signed, .referral, .digests, .serviceFaults, .signIn, .inventory, .providerUse,
+            .signed, .referral, .digests, .signIn, .inventory, .providerUse,
             .bodyOpen, .bodyEnd, .bodyStored, .bodyRefused, .bodyAbandoned, .fetchBody,
             .fetchedHead, .fetchFailed, .fetchMore, .fetchEnded, .snapshotOffer, .snapshotDone,
             .snapshotAnswer, .fetchEvents, .exchange:
@@ -121,7 +120,6 @@ extension PeerMessage {
         case .signed(let request, let signature):
             out.putU64(request)
             out.writeBytes(signature)
-        case .serviceFaults(let faults): faults.put(&out)
         case .signIn(let note): note.put(&out)
         case .inventory(let inventory): inventory.put(&out)
         case .providerUse(let message): message.put(&out)
@@ -189,7 +187,7 @@ extension PeerMessage {
             out.writeInteger(verdict.rawValue)
             out.putU64(taken)
         case .raft, .forward, .forwardRefused, .renew, .renewed, .bootstrap, .status, .sign,
-            .signed, .referral, .digests, .serviceFaults, .signIn, .inventory, .providerUse,
+            .signed, .referral, .digests, .signIn, .inventory, .providerUse,
             .exchange:
             unreachable("a message of the control connection")
         }
@@ -237,7 +235,6 @@ extension PeerMessage {
             return .signed(
                 request: try fields.u64(),
                 signature: try fields.restBytes(atMost: Self.signatureBytesMax))
-        case .serviceFaults: return .serviceFaults(try LegacyProblems(&fields, areNotices: false))
         case .signIn: return .signIn(try SignInNote(&fields))
         case .inventory: return .inventory(try NodeInventory(&fields))
         case .providerUse: return .providerUse(try ProviderUse(&fields))
@@ -312,7 +309,7 @@ extension PeerMessage {
             let verdict = SnapshotVerdict(rawValue: try fields.u8()) ?? .refused
             return .snapshotAnswer(id: id, verdict, takenBytes: try fields.u64())
         case .hello, .goodbye, .alive, .raft, .forward, .forwardRefused, .renew, .renewed,
-            .bootstrap, .status, .sign, .signed, .referral, .digests, .serviceFaults, .signIn,
+            .bootstrap, .status, .sign, .signed, .referral, .digests, .signIn,
             .inventory, .providerUse, .exchange:
             unreachable("a kind of the bulk connection")
         }

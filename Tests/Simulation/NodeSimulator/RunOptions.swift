@@ -14,8 +14,6 @@ package struct RunOptions {
     package var hasErasures = false
     /// Nil: the seed chooses, if all faults may strike.
     package var drill: Drill?
-    /// The cluster stays at the feature level before outliers and placement, so drills must fail.
-    package var isUnfinalized = false
     /// So many busy nodes without faults, whose traffic is counted.
     package var scale: Int?
     /// If set, sound nodes send to providers with these troubles. If empty, the seed chooses two.

@@ -66,7 +66,7 @@ package struct SimulationRun {
         for client in clients { client.begin() }
         chaos.begin()
         if scenario.hasErasures { erasers.begin() }
-        if self.options.scale == nil, !self.options.isUnfinalized { tableUsers.begin() }
+        if self.options.scale == nil { tableUsers.begin() }
         if !self.options.faults.isEmpty, self.cutSync == nil, self.options.scale == nil {
             servers.begin()
             operators.begin()
@@ -113,10 +113,6 @@ package struct SimulationRun {
         }
         if self.certificates == nil { (scenario.nodes, scenario.founders) = (1, 1) }
         scenario.hasErasures = self.options.hasErasures
-        if scenario.hasErasures, !self.seed.isMultiple(of: 4) {
-            scenario.limits.firstLevel = FeatureLevel.newest
-        }
-        if self.options.isUnfinalized { scenario.limits.firstLevel = FeatureLevel.outliers - 1 }
         return scenario
     }
 

@@ -75,15 +75,6 @@ struct SimulatedClusterTests {
         #expect(lines.first?.contains(": sound,") == true)
     }
 
-    @Test(arguments: ["portRefused", "backlog"])
-    func `a drill fails without outliers and placement`(drill: String) {
-        let calm = ["--seeds", "1..9", "--first", "--seconds", "1", "--faults", "none"]
-        let failure = #expect(throws: ProgramFailure.self) {
-            try self.tool.lines(calm + ["--drill", drill, "--unfinalized"])
-        }
-        #expect(failure?.description == "simulate-node ended with 1")
-    }
-
     @Test func `a node that learns its cluster while it greets the leader is admitted`() throws {
         #expect(try self.tool.lines(["--seed", "4284"]).first?.contains(": sound,") == true)
     }

@@ -234,7 +234,6 @@ package struct PeerFuzz {
             return .sign(request: self.number(), key: self.bytes(32), digest: self.bytes(32))
         case .signed: return .signed(request: self.number(), signature: self.bytes(256))
         case .digests: return .digests(SettingsDigests(routes: self.number(), users: self.number()))
-        case .serviceFaults: return .serviceFaults(LegacyProblems(services: [["", "gone"]]))
         case .signIn:
             return .signIn(SignInNote(user: self.number(), network: IPAddress(v4: 7), guess: 1))
         case .inventory:

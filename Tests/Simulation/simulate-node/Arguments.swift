@@ -13,7 +13,6 @@ struct Arguments {
           --faults A,B       only these, or "none": \(Fault.allCases.map(\.rawValue))
           --drill NAME       after every seed's faults: backlog, stops, outage, or a sick node:
                              \(Sickness.allCases.map(\.rawValue))
-          --unfinalized      stay at feature level 4, which cannot pass all drills
           --tls              real TLS in every seed
           --zones            zones in every seed, not only in every fifth
           --erasures         content is kept, and operators erase addresses
@@ -59,7 +58,6 @@ struct Arguments {
         case "--trace": self.hasTrace = true
         case "--alone": self.isAlone = true
         case "--zones": self.options.hasZones = true
-        case "--unfinalized": self.options.isUnfinalized = true
         case "--erasures": self.options.hasErasures = true
         case "--tls": self.options.hasRealTLS = true
         case _: return false

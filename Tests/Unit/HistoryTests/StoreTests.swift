@@ -160,7 +160,6 @@ import Testing
     }
 
     @Test func `a flood costs only its own events, and only its readers see a gap`() throws {
-        self.shelf.limits.isShared = true
         var invoice = self.log.message(to: ["customer@there.example"])
         invoice.envelope.facts.account = .configured("bank")
         let id = self.log.send(.enqueue(invoice))
@@ -188,7 +187,6 @@ import Testing
     }
 
     @Test func `a peer does not take a thinned history for a complete one`() throws {
-        self.shelf.limits.isShared = true
         var invoice = self.log.message(to: ["customer@there.example"])
         invoice.envelope.facts.account = .configured("bank")
         self.log.send(.enqueue(invoice))
@@ -207,7 +205,6 @@ import Testing
     }
 
     @Test func `a backlog that fills the disk costs only its own events`() throws {
-        self.shelf.limits.isShared = true
         self.shelf.limits.freeBytesMin = 3 << 20
         self.shelf.limits.sparingBytes = 1 << 20
         var invoice = self.log.message(to: ["customer@there.example"])

@@ -84,10 +84,4 @@ import Testing
         announce(["192.0.2.1"])
         #expect(self.pools(after: intake, on: c) == ["new", "new"])
     }
-
-    @Test func `no overflow is announced below its feature level`() {
-        let list = self.list(new: ["192.0.2.1"], warm: [])
-        #expect(list.limited(to: FeatureLevel.poolOverflow) == list)
-        #expect(!list.limited(to: FeatureLevel.poolOverflow - 1).hasOverflow)
-    }
 }

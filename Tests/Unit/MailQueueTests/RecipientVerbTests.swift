@@ -137,21 +137,6 @@ struct RecipientVerbTests {
         #expect(rig.counts == QueueCounts())
     }
 
-    @Test func `an entry of the first release's level says nothing of parts`() throws {
-        let rig = Rig()
-        let a = rig.open("a", delivers: false)
-        let (one, two) = (rig.enqueue(a, to: Self.three), rig.enqueue(a, to: Self.three))
-        let admin = QueueAction(
-            verb: .drop, deliveries: [id(one), id(two)], reason: "", by: "root",
-            parts: [QueueAction.Part(index: 0, recipients: [1])])
-        let command = Command(rig.origin(a), .admin(admin)).written(at: FeatureLevel.released)
-        #expect(try decoded(encoded(command)) == command)
-        // The part is left alone: never more than was meant.
-        #expect(rig.apply(command) == .changed(deliveries: 1, inFlight: 0))
-        #expect(self.states(rig, one) == ["abc queued"])
-        #expect(!rig.contains(two))
-    }
-
     @Test func `parts are ascending, each once, and bounded`() {
         func isRefused(_ parts: [QueueAction.Part], deliveries: Int = 2) -> Bool {
             let rig = Rig()

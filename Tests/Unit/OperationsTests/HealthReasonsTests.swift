@@ -268,21 +268,24 @@ struct HealthReasonsTests {
     @Test func `a log that an earlier release could read is a note, with who needs it`() throws {
         var facts = self.whole()
         facts.levelReadiness = LevelReadiness(
-            level: 2, lacking: [.init(name: "b", level: 2), .init(name: "c", level: nil)],
-            since: .zero)
+            level: 6, lacking: [.init(name: "b", level: 6), .init(name: "c", level: nil)])
         #expect(facts.health == .healthy)
         let lacking = try self.only(facts.notes)
         #expect(lacking.label == .featureLevel && lacking.node == nil)
         #expect(lacking.sentence.hasSuffix(": b runs an earlier release; c was not heard yet"))
         facts.levelReadiness?.lacking = []
-        facts.levelWait = .seconds(3601)
         let waiting = try self.only(facts.notes)
-        #expect(waiting.sentence.contains("for another 2 h"))
+        #expect(waiting.sentence.contains("until the upgrade is finalized"))
         #expect(waiting.remedy.hasSuffix("posthouse cluster finalize"))
         facts.isAlone = true
         #expect(facts.notes == [waiting])
-        facts.levelWait = nil
-        #expect(try self.only(facts.notes).sentence.contains("until the upgrade is finalized"))
+    }
+
+    @Test func `a node that waits for a finalization says how to end the wait`() throws {
+        var facts = self.whole()
+        facts.awaitsRaise = true
+        #expect(facts.health == .degraded)
+        #expect(try self.only(facts.reasons).remedy.contains("posthouse cluster finalize"))
     }
 
     @Test func `what operators have begun, and small things, are notes`() throws {

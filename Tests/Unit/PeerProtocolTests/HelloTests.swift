@@ -43,7 +43,15 @@ struct HelloTests {
 
     @Test func `it says the feature levels of the queue`() {
         #expect(Hello.featureLevel == UInt32(FeatureLevel.newest))
-        #expect(Hello.featureLevelLeast == UInt32(FeatureLevel.released))
+        #expect(Hello.featureLevelLeast == UInt32(FeatureLevel.oldestServed))
+    }
+
+    @Test(arguments: [("0.5.0", true), ("0.6.0", false), ("0.10.0", false), ("1.0.0", false)])
+    func `the inventory tells releases of one level apart`(version: String, isOld: Bool) {
+        var inventory = NodeInventory(
+            hasAuthority: false, delivers: true, helo: "a.example", sources: [], webhooks: [])
+        inventory.version = version
+        #expect(inventory.isOfOldRelease == isOld)
     }
 
     @Test func `who may not speak is told why`() {
@@ -58,7 +66,7 @@ struct HelloTests {
             us.refusal(of: self.hello(versions: 2...3), memory: PeerMemory()) == .version(2...3))
         var old = self.hello()
         old.featureLevel = Hello.featureLevelLeast - 1
-        #expect(us.refusal(of: old, memory: PeerMemory()) == .featureLevel(1, least: 2))
+        #expect(us.refusal(of: old, memory: PeerMemory()) == .oldRelease)
         var new = self.hello()
         new.featureLevel = Hello.featureLevel + 1
         #expect(us.refusal(of: new, memory: PeerMemory()) == nil, "it writes what we can read")

@@ -54,8 +54,6 @@ struct PeerCodecTests {
         .signed(request: 1, signature: [5, 6]),
         .referral(leader: "d", host: "d.example", port: 7650),
         .digests(SettingsDigests(routes: 1, users: 2)),
-        .serviceFaults(
-            LegacyProblems(services: [["rspamd", "slow"], ["", ""], ["@@10.0.9.1:1080", "down"]])),
         .providerUse(
             .answer(request: 1, [SourceUse(source: "::1", connections: 2, share: 3, hourly: 4)])),
         .inventory(
@@ -64,7 +62,7 @@ struct PeerCodecTests {
                     hasAuthority: true, delivers: false, helo: "a.example", sources: ["::1"],
                     webhooks: ["one", "two"])
                 inventory.sealKey = 7
-                inventory.notices = LegacyProblems(withholdsMail: true)
+                inventory.withholdsMail = true
                 return inventory
             }()),
         .signIn(SignInNote(user: 1, network: IPAddress(v4: 0xC000_0207), guess: 2)),

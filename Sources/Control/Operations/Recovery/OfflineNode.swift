@@ -48,6 +48,7 @@ package final class OfflineNode {
             _ = state.queue.apply(
                 late, index: state.queue.applied + 1, stamp: .zero, effects: &effects)
         }
+        state.queue.raiseToServedLevel()
         self.header = BackupHeader(
             origin: settings.backupOrigin, node: settings.node.name,
             cluster: disk.recovery.identity.cluster, position: position,

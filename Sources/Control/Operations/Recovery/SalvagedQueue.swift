@@ -48,6 +48,7 @@ final class SalvagedQueue {
         self.disk = disk
         if usesCheckpoint { try self.restore() }
         try self.replay()
+        self.queue.raiseToServedLevel()
     }
 
     // MARK: The checkpoint.

@@ -29,6 +29,10 @@ extension HealthInputs {
         }
         // A removed node cannot reach its peers, so do not report them as faulty.
         if self.alarms.contains(.removed) { return [self.reason(for: .removed)] }
+        if self.awaitsRaise {
+            let sentence = "\(self.node) handles no mail until the previous upgrade is finalized"
+            return [StatusReason(.nodeStarting, sentence, remedy: LevelReadiness.waitRemedy)]
+        }
         return self.quorumReasons + self.voterReasons + self.cutReasons
             + self.drainReasons + self.copyReasons
             + self.zoneReasons + self.alarmReasons + self.startReasons
@@ -251,12 +255,11 @@ extension HealthInputs {
                     remedy: LevelReadiness.lackRemedy)
             ]
         }
-        let hours = self.levelWait.map { max(1, ($0.inMilliseconds + 3_599_999) / 3_600_000) }
-        let time = hours.map { "for another \($0) h" } ?? "until the upgrade is finalized,"
         return [
             StatusReason(
                 .featureLevel,
-                "all nodes run this release; \(time) you can roll back to the earlier release")
+                "all nodes run this release; until the upgrade is finalized, you can roll back to "
+                    + "the earlier release")
         ]
     }
 

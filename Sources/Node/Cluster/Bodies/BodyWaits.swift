@@ -40,8 +40,7 @@ final class BodyWaits {
 
     private func waitsForEnqueue(_ whose: BodyWait.Whose) -> Bool {
         if case .copy = whose { return false }
-        return self.context.machine.queue.level >= FeatureLevel.sharedSyncs
-            && self.context.storage.flushWithEnqueue()
+        return self.context.storage.flushWithEnqueue()
     }
 
     /// Whether a new message's body is in the journal, but not synced yet.

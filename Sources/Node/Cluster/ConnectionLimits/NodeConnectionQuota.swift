@@ -74,8 +74,7 @@ final class NodeConnectionQuota: @unchecked Sendable {
     /// Builds this node's renewal request.
     func renewal(of session: SessionID, sentAt: Instant) -> Renewal {
         let term = self.context.machine.term
-        let lends = self.context.machine.queue.level >= FeatureLevel.placement
-        let limit = lends ? self.context.clusterSettings.nodeConnections : Int.max
+        let limit = self.context.clusterSettings.nodeConnections
         return self.coordinator.renewal(of: session, sentAt: sentAt, term: term) {
             self.board.report(isFull: $0, nodeLimit: limit)
         }

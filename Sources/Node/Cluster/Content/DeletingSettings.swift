@@ -66,25 +66,21 @@ extension MemberRetention {
         let presets: [Setting: Int] = [
             .keepContent: 0, .contentSize: Settings().history.contentBytes,
         ]
-        func add(_ setting: Setting, _ amount: Int?, _ unit: Value.Unit, displaced: Int? = nil) {
+        func add(_ setting: Setting, _ amount: Int?, _ unit: Value.Unit) {
             var source = Value.Source.file
             if origins.ofCluster.contains(setting.account.isEmpty ? setting.name : "account") {
                 source = .cluster
             } else if amount == presets[setting], origins[setting.name] == nil {
                 source = .preset
             }
-            self.values[setting] = amount.map {
-                Value($0, unit, from: source, displaced: displaced ?? 0)
-            }
+            self.values[setting] = amount.map { Value($0, unit, from: source) }
         }
         func add(_ setting: Setting, _ time: Duration?) {
             add(setting, time.map { Int($0.inMilliseconds) }, .milliseconds)
         }
         let history = settings.history
-        add(
-            .keepContent, Int(history.keepContent.inMilliseconds), .milliseconds,
-            displaced: origins.displacedKeepContent.map { Int($0.inMilliseconds) })
-        add(.contentSize, history.contentBytes, .bytes, displaced: origins.displacedContentBytes)
+        add(.keepContent, history.keepContent)
+        add(.contentSize, history.contentBytes, .bytes)
         add(Setting("history.keep"), history.keep)
         add(Setting("history.size"), history.bytes, .bytes)
         add(Setting("history.scrub_within"), history.scrubWithin)

@@ -114,9 +114,8 @@ extension NodeEnrollment {
         let gone = names.contains(own) ? nil : names.firstIndex(where: removed.contains)
         if let index = seeds.count == 1 ? 0 : gone { seeds[index] = "\(own)@\(mesh.advertised)" }
         let now = context.machine.queue.time
-        let hasMoves = context.machine.queue.level >= FeatureLevel.steering
         return EnrollmentState(
-            settings: hasMoves ? self.settings : self.settings.withStatedTLS,
+            settings: self.settings,
             cluster: mesh.settings, name: own,
             certificate: mesh.certificates.current.server.certificates[0],
             address: "\(mesh.settings.advertise ?? mesh.settings.listen)", seeds: seeds,

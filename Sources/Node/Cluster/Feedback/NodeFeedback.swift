@@ -60,8 +60,7 @@ final class NodeFeedback {
     /// Proposes the secret early, so that backups have it before any mail needs it.
     func makeSecretIfWanted() {
         guard self.key == nil, self.settings?.needsSecret == true, !self.isProposing,
-            self.context.phase == .ready,
-            self.context.machine.queue.level >= FeatureLevel.feedbackTokens
+            self.context.phase == .ready
         else { return }
         var batch = TableBatch()
         batch.put(FeedbackSecret(Secrets.randomBytes(FeedbackSecret.byteCount)), if: .absent)
@@ -79,8 +78,7 @@ final class NodeFeedback {
         }
         let hasList = work.envelope.facts.has(.list)
         guard hasList || self.settings?.feedback.isOn == true, let settings, !work.isReport,
-            work.client.sender != nil,
-            self.context.machine.queue.level >= FeatureLevel.feedbackTokens
+            work.client.sender != nil
         else { return .withoutFeedback }
         if hasList, settings.linkStart == nil, !self.hasWarned {
             self.hasWarned = true

@@ -89,8 +89,8 @@ package struct HealthInputs: Sendable {
     package var differences = Differences()
     /// Nil: the log is at the newest feature level.
     package var levelReadiness: LevelReadiness?
-    /// Time until the leader raises the feature level automatically; nil if it will not.
-    package var levelWait: Duration?
+    /// This node handles no mail, because the cluster's feature level is too low for it.
+    package var awaitsRaise = false
 }
 
 /// What not all nodes have in their files.

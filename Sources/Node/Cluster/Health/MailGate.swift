@@ -33,7 +33,7 @@ extension NodeContext {
     func withholdsMail(_ name: NodeName) -> Bool {
         name == self.identity.node
             ? self.withholdsMail
-            : self.directory[name]?.inventory?.notices.withholdsMail == true
+            : self.directory[name]?.inventory?.withholdsMail == true
     }
 }
 

@@ -104,16 +104,6 @@ extension Node {
     private func heardCondition(of peer: PeerEntry) -> NodeCondition? {
         guard self.hears(peer) else { return nil }
         var condition = peer.condition ?? NodeCondition(.starting)
-        if peer.level < FeatureLevel.conditions {
-            // Release 0.4.0 tells no condition, but a node that cannot start gets no session.
-            let sessions = self.context.machine.queue.roster.openSessionDisks
-            if sessions.contains(where: { $0.disk == peer.holder }) { condition.phase = .ready }
-            if peer.status?.isDraining == true,
-                !self.context.machine.queue.roster.isDraining(peer.name)
-            {
-                condition.phase = .stopping
-            }
-        }
         condition.isStalled = self.context.isStalled(peer.name)
         condition.refusesMail =
             self.context.withholdsMail(peer.name) || self.context.isRefusing(peer.name)

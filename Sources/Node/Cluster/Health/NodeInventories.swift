@@ -1,7 +1,6 @@
 // NodeInventories.swift - tells peers what only this node's files say, and knows theirs.
 //
 // Takes     the settings in force; new links. The peers' inventories are in PeerDirectory.
-// Never     sends below `FeatureLevel.inventories`. Only this node's inventory is known then.
 
 import MailQueue
 import PeerProtocol
@@ -25,7 +24,7 @@ final class NodeInventories {
             delivers: self.context.options.delivers, helo: settings.helo,
             sources: settings.sources, webhooks: settings.webhooks)
         own.sealKey = self.context.sealKey
-        own.notices = LegacyProblems(withholdsMail: self.context.withholdsMail)
+        own.withholdsMail = self.context.withholdsMail
         own.basis = self.context.kept.basis
         return own
     }
@@ -40,11 +39,9 @@ final class NodeInventories {
         self.tellChanges()
     }
 
-    /// Call once a second: a reload or a raised level may have come between.
+    /// Call once a second: a reload may have come between.
     func tellChanges() {
-        guard let mesh = self.context.mesh,
-            self.context.machine.queue.level >= FeatureLevel.inventories
-        else { return }
+        guard let mesh = self.context.mesh else { return }
         let own = self.own
         for line in self.context.directory.peers where line.hasControl {
             if self.told[line.name] != own, mesh.send(.inventory(own), to: line.name) {

@@ -15,7 +15,7 @@ package struct NodeLoad: Equatable, Sendable {
     package var loop = 0
     /// Of the time, spent in slow syncs.
     package var disk = 0
-    /// The busiest thread besides the node's loop. Release 0.4.0 does not report one.
+    /// The busiest thread besides the node's loop.
     package var thread = ThreadLoad(.other, percent: 0)
 
     package init() {}

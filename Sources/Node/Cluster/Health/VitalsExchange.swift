@@ -78,16 +78,7 @@ final class VitalsExchange {
 
     /// Nil: the node has sent none lately.
     subscript(name: NodeName) -> NodeVitals? {
-        if name == self.context.identity.node { return self.own }
-        let vitals = self.peers[name]?.vitals
-        guard let peer = self.context.directory[name], peer.hasControl else { return vitals }
-        let legacy =
-            peer.serviceFaults.problems(of: name)
-            + (peer.inventory?.notices.problems(of: name) ?? [])
-        guard !legacy.isEmpty else { return vitals }
-        var completed = vitals ?? NodeVitals()
-        completed.symptoms += legacy
-        return completed
+        name == self.context.identity.node ? self.own : self.peers[name]?.vitals
     }
 
     private var own: NodeVitals {
@@ -128,8 +119,7 @@ final class VitalsExchange {
         }
         let page = PeerExchange.request(
             number: 0, topic: PeerTopic.vitals.name, self.unsent.removeFirst())
-        for peer in self.context.directory.peers
-        where peer.hasControl && peer.level >= FeatureLevel.vitals {
+        for peer in self.context.directory.peers where peer.hasControl {
             _ = mesh.send(.exchange(page), to: peer.name)
         }
     }

@@ -48,7 +48,6 @@ final class NodeHistory: @unchecked Sendable {
     private var settings = Settings.History()
     /// The node has the cluster's settings and a clock that can be trusted, so it may delete.
     private(set) var knowsLimits = false
-    private var isShared = false
     private var hasToldOfMail = false
     private var status = HistoryStatus()
     private var fetcher = GapFetcher(random: 0)
@@ -132,11 +131,8 @@ final class NodeHistory: @unchecked Sendable {
             self.context.phase == .ready && self.context.kept.hasSettings
             && !self.context.isClockUndecided
         let mark = self.context.storage.lowWaterBytes
-        let isShared = self.context.machine.queue.level >= FeatureLevel.owners
-        self.tellOfMail(isShared && knows && self.context.storage.roomBytes < mark)
-        guard knows != self.knowsLimits || mark != self.lowWaterBytes || isShared != self.isShared
-        else { return }
-        self.isShared = isShared
+        self.tellOfMail(knows && self.context.storage.roomBytes < mark)
+        guard knows != self.knowsLimits || mark != self.lowWaterBytes else { return }
         (self.knowsLimits, self.lowWaterBytes) = (knows, mark)
         self.thread?.run { [limits] in $0.limits = limits }
     }
@@ -157,9 +153,7 @@ final class NodeHistory: @unchecked Sendable {
             keep: self.settings.keep, bytes: self.settings.bytes,
             freeBytesMin: self.lowWaterBytes / 2 * 3)
         limits.areKnown = self.knowsLimits
-        limits.isShared = self.isShared
-        // A node that has just started does not know yet whose mail has filled its disk.
-        if self.isShared || !self.knowsLimits { limits.sparingBytes = self.lowWaterBytes / 32 * 15 }
+        limits.sparingBytes = self.lowWaterBytes / 32 * 15
         return limits
     }
 
@@ -232,7 +226,6 @@ final class NodeHistory: @unchecked Sendable {
 
     private var hasPeers: Bool {
         self.context.mesh != nil && !self.context.machine.isSoleVoter
-            && self.context.machine.queue.level >= FeatureLevel.history
     }
 
     private func record(_ status: HistoryStatus) {

@@ -47,7 +47,7 @@ struct DiskRoom: Equatable {
 }
 
 extension VitalsExchange {
-    /// Release 0.4.0 tells nothing about its disk, which then counts as very large.
+    /// A disk counts as very large until its node has told its size.
     func disk(of name: NodeName) -> DiskRoom {
         let most: UInt64 = 1 << 50
         let bytes = self.figure(DiskRoom.bytesFigure, of: name) ?? most

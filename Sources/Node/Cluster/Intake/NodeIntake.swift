@@ -44,15 +44,6 @@ extension Node {
         if let refusal = self.rows.refusal(of: submission) {
             return self.refuse(submission, refusal)
         }
-        if submission.filtered?.holdReason != nil, !self.mayQuarantine {
-            return self.refuse(submission, .unavailable)
-        }
-        let level = self.context.machine.queue.level
-        if level < FeatureLevel.scheduling && submission.envelope.needsFinalizing
-            || submission.envelope.facts.option(above: level) != nil
-        {
-            return self.refuse(submission, .notFinalized)
-        }
         let reserved = submission.filtered?.queueID.flatMap { self.reservations.claim($0) }
         guard let queueID = reserved ?? self.context.machine.allocateQueueID() else {
             return self.waitForSession { isOpen in
@@ -95,15 +86,6 @@ extension Node {
             message.plan = self.context.planLeases(for: message, at: SystemClock.bootTime())
         }
         self.propose(queueID, .enqueue(message), .submission(submission.client, body, queueID))
-    }
-
-    /// Members of the first release would deliver a quarantined message at once.
-    private var mayQuarantine: Bool {
-        if self.context.machine.queue.level >= FeatureLevel.quarantine { return true }
-        self.logger.warning(
-            "a message is refused instead of quarantined: the upgrade is not finalized",
-            metadata: ["remedy": "Run `posthouse cluster finalize`."])
-        return false
     }
 
     /// Appends the body's end (for a small one: the whole) to the journal.
@@ -210,13 +192,6 @@ extension Node {
             content: .whole(
                 Submission.Whole(blocks: blocks, blockCount: blockCount, digest: digest.finish())),
             contentBytes: UInt64(content.readableBytes), pieces: [], body: nil, loop: nil)
-    }
-}
-
-extension Envelope {
-    /// Members of an earlier release would ignore what its sender has asked for.
-    fileprivate var needsFinalizing: Bool {
-        self.hasTiming || self.facts.has(.list) || self.facts.has(.skipped)
     }
 }
 

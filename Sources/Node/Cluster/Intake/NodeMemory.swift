@@ -86,8 +86,7 @@ final class NodeMemory {
 
     private func write(_ batch: TableBatch) {
         guard !batch.isEmpty, !self.isWriting, self.context.mesh != nil,
-            self.context.phase == .ready, self.context.machine.session != .none,
-            self.context.machine.queue.level >= FeatureLevel.memoryBudget
+            self.context.phase == .ready, self.context.machine.session != .none
         else { return }
         self.isWriting = true
         self.context.propose(.change(batch), .answer { _ in self.isWriting = false })

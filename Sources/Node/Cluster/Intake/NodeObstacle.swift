@@ -94,9 +94,7 @@ extension Node {
         }
         self.shareSuppressionPolicy()
         let bytesMin = self.copies > 1 ? 0 : IncomingBody.largeBlockBytes
-        self.shared.zstandardBytesMin.store(
-            self.context.machine.queue.level >= FeatureLevel.zstandard ? bytesMin : .max,
-            ordering: .relaxed)
+        self.shared.zstandardBytesMin.store(bytesMin, ordering: .relaxed)
         self.shared.obstacle.store(obstacle.rawValue, ordering: .relaxed)
     }
 }

@@ -61,9 +61,6 @@ extension Node {
     /// Chooses the order of a client's message's copies and its Enqueue.
     func acceptancePath(for client: Submission.Client) -> AcceptancePath {
         guard self.mesh != nil else { return .alone }
-        guard self.context.machine.queue.level >= FeatureLevel.overlappedCopies else {
-            return .serial
-        }
         // The word of a single holder is not enough to cancel a message.
         guard self.copies > 1 else { return self.context.read { $0.isAlone } ? .alone : .serial }
         // Any node answers a repeated key from its state, which must therefore imply R copies.

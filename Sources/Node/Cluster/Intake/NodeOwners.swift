@@ -120,8 +120,7 @@ final class NodeOwners {
     /// Delay notices are optional (RFC 3461 §5.2.5), and undeliverable ones would double a backlog.
     /// So an owner whose new mail is refused gets none.
     func refusesDelayNotice(about envelope: Envelope, receivedFrom: String) -> Bool {
-        self.context.machine.queue.level >= FeatureLevel.owners
-            && self.refusal(of: envelope, receivedFrom: receivedFrom) != nil
+        self.refusal(of: envelope, receivedFrom: receivedFrom) != nil
     }
 
     /// The admitted message has got its queue id.
@@ -166,13 +165,10 @@ final class NodeOwners {
 
     /// Call when the node is ready, and once a second.
     func keep() {
-        let hasOwners = self.context.machine.queue.level >= FeatureLevel.owners
-        self.context.shared.chargesAudit.store(hasOwners, ordering: .relaxed)
-        // Release 0.4.0 would refuse all mail if the cluster went back to it with a longer queue.
         self.quota.messagesMax =
             self.statedMessagesMax.map(UInt64.init)
             ?? QueueQuota.messagesMax(
-                inBudget: hasOwners ? self.memory.smallest.limit.queueBytes : 0,
+                inBudget: self.memory.smallest.limit.queueBytes,
                 atLeast: Settings.Relay.queuedMessagesLeast)
         self.members = max(1, self.context.machine.queue.roster.members.count)
         self.lowWaterBytes = self.context.storage.lowWaterBytes

@@ -14,7 +14,6 @@ extension Intake {
     package func share(_ note: SignInNote) {
         guard self.node.options.isClustered else { return }
         self.node.onLoop { node in
-            guard node.context.machine.queue.level >= FeatureLevel.signInNotes else { return }
             for line in node.context.directory.peers {
                 _ = node.context.mesh?.send(.signIn(note), to: line.name)
             }

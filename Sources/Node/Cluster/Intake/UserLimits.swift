@@ -12,9 +12,7 @@ extension Intake {
         answer: @escaping (Bool) -> Void
     ) {
         self.node.reply(to: answer, on: loop) { node in
-            // Below that level, nothing keeps an account's rate.
-            let isThrottled = node.context.machine.queue.level >= FeatureLevel.throttling
-            return (limit.yieldsToRate && isThrottled)
+            limit.yieldsToRate
                 || node.context.machine.queue.records.hasRoom(
                     forUser: user, limit: limit.messages, at: node.queueTime)
         }

@@ -35,11 +35,9 @@ struct LeasePlacement {
 }
 
 extension NodeContext {
-    /// Nil on a single node, and until an upgrade is finalized.
+    /// Nil on a single node.
     func spreading(at now: Instant) -> Spreading? {
-        guard self.mesh != nil, self.machine.queue.level >= FeatureLevel.placement else {
-            return nil
-        }
+        guard self.mesh != nil else { return nil }
         if let view = self.placement.view, now < view.until { return view.spreading }
         var spreading = Spreading()
         spreading.connections = self.clusterSettings.providerConnections
@@ -65,8 +63,7 @@ extension NodeContext {
 
     /// Whether the cluster has so much mail that new mail may well leave from another node.
     func isSpreading(at now: Instant) -> Bool {
-        self.machine.queue.level >= FeatureLevel.placement
-            && self.read { $0.scheduler.isBusy(at: $0.queueTime(at: now)) }
+        self.read { $0.scheduler.isBusy(at: $0.queueTime(at: now)) }
     }
 
     func planLeases(for message: Enqueue, at now: Instant) -> LeasePlan? {

@@ -38,7 +38,7 @@ final class NodeOutliers {
         guard self.context.phase == .ready,
             self.context.machine.queue.outliers.isNews(
                 report, from: self.context.identity.node, at: now,
-                in: self.context.machine.queue.roster, level: self.context.machine.queue.level),
+                in: self.context.machine.queue.roster),
             self.proposing.insert(report).inserted
         else { return }
         self.context.propose(.reach(report), .answer { _ in self.proposing.remove(report) })

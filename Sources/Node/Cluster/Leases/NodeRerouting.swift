@@ -60,7 +60,7 @@ extension Node {
     /// The routes, if some of them depend on providers and this node may reroute all mail now.
     var routesByProvider: RouteTable? {
         guard self.rerouting.routes?.selectsByProvider == true, self.mayReroute,
-            self.context.machine.queue.level >= FeatureLevel.groupMarks, self.haveNodesSameRoutes
+            self.haveNodesSameRoutes
         else { return nil }
         return self.rerouting.routes
     }
@@ -68,13 +68,12 @@ extension Node {
     private var mayReroute: Bool {
         self.phase == .ready && self.context.machine.isReadyLeader
             && self.context.machine.session != .none && self.context.kept.isCurrent
-            && self.context.machine.queue.level >= FeatureLevel.rerouting
     }
 
     private var haveNodesSameRoutes: Bool {
         let file = self.context.clusterSettings
         return self.directory.peers.allSatisfy { peer in
-            peer.digests.map { $0.routes == file.digests(for: peer).routes } ?? true
+            peer.digests.map { $0.routes == file.digests.routes } ?? true
         }
     }
 

@@ -24,8 +24,7 @@ extension Node {
     private func takeWakingStep() {
         self.waking.isRunning = false
         guard self.phase == .ready, self.context.machine.isReadyLeader,
-            self.context.machine.session != .none,
-            self.context.machine.queue.level >= FeatureLevel.charges
+            self.context.machine.session != .none
         else {
             self.waking.review = WaitReview()
             return

@@ -20,7 +20,7 @@ extension Node {
         func leased(with feedback: FeedbackInputs?) -> LeasedDelivery {
             LeasedDelivery(
                 work, session: self.context.machine.session, body: self.bodies.recent[id.message],
-                origin: MailOrigin(work.envelope, level: self.context.machine.queue.level),
+                origin: MailOrigin(work.envelope),
                 feedback: feedback, logIndex: self.history.transcripts.appliedIndex)
         }
         switch self.feedback.decide(work) {
@@ -89,25 +89,13 @@ extension Node {
             }
         }
         // Truncate replies to what the queue keeps, since the remote host controls their length.
-        var lines = outcome.verdicts.map {
+        let lines = outcome.verdicts.map {
             Outcome.Line(recipient: $0.index, verdict: $0.verdict.asKept)
-        }
-        if self.context.machine.queue.level < FeatureLevel.attemptEvents {
-            for index in lines.indices { lines[index].verdict.facts[number: .unanswered] = nil }
         }
         var settled = Outcome(
             delivery: outcome.delivery, attempt: outcome.attempt, lines: lines,
             endsLease: outcome.endsLease)
         settled.facts = outcome.facts
-        // Below that level, `apply` would end a failed report to the postmaster.
-        if self.context.machine.queue.level < FeatureLevel.heldReports,
-            outcome.session == self.context.machine.session,
-            case let held = self.context.machine.queue.recipientsToHold(after: settled),
-            !held.isEmpty
-        {
-            self.hold(held, of: outcome.delivery)
-            settled.lines = settled.lines(deferring: held)
-        }
         if outcome.session == self.context.machine.session { self.spareCopies(in: &settled) }
         let action = Command.Action.outcome(settled)
         if outcome.session != self.context.machine.session {
@@ -163,9 +151,7 @@ extension Node {
     /// See `LeaseSource.hold`.
     func hold(_ recipients: [UInt16], of delivery: DeliveryID) {
         var hold = QueueAction(verb: .hold, deliveries: [delivery], reason: "")
-        if self.context.machine.queue.level >= FeatureLevel.recipientVerbs {
-            hold.parts = [QueueAction.Part(index: 0, recipients: recipients)]
-        }
+        hold.parts = [QueueAction.Part(index: 0, recipients: recipients)]
         self.propose(.admin(hold), .nothing)
     }
 

@@ -54,13 +54,7 @@ extension NodeContext {
 
     func progress(of peer: PeerEntry) -> StallDetector.Peer {
         let milliseconds = self.vitals.figure(LivenessFigure.sync, of: peer.name)
-        var sync = milliseconds.map { Duration.milliseconds(UInt32(clamping: $0)) }
-        // An earlier release reports only how far it has synced.
-        if peer.level < FeatureLevel.vitals,
-            peer.status?.durable.index ?? 0 > self.machine.durable.index
-        {
-            sync = .zero
-        }
+        let sync = milliseconds.map { Duration.milliseconds(UInt32(clamping: $0)) }
         return StallDetector.Peer(
             sync: sync,
             standsStill: self.vitals.figure(LivenessFigure.standsStill, of: peer.name) != nil,

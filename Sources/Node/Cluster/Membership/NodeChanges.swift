@@ -287,10 +287,8 @@ extension Node {
         guard self.memberPeers.answers(name, disk) else {
             return .failure(.conflict("\(name) does not answer: it cannot catch up"))
         }
-        let desired: DesiredState =
-            self.context.machine.queue.level >= FeatureLevel.zones ? .pinned : .promoted
         return .success(
-            view?.desired == desired ? .nothing : .propose(.setDesired(node: name, desired)))
+            view?.desired == .pinned ? .nothing : .propose(.setDesired(node: name, .pinned)))
     }
 
     private func judge(

@@ -26,6 +26,9 @@ final class NodeMembers {
     var departures = DepartureNotes()
     /// The node was drained before this process took mail, so no balancer needs time to notice.
     private var beganDrained = false
+    /// See `NodeMachine.awaitsRaise`.
+    private(set) var awaitsRaise = false
+    private var hasWarnedOfLevel = false
     private let placements: BodyReplicator
     private let stores: PendingStores
 
@@ -49,6 +52,7 @@ final class NodeMembers {
         self.forgetRemoved(now)
         self.leaveEarlierReleases()
         var peers = self.context.memberPeers
+        self.noteLevelWait(peers)
         peers.unfit = self.context.node?.newcomers.unfit ?? []
         var condition = MembershipController.Condition(
             isStopping: self.context.phase == .stopping,
@@ -64,7 +68,25 @@ final class NodeMembers {
         if !steps.isEmpty { self.context.planTurn() }
     }
 
+    /// Call in each turn while the level is too low, because a single node has no ticks then.
+    func raiseLevel() {
+        let (peers, clocks) = (self.context.memberPeers, self.context.clocks)
+        guard let step = self.controller.raiseIfDue(&self.context.machine, peers, at: clocks) else {
+            return
+        }
+        self.say(step)
+    }
+
     // MARK: Every node.
+
+    private func noteLevelWait(_ peers: MemberPeers) {
+        self.awaitsRaise = self.context.read { $0.awaitsRaise(peers) }
+        guard self.awaitsRaise, !self.hasWarnedOfLevel else { return }
+        self.hasWarnedOfLevel = true
+        self.context.logger.warning(
+            "this node handles no mail until the previous upgrade is finalized",
+            metadata: ["remedy": "\(LevelReadiness.waitRemedy)"])
+    }
 
     private func react(to news: MembershipController.News, _ now: Instant) {
         switch news {
@@ -120,6 +142,8 @@ final class NodeMembers {
         switch step {
         case .settings, .forget, .transferLeadership, .releaseVote: break
         case .raise(let level):
+            // A new cluster has no earlier release to go back to.
+            guard !self.controller.isNewCluster else { break }
             self.context.logger.notice(
                 "the log goes to a new feature level: an earlier release cannot read it",
                 metadata: ["feature_level": "\(level)"])
@@ -191,7 +215,7 @@ extension NodeContext {
             peer.withholdsMail = self.withholdsMail(line.name)
             peer.isSick = self.isSick(line.name)
             peer.level = line.level
-            peer.levelSince = line.levelSince
+            peer.applied = line.status?.applied.index
             return peer
         }
         var peers = MemberPeers(

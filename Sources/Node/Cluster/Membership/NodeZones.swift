@@ -43,8 +43,7 @@ final class NodeZones {
     func keep() {
         guard self.context.mesh != nil else { return }
         self.refreshMap()
-        guard !self.isWriting, self.context.phase == .ready, self.context.machine.session != .none,
-            self.context.machine.queue.level >= FeatureLevel.zones
+        guard !self.isWriting, self.context.phase == .ready, self.context.machine.session != .none
         else { return }
         let name = self.context.identity.node
         let rows = self.context.machine.queue.records.rows(

@@ -27,12 +27,8 @@ extension BrakePolicy {
 extension Node {
     /// Runs once a second.
     func proposeBrakePolicy() {
-        var wanted = self.context.clusterSettings.brake
-        if self.context.machine.queue.level < FeatureLevel.stolenKeys {
-            wanted.abuse = BrakePolicy.Abuse()
-        }
+        let wanted = self.context.clusterSettings.brake
         guard self.phase == .ready, self.context.machine.isReadyLeader, self.context.kept.isCurrent,
-            self.context.machine.queue.level >= FeatureLevel.statistics,
             self.context.machine.queue.records.brakePolicy != wanted
         else { return }
         self.proposeAsLeader(Command(.change(TableBatch(put: wanted))))

@@ -24,15 +24,15 @@ extension EntryUrgency {
         }
     }
 
-    /// Returns nil unless the entry holds a command of a feature level that shares syncs.
+    /// Returns nil unless the entry holds a command.
     private static func kind(of entry: Entry) -> Command.Kind? {
         guard entry.kind == .normal else { return nil }
         var reader = ByteReader(entry.data)
         do {
-            // The queue time and the wall clock precede the command.
+            // The queue time, the wall clock and the level precede the command's kind.
             _ = try reader.varint()
             _ = try reader.varint()
-            guard try reader.u8() >= FeatureLevel.sharedSyncs else { return nil }
+            _ = try reader.u8()
             return Command.Kind(rawValue: try reader.u8())
         } catch {
             // A new leader's first entry is empty. `apply` reports an entry that is malformed.

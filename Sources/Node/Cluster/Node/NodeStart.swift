@@ -3,9 +3,10 @@
 // Start     1 Storage recovers its files. 2 The queue is restored from the newest checkpoint, and
 //           the later log is read. 3 The node stands for election and stores its vote and its
 //           term's first entry. That entry commits all earlier ones, which are then applied. 4 The
-//           node session opens as `replayed`: the previous session's leases are freed, and count as
-//           possible duplicates when granted again. After disk damage, outcome notes may be
-//           missing, so those leases wait for the hold-down first. 5 The node is ready.
+//           level is raised if it is below `FeatureLevel.oldestServed`. 5 The node session opens as
+//           `replayed`: the previous session's leases are freed, and count as possible duplicates
+//           when granted again. After disk damage, outcome notes may be missing, so those leases
+//           wait for the hold-down first. 6 The node is ready.
 // Stop      new mail is refused and deliveries end. The node session is closed (so its leases need
 //           no hold-down), unless a delivery's outcome is unknown. Then a checkpoint is written and
 //           the journal is closed (Docs/Internals/Consensus.md, "Stop").
@@ -112,9 +113,6 @@ extension RunningNode {
             wallClock: wallClock, files: files)
         node.fit(into: memory)
         for late in lateCommands { node.context.machine.resume(late: late) }
-        if recovery.isNew, recovery.isFounder || !settings.isClustered {
-            node.members.controller.clusterBegins()
-        }
         if settings.isClustered, let cluster = settings.cluster {
             do {
                 try node.join(cluster, recovery)
@@ -297,16 +295,12 @@ extension Node {
     }
 
     /// A new leader proposes its settings before any other command, so no message is checked
-    /// against an unconfigured R. A cluster's first leader also sets the feature level.
+    /// against an unconfigured R. Only the `raise` to a served level precedes them.
     func proposeLeaderSettings() {
+        guard self.context.read({ $0.hasServedLevel }) else { return self.members.raiseLevel() }
         guard self.context.read({ $0.isReadyLeader && $0.term != self.settingsProposedIn })
         else { return }
         self.settingsProposedIn = self.context.machine.term
-        if let level = self.members.controller.nextLevel(
-            self.context.machine, self.memberPeers, self.context.founders)
-        {
-            self.proposeAsLeader(Command(.raise(to: level)))
-        }
         if let settings = self.context.newSettings {
             self.proposeAsLeader(Command(.settings(settings)))
         }
@@ -315,7 +309,7 @@ extension Node {
     /// Runs after each turn: opens a node session, if needed, as soon as there is a leader.
     func openSessionIfNeeded() {
         guard self.phase == .starting || self.phase == .ready,
-            self.context.machine.session == .none,
+            self.context.machine.session == .none, self.context.read({ $0.hasServedLevel }),
             self.overlaps.isEmpty, !self.isReopening, !self.context.stalls.stopsRenewing
         else { return }
         // A single node first applies its whole log. In a cluster any leader will do, since the

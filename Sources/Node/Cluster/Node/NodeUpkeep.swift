@@ -132,9 +132,7 @@ extension Node {
         self.metrics.record(isReady: self.readiness == .ready)
         self.metrics.record(
             keysUsed: Double(self.context.machine.queue.records.idempotencyKeyCount)
-                / Double(
-                    self.context.machine.queue.records.idempotencyKeysMax(
-                        self.options.idempotencyKeysMax)),
+                / Double(self.options.idempotencyKeysMax),
             suppressed: self.context.machine.queue.records.suppressionCount)
     }
 

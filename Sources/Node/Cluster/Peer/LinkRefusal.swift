@@ -67,7 +67,7 @@ package struct LinkRefusal: Error, Equatable, Sendable {
         let cause: Cause =
             switch refusal {
             case .version: .version
-            case .featureLevel: .featureLevel
+            case .featureLevel, .oldRelease: .featureLevel
             case .otherCluster: .otherCluster
             case .successor: .successor
             case .ourName: .ourName

@@ -105,8 +105,9 @@ extension Node: PeerEvents {
             self.history.serve(request, after: after, last: last, for: node)
         case .fetchedEvents(let request, let blocks):
             self.history.fetched(request, blocks, from: node)
-        case .serviceFaults(let faults): self.directory.note(faults, of: node)
         case .signIn(let note): self.receive(note)
+        case .inventory(let inventory) where inventory.isOfOldRelease:
+            self.mesh?.refuseOldRelease(node)
         case .inventory(let inventory):
             self.receive(inventory, of: node)
             self.retention.shareHostnames()

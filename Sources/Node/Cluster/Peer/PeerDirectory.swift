@@ -29,9 +29,8 @@ struct PeerEntry {
     var condition: NodeCondition?
     /// The peer's last condition said so. The flag outlives the link.
     var isRolledBack = false
-    /// Nil without a control link, and for a release that sends none.
+    /// Nil without a control link.
     var digests: SettingsDigests?
-    var serviceFaults = LegacyProblems()
     /// Nil until the peer has told it. It outlives the link.
     var inventory: NodeInventory?
     /// When the first and the latest report arrived of those in a row that say that it drains.
@@ -44,7 +43,6 @@ struct PeerEntry {
     var heardAt: Instant
     /// See `MemberPeer.level`. It outlives the link.
     var level: UInt8
-    var levelSince: Instant
 
     var holder: Holder { Holder(node: self.name, incarnation: self.incarnation) }
 }
@@ -66,7 +64,7 @@ struct PeerDirectory {
         let level = min(UInt8(clamping: peer.featureLevel), FeatureLevel.newest)
         let fresh = PeerEntry(
             name: peer.node, incarnation: peer.incarnation, cluster: peer.cluster,
-            host: peer.host, port: peer.port, heardAt: now, level: level, levelSince: now)
+            host: peer.host, port: peer.port, heardAt: now, level: level)
         let index: Int
         if let known = self.index(of: peer.node) {
             index = known
@@ -76,10 +74,7 @@ struct PeerDirectory {
         }
         if self.peers[index].incarnation != peer.incarnation { self.peers[index] = fresh }
         self.peers[index].heardAt = now
-        if self.peers[index].level != level {
-            self.peers[index].level = level
-            self.peers[index].levelSince = now
-        }
+        self.peers[index].level = level
         self.peers[index].cluster = peer.cluster
         self.peers[index].host = peer.host
         self.peers[index].port = peer.port
@@ -102,7 +97,6 @@ struct PeerDirectory {
             self.peers[index].clockEpoch = nil
             self.peers[index].digests = nil
             self.peers[index].condition = nil
-            self.peers[index].serviceFaults = LegacyProblems()
             self.peers[index].drainReports = nil
         case .bulk: self.peers[index].hasBulk = false
         }
@@ -110,10 +104,6 @@ struct PeerDirectory {
 
     mutating func heard(_ name: NodeName, at now: Instant) {
         if let index = self.index(of: name) { self.peers[index].heardAt = now }
-    }
-
-    mutating func note(_ faults: LegacyProblems, of name: NodeName) {
-        if let index = self.index(of: name) { self.peers[index].serviceFaults = faults }
     }
 
     mutating func note(_ inventory: NodeInventory, of name: NodeName) {

@@ -51,6 +51,8 @@ final class PeerRecord {
     var missedTicks = 0
     /// Why the last connection failed.
     var lastFailure: PeerFailure?
+    /// The `Hello.process` whose inventory has shown an old release.
+    var oldProcess: UInt64?
     /// A member that was removed.
     var isForgotten = false
     /// Whether links with it are to be made.

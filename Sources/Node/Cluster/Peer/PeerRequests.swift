@@ -75,9 +75,6 @@ final class PeerRequests: @unchecked Sendable {
         _ done: @escaping (PeerAnswer) -> Void
     ) {
         guard bytes.count <= PeerExchange.bytesMax else { return done(.failure(.tooLarge)) }
-        if let level = self.context.directory[peer]?.level, level < FeatureLevel.peerRequests {
-            return done(.failure(.notServed))
-        }
         // Random, so that a late answer to an earlier process fits no request of this one.
         let number = self.context.generator.next()
         let timer = self.context.loop.assumeIsolated().scheduleTask(

@@ -226,7 +226,6 @@ package struct SealService: Sendable {
 
     private func newestRow() async throws(NodeError) -> Versioned<SealKeyringRow>? {
         try await self.access.awaitCurrentState()
-        try await self.access.requireLevel(FeatureLevel.sealing)
         return try await self.access.tables.row(SealKeyringRow.self, SealKeyringRow.only)
     }
 

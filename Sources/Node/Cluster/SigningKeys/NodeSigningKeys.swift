@@ -52,7 +52,6 @@ final class NodeSigningKeys: @unchecked Sendable {
         self.reviewKeys()
         let name = self.context.identity.node
         guard let own = self.holder?.ownList, !self.isProposing, self.context.phase == .ready,
-            self.context.machine.queue.level >= FeatureLevel.signing,
             own != self.told.first(where: { $0.node == name })?.bytes ?? []
         else { return }
         self.isProposing = true

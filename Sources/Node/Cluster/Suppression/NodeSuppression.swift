@@ -23,25 +23,20 @@ extension Node {
     func proposeSuppressionPolicy() {
         let wanted = self.context.clusterSettings.suppression
         guard self.phase == .ready, self.context.machine.isReadyLeader,
-            self.context.kept.isCurrent,
-            self.context.machine.queue.level >= FeatureLevel.suppression
+            self.context.kept.isCurrent
         else { return }
         if self.context.machine.queue.records.suppressionPolicy != wanted {
             self.proposeAsLeader(
                 Command(self.context.machine.queue.records.action(setting: wanted)))
         }
         let lifetime = self.context.clusterSettings.suppressionLifetime
-        if self.context.machine.queue.records.usesWishRules,
-            self.context.machine.queue.records.automaticLifetime ?? .zero != lifetime
-        {
+        if self.context.machine.queue.records.automaticLifetime ?? .zero != lifetime {
             let action = self.context.machine.queue.records.action(
                 settingAutomaticLifetime: lifetime)
             self.proposeAsLeader(Command(action))
         }
         let interval = self.context.clusterSettings.suppressionInterval
-        guard self.context.machine.queue.level >= FeatureLevel.accountSuppression,
-            self.context.machine.queue.records.accountsInterval != interval
-        else { return }
+        guard self.context.machine.queue.records.accountsInterval != interval else { return }
         let action = self.context.machine.queue.records.action(settingAccountsInterval: interval)
         self.proposeAsLeader(Command(action))
     }

@@ -27,25 +27,16 @@ package final class ClusterSTSPolicies: STSPolicyStore {
 
     package func store(_ policy: StoredSTSPolicy) {
         self.node.onLoop { node in
-            guard node.context.phase == .ready,
-                node.context.machine.queue.level >= FeatureLevel.tlsPolicies
-            else { return }
+            guard node.context.phase == .ready else { return }
             let logger = node.logger
             node.propose(
                 node.context.machine.queue.records.action(storing: policy),
                 .answer { result in
-                    guard result.isPolicyTableFull else { return }
+                    guard case .tables(.full) = result else { return }
                     logger.warning(
                         "the table of MTA-STS policies is full: only this node keeps the policy",
                         metadata: ["domain": "\(policy.domain)"])
                 })
         }
-    }
-}
-
-extension CommandResult {
-    fileprivate var isPolicyTableFull: Bool {
-        // Below `FeatureLevel.tables`, that is the answer of a full table.
-        if case .tables(.full) = self { true } else { self == .refused(.malformed) }
     }
 }

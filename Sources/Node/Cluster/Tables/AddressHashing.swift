@@ -48,8 +48,7 @@ extension NodeAccess {
     /// The details of an audit entry, as they may be stored.
     package func hashingAddresses(in facts: [String: String]) async -> [String: String] {
         let hidden = AuditRow.replacingAddresses(in: facts) { _ in "#unknown" }
-        guard hidden != facts, await self.peekLevel() >= FeatureLevel.erasure
-        else { return facts }
+        guard hidden != facts else { return facts }
         do {
             let key = try await self.addressKey(of: AddressKeys.cluster, timeout: .seconds(10))
             return AuditRow.replacingAddresses(in: facts, by: key.token)

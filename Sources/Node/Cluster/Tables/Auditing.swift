@@ -40,10 +40,9 @@ extension NodeAccess {
         client: String = "", facts: [String: String] = [:]
     ) -> AuditRow {
         let counter = auditSerial.add(1, ordering: .relaxed).newValue
-        let hasOwners = self.node.shared.chargesAudit.load(ordering: .relaxed)
         return AuditRow(
             time: SystemClock.wallTime(),
-            serial: hasOwners ? AuditRow.serialWithOwner(counter: counter) : counter,
+            serial: AuditRow.serialWithOwner(counter: counter),
             node: self.node.identity.node, action: action, summary: summary, by: by, keyID: keyID,
             client: client, facts: facts)
     }
@@ -66,7 +65,7 @@ extension NodeAccess {
     private func store(_ row: AuditRow) async -> Bool {
         let (isNeeded, hasQuorum) = await self.inspect { queue, state in
             let isStored = queue.records.tables.info(in: AuditRow.table, row.key, at: .zero) != nil
-            return (queue.level >= AuditRow.table.level && !isStored, state.hasQuorum)
+            return (!isStored, state.hasQuorum)
         }
         guard isNeeded, hasQuorum else { return !isNeeded }
         var batch = TableBatch()

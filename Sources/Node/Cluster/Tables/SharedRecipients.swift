@@ -37,9 +37,6 @@ private final class SharedRecipients: RecipientStore {
         _ address: CheckedAddress, _ found: @escaping @Sendable (RecipientKnowledge?) -> Void
     ) {
         self.access.node.onLoop { node in
-            guard node.context.machine.queue.level >= FeatureLevel.knownRecipients else {
-                return found(nil)
-            }
             let now = node.queueTime
             var known = node.context.machine.queue.records.knowledge(of: address, at: now)
             if self.state.withLock({ $0.writes.hasWaitingAnswer(inDomainOf: address) }) {
@@ -51,7 +48,6 @@ private final class SharedRecipients: RecipientStore {
 
     func note(_ address: CheckedAddress, refusal: Reply?) {
         self.access.node.onLoop { node in
-            guard node.context.machine.queue.level >= FeatureLevel.knownRecipients else { return }
             let budget = node.memory.smallest.limit.queueBytes
             let now = node.queueTime
             let mustBegin: Bool = self.state.withLock { state in

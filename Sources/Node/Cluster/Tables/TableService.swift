@@ -70,9 +70,9 @@ package struct TableService: Sendable {
             (queue.level, queue.records.tables.tables)
         }
         let later = tables.filter { $0.level > level }.map(\.id)
-        guard level >= FeatureLevel.tables,
-            !batch.changes.contains(where: { later.contains($0.table) })
-        else { throw .notFinalized }
+        guard !batch.changes.contains(where: { later.contains($0.table) }) else {
+            throw .notFinalized
+        }
         if batch.changes.count > Self.bulk.changes || batch.byteCount > Self.bulk.bytes {
             try await self.wait { $0.tables.overloadedNode == nil }
             // The rows would use up the reserve in which a node records its deliveries.

@@ -4,8 +4,8 @@
 // message, or may be waiting, for example for a provider's rate limit. To show the difference to an
 // operator, another node must ask the lease's holder.
 //
-// The query never fails. If the holder does not answer within a second, or runs an earlier release,
-// none of its deliveries is reported as waiting.
+// The query never fails. If the holder does not answer within a second, none of its deliveries is
+// reported as waiting.
 //
 // Format    a request of the topic `lease-waits` is a row of delivery ids. The answer has the id,
 //           the cause as text and the wait in milliseconds for each of those that waits.

@@ -92,15 +92,12 @@ final class NodeThrottle: @unchecked Sendable {
     }
 
     func propose(_ action: Command.Action, then done: @escaping () -> Void = {}) {
-        guard self.context.phase == .ready,
-            self.context.machine.queue.level >= FeatureLevel.throttling
-        else { return done() }
+        guard self.context.phase == .ready else { return done() }
         self.context.propose(action, .answer { _ in done() })
     }
 
     func announce() {
-        guard let sources = self.sources?.limited(to: self.context.machine.queue.level),
-            !self.isAnnouncing,
+        guard let sources = self.sources, !self.isAnnouncing,
             sources != self.context.machine.queue.roster.sources(of: self.context.identity.node)
         else { return }
         self.isAnnouncing = true

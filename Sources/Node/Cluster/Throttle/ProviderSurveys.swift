@@ -1,7 +1,6 @@
 // ProviderSurveys.swift - asks the DNS for a domain's MX hosts, and nodes for their connections.
 //
 // Gives     what has arrived within `timeout`, so that no peer or DNS server delays an operator.
-// Never     asks peers below `FeatureLevel.throttling`.
 
 import MailQueue
 import NIOCore
@@ -53,9 +52,7 @@ final class ProviderSurveys: @unchecked Sendable {
             .subtracting([own]).sorted()
         self.open[request] = (ProviderSurvey(silent: [own] + peers), answer)
         self.context.loop.scheduleTask(in: Self.timeout) { self.end(request) }
-        if self.context.machine.queue.level >= FeatureLevel.throttling,
-            provider.utf8.count <= ProviderUse.providerBytesMax
-        {
+        if provider.utf8.count <= ProviderUse.providerBytesMax {
             for peer in peers {
                 self.send(.question(request: request, provider: provider), to: peer)
             }

@@ -70,7 +70,6 @@ package protocol LeaseSource: AnyObject, ProblemSink {
     func abandon(_ delivery: LeasedDelivery)
 
     /// Holds a recipient after its attempt until an operator decides, so that it does not expire.
-    /// Below the `recipientVerbs` feature level, the whole delivery is held.
     func hold(_ recipient: UInt16, of delivery: DeliveryID)
 
     /// Gives leased reports back unattempted.

@@ -53,7 +53,7 @@ extension RecipientVerifier {
 
 /// The cluster's copy of the mailbox servers' answers. Any thread may use it.
 package protocol RecipientStore: Sendable {
-    /// - Parameter found: called on any thread; with nil below `FeatureLevel.knownRecipients`.
+    /// - Parameter found: called on any thread.
     func lookUp(
         _ address: CheckedAddress, _ found: @escaping @Sendable (RecipientKnowledge?) -> Void)
 

@@ -27,7 +27,6 @@ package struct NodeVitals: Equatable, Sendable {
     package var figures: [String: UInt64] = [:]
     package var symptoms: [StatusReason] = []
     package var adminURL: String?
-    /// Release 0.4.0 sends no condition.
     package var condition: NodeCondition?
     /// The conditions of peers that this node reaches and another node does not.
     package var relayed: [NodeName: NodeCondition] = [:]
@@ -72,7 +71,7 @@ package struct NodeVitals: Equatable, Sendable {
         }
         for one in StatusReason.ranked(self.symptoms).sorted(by: { place($0) < place($1) }) {
             var texts: [String?] = [one.name, one.node, one.sentence, one.remedy]
-            // Release 0.4.0 knows only hosts as subjects, and reads only the first of these fields.
+            // The format has a field for a host, before the two for any subject.
             texts.append(one.subject?.kind == .host ? one.subject?.name : nil)
             texts += [one.subject?.kind.rawValue, one.subject?.name]
             texts += [one.reply, one.destinations.first, one.needsAttention ? "attention" : nil]

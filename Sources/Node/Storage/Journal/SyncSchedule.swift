@@ -57,7 +57,6 @@ struct SyncSchedule {
         var outcomes = 0
     }
 
-    /// This stays false until the log has reached the feature level that shares syncs.
     private(set) var isInUse = false
     private var pending = Contents()
     private var running = Contents()

@@ -1,6 +1,7 @@
 // Restoring.swift - takes messages out of one cluster's queue, and into that of a new cluster.
 //
-// Gives     a queue with one member, in which every delivery is held and no report is owed.
+// Gives     a queue with one member and the newest feature level, in which every delivery is held
+//           and no report is owed.
 // Why       an owed report cannot be held. So a failed recipient whose sender was not told becomes
 //           a held delivery that `release` returns instead of attempting it.
 // Never     saved: attempt counts, and owed reports of success or delay.
@@ -75,7 +76,7 @@ extension MailQueue {
                 return row.state == .leased || row.flags.contains(.mayRepeat) ? .inFlight : .waiting
             }
             let last = self.core.verdict(Int(recipient), of: row.message)
-            guard self.records.usesTables, let last else { return .held }
+            guard let last else { return .held }
             return .heldAfter(last)
         }
     }
@@ -180,6 +181,8 @@ extension MailQueue {
         self.applied = index
         self.time = time
         self.core.copyAllAccounts(in: self.records)
+        // The backup was adopted at its own level. This moves the lists of an old one into tables.
+        _ = self.raise(to: FeatureLevel.newest)
     }
 
     /// A backup has no leases, so the rules that wait for the end of a lease count as applied.

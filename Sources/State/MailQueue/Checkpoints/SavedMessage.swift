@@ -24,7 +24,7 @@ package struct SavedMessage: Equatable, Sendable {
         /// It was leased, so the next host may have it.
         case inFlight
         case held
-        /// Held, with its last reply, such as a filter's reason. Needs `FeatureLevel.tables`.
+        /// Held, with its last reply, such as a filter's reason.
         case heldAfter(Verdict)
         /// It must not be delivered, and the sender has not been told yet.
         case failed(Verdict)

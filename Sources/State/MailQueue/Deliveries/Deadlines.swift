@@ -67,9 +67,8 @@ extension MailQueue {
     /// Whether the leader proposes the delivery's end now. Implies `isOver`.
     func isToExpire(_ slot: UInt32, _ now: QueueTime, mayReturn: (Int) -> Bool) -> Bool {
         guard self.isOver(slot, now, self.level) else { return false }
-        // The rule of that level counts the addresses of absent members too.
-        return self.level < FeatureLevel.poolExpiry
-            || self.isOver(slot, now, FeatureLevel.throttling)
+        // The rule of the earlier level counts the addresses of absent members too.
+        return self.isOver(slot, now, FeatureLevel.throttling)
             || !self.awaitsNode(slot, mayReturn: mayReturn)
     }
 

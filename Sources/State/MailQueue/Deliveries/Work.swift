@@ -72,8 +72,7 @@ extension MailQueue {
             throttling.earlier[text: .provider] = nil
         }
         // The mail has come to another node because no sound one has its address.
-        if self.level >= FeatureLevel.outliers, let source = throttling.earlier[text: .source],
-            IPAddress(source) != nil,
+        if let source = throttling.earlier[text: .source], IPAddress(source) != nil,
             !self.roster.sources(ofNode: Int(row.lastNode), in: throttling.pool).contains(source)
         {
             throttling.earlier[text: .source] = nil

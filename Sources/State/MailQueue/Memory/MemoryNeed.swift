@@ -53,8 +53,6 @@ private enum Cost {
     static let chunk = 16
     /// A recipient takes this much more during an attempt.
     static let attempt = 64
-    /// A recipient's own reply, below `FeatureLevel.sharedReplies`.
-    static let reply = 420
 }
 
 /// A node that installs a snapshot holds the state twice. At other times, the second half is
@@ -74,22 +72,16 @@ extension MailQueue {
         bytes += self.core.messages.count * Cost.message + (waiting + sums.leased) * Cost.delivery
         bytes +=
             groups * Cost.group + sums.reports * Cost.report + self.core.copies.count * Cost.copy
-        if self.level >= FeatureLevel.sharedReplies {
-            bytes += self.core.verdicts.otherBytes + sums.recipients * KeptReplies.recipientBytes
-        } else {
-            bytes += max(self.core.verdicts.otherBytes, sums.recipients * Cost.reply)
-        }
+        bytes += self.core.verdicts.otherBytes + sums.recipients * KeptReplies.recipientBytes
         return copiesInMemory * bytes + sums.recipients * Cost.attempt
     }
 
     /// The part of `memoryForMail` that is charged to a sender. Destinations, replies and waiting
     /// reports are shared, and so belong to nobody.
     func memory(for use: SenderUse) -> Int {
-        let reply =
-            self.level >= FeatureLevel.sharedReplies ? KeptReplies.recipientBytes : Cost.reply
         var bytes = (max(0, use.staticBytes) + use.recipients * MessageRow.recipientBytes) / 8 * 9
         bytes += use.messages * Cost.message + use.deliveries * Cost.delivery
-        bytes += use.lanes * Cost.group + use.recipients * reply
+        bytes += use.lanes * Cost.group + use.recipients * KeptReplies.recipientBytes
         return copiesInMemory * bytes + use.recipients * Cost.attempt
     }
 }

@@ -104,16 +104,4 @@ extension MailQueue {
         return admits(reports.messages, used: all.messages, of: limit.messages)
             && admits(reports.bytes, used: Int(clamping: all.storedBytes), of: limit.bytes)
     }
-
-    /// False if only the queue's reserve is left, and `own` is too much for that.
-    private func hasSharedRoom(for own: AccountLoad, inQueueOf limit: AccountLoad) -> Bool {
-        var all = AccountLoad(
-            messages: UInt64(self.core.messages.count), bytes: self.core.sums.storedBytes)
-        if self.level >= FeatureLevel.heldReports {
-            let load: (messages: Int, storedBytes: UInt64) = self.load
-            all = AccountLoad(messages: UInt64(load.messages), bytes: load.storedBytes)
-        }
-        return all.isBelow(limit - limit.part(AccountQuota.reserveParts))
-            || own.isBelow(limit.part(AccountQuota.smallParts))
-    }
 }

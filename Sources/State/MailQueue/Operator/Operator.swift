@@ -148,22 +148,6 @@ extension MailQueue {
         self.note(action, of: slot)
     }
 
-    /// Stores the action for the whole delivery, as the first release did.
-    private mutating func deferForAll(_ slot: UInt32, _ admin: QueueAction) {
-        switch admin.verb {
-        case .retry, .move, .limit: return
-        case .release:
-            if self.core[slot].deferredVerb == .hold {
-                self.core[slot].deferredVerb = .nothing
-            }
-        case .hold: self.core[slot].deferredVerb = .hold
-        case .drop: self.core[slot].deferredVerb = .drop
-        case .bounce:
-            self.core[slot].deferredVerb = .nothing
-            self.deferBounce(slot, Self.bounced(admin.reason))
-        }
-    }
-
     /// - Parameter chosen: the recipients that get a delivery of their own, or nil for all.
     /// - Returns: whether anything changed.
     private mutating func change(
@@ -243,7 +227,7 @@ extension MailQueue {
 
     /// Makes a leased delivery fail with `verdict` after its attempt, unless an operator has asked
     /// to drop it.
-    private mutating func deferBounce(_ slot: UInt32, _ verdict: Verdict) {
+    mutating func deferBounce(_ slot: UInt32, _ verdict: Verdict) {
         guard self.core.deferredActions[slot] == nil else {
             let others = self.recipients(of: slot, among: nil) { $0 != .drop }
             guard !others.isEmpty else { return }

@@ -156,9 +156,7 @@ extension MailQueue {
     /// Returns what the holder of this leased delivery must know about the other nodes.
     func secondOpinion(on slot: UInt32, _ controls: ControlPaths) -> SecondOpinion {
         var opinion = SecondOpinion()
-        guard self.level >= FeatureLevel.outliers,
-            self.roster.sessions.count > 1 || !self.outliers.paths.isEmpty
-        else { return opinion }
+        guard self.roster.sessions.count > 1 || !self.outliers.paths.isEmpty else { return opinion }
         let (node, now) = (self.core[slot].lastNode, self.time)
         let way = self.way(of: slot, at: now)
         opinion.isProvenSick = way.isProvenSick(node)

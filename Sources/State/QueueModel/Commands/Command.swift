@@ -31,17 +31,11 @@ package struct Command: Hashable, Sendable {
         self.action = action
     }
 
-    /// The command without the fields that `level` cannot encode. The proposer applies an entry
+    /// The command without the facts that `level` cannot encode. The proposer applies an entry
     /// from memory and all other nodes from its bytes, so the two must match.
     package func written(at level: UInt8) -> Command {
         var command = self
         command.level = level
-        if level < FeatureLevel.transcripts, case .giveBack(let ids, let reports, _) = self.action {
-            command.action = .giveBack(deliveries: ids, reports: reports)
-        }
-        if case .admin(let admin) = self.action, level < FeatureLevel.recipientVerbs {
-            command.action = .admin(admin.asReleased)
-        }
         if case .enqueue(let message) = self.action, let older = message.reduced(to: level) {
             command.action = .enqueue(older)
         }
@@ -50,12 +44,8 @@ package struct Command: Hashable, Sendable {
         {
             command.action = .report(of: report, message: older)
         }
-        if case .erase(let step) = self.action, level < FeatureLevel.thoroughErasure {
-            command.action = .erase(step.asOfLevel5)
-        }
         if case .refusals(var all) = self.action {
             for index in all.indices {
-                if level < FeatureLevel.incoming { all[index].envelope.isIncoming = false }
                 guard let older = all[index].envelope.facts.reduced(to: level) else { continue }
                 all[index].envelope.facts = older
             }
@@ -65,15 +55,6 @@ package struct Command: Hashable, Sendable {
             let older = event.copy.message.furtherFacts.reduced(to: level)
         {
             event.copy.message.furtherFacts = older
-            command.action = .lateEvent(event)
-        }
-        if case .outcome(var outcome) = self.action, level < FeatureLevel.facts {
-            outcome.facts = Facts()
-            for index in outcome.lines.indices { outcome.lines[index].verdict.facts = Facts() }
-            command.action = .outcome(outcome)
-        }
-        if case .lateEvent(var event) = self.action, level < FeatureLevel.narrowComplaints {
-            event.returned = nil
             command.action = .lateEvent(event)
         }
         if case .raise = self.action { command.level = max(level, FeatureLevel.raising) }
@@ -286,22 +267,7 @@ package struct Enqueue: Hashable, Sendable {
 
     /// The message without the fields that `level` cannot encode; nil if it has none of them.
     func reduced(to level: UInt8) -> Enqueue? {
-        invariant(
-            self.holdReason == nil || level >= FeatureLevel.quarantine,
-            "no mail is quarantined below its level")
-        invariant(
-            self.plan == nil || level >= FeatureLevel.placement, "no plan is made below its level")
-        invariant(
-            !self.isUnconfirmed || level >= FeatureLevel.overlappedCopies,
-            "no copies are overlapped below their level")
-        var envelope = self.envelope.reduced(to: level)
-        if level < FeatureLevel.tables, let key = IdempotencyKey((envelope ?? self.envelope).facts),
-            case let limit = LegacyIdempotency.limit(key.keysMax), limit != key.keysMax
-        {
-            envelope = envelope ?? self.envelope
-            envelope?.facts[number: .keysMax] = UInt64(limit)
-        }
-        guard let envelope else { return nil }
+        guard let envelope = self.envelope.reduced(to: level) else { return nil }
         var message = self
         message.envelope = envelope
         return message
@@ -435,14 +401,5 @@ package struct QueueAction: Hashable, Sendable {
         self.reason = reason
         self.by = by
         self.parts = parts
-    }
-
-    /// The first release's form. Omits deliveries with parts, as all recipients would be affected.
-    var asReleased: QueueAction {
-        var whole = self.deliveries
-        for part in self.parts.reversed() where Int(part.index) < whole.count {
-            whole.remove(at: Int(part.index))
-        }
-        return QueueAction(verb: self.verb, deliveries: whole, reason: self.reason)
     }
 }

@@ -49,9 +49,6 @@ package struct ErasureStep: Hashable, Sendable {
         self.inSharedReplies = inSharedReplies
     }
 
-    /// The step without what level 6 has added.
-    var asOfLevel5: Self { Self(self.address, messages: self.messages, history: self.history) }
-
     func encode(at level: UInt8, into writer: inout ByteWriter) {
         writer.string(self.address)
         writer.optional(self.history) { $1.encodeStart(into: &$0) }

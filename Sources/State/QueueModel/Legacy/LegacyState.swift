@@ -1,9 +1,8 @@
 // LegacyState.swift - what the tables replace: its commands, and its move into the tables.
 //
 // Below `FeatureLevel.tables`, lists such as the suppressed addresses are part of the checkpoint's
-// metadata, and have their own commands. A cluster at that level may include release 0.2.0, so this
-// code must reproduce that release's state, results and bytes. Do not change it. When a release
-// drops level 3, only the reading of old backups needs to remain.
+// metadata, and have their own commands. This code only replays old logs and reads old backups, and
+// must reproduce the state, results and bytes of the releases that wrote them. Do not change it.
 //
 // The log entry that raises the level moves the lists into tables, as unsaved rows. The next
 // checkpoint saves those rows and drops the old sections in one transaction. For example, a node

@@ -39,12 +39,6 @@ package struct SourceList: Hashable, Sendable {
 
     package var hasOverflow: Bool { self.pools.contains { $0.overflow != nil } }
 
-    /// What a node may announce at this level.
-    package func limited(to level: UInt8) -> SourceList {
-        guard level < FeatureLevel.poolOverflow else { return self }
-        return SourceList(pools: self.pools.map { Pool(name: $0.name, addresses: $0.addresses) })
-    }
-
     /// Stands between a pool's name and that of its overflow. No name has it.
     private static let overflowMark: Character = ">"
     /// Stands before the name of a pool with proxies. No name has it.

@@ -75,10 +75,6 @@ package struct ConnectionQuotaAllocator: Sendable {
     /// that of the default settings.
     private var endMax = SessionTiming(holdDown: .seconds(2)).leaderEnd
 
-    /// Whether sessions lend unused shares. Before `FeatureLevel.placement`, a node may not know
-    /// how to ask for a connection without a lease.
-    var lendsShares = true
-
     package init() {}
 
     // MARK: Sessions and members.
@@ -400,7 +396,6 @@ package struct ConnectionQuotaAllocator: Sendable {
     private mutating func noteCounts(
         _ leases: [UInt32], of present: [SessionID], in index: Int, _ now: Instant
     ) -> [Int] {
-        guard self.lendsShares else { return [] }
         if self.rows[index].counts.count > present.count { self.rows[index].counts = [:] }
         var steady: [Int] = []
         for (place, session) in present.enumerated() {

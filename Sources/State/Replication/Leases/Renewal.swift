@@ -36,8 +36,7 @@ package struct Renewal: Equatable, Sendable {
 }
 
 package struct HeldShare: Equatable, Sendable {
-    /// As `share`: the node is at its own limit, and can use no more than `open`. From
-    /// `FeatureLevel.placement`.
+    /// As `share`: the node is at its own limit, and can use no more than `open`.
     package static let unusable = UInt32.max
 
     package var destination: String

@@ -1,14 +1,20 @@
 // LevelReadiness.swift - whether the feature level can be raised, and which members prevent it.
 //
-// Takes     the configuration's members; the level in each one's Hello, and when it was first seen.
-// Gives     the level that a leader raises to; names for operators.
-// Why       a level is never lowered, and older releases cannot read entries of a newer level.
-//           Until the level is raised, operators can roll back node by node.
-// Order     the first leader of a new cluster raises the level. In an upgraded cluster an operator
-//           does. The leader raises it only as far as `FeatureLevel.settled`, `rollbackWindow`
-//           after all members support that.
-// Time      every node measures the wait on its own clock, since its own start. So a leader change
-//           does not reset it, and nothing is written that an older release would have to read.
+// A level is never lowered, and an older release cannot read the entries of a newer level. So an
+// operator raises it, with `cluster finalize`. A cluster raises it by itself in two cases:
+//
+// 1. A new cluster goes to the newest level once its first leader has heard that all members read
+//    that level.
+// 2. A cluster below `FeatureLevel.oldestServed` goes to that level, because this program writes
+//    no lower one. A leader of this release proposes the `raise` before any other command. A leader
+//    of the previous release is asked for it once a majority of the voters run this release. Until
+//    then, the upgraded nodes vote, store entries and bodies, and apply the log, but open no
+//    session.
+//
+// For example, A, B and C run the previous release at level 5. After its upgrade, A waits, and
+// could still go back. After the upgrade of B, the level becomes 6, and all three handle mail.
+//
+// Takes     the configuration's members, and the level in each one's Hello.
 // See       MailQueue's FeatureLevel (what each adds), MembershipController (when it is checked).
 
 import MailQueue
@@ -17,8 +23,6 @@ import QueueModel
 package import Raft
 
 package struct LevelReadiness: Hashable, Sendable {
-    /// Rollback window: how long all nodes run the new release before the level is raised.
-    package static let rollbackWindow = Duration.seconds(86_400)
 
     /// A member that has not shown that it reads the newest level.
     package struct Blocker: Hashable, Sendable {
@@ -31,23 +35,8 @@ package struct LevelReadiness: Hashable, Sendable {
     package var level: UInt8
     /// By name, ascending.
     package var lacking: [Blocker]
-    /// Since when no member's highest level has changed.
-    package var since: Instant
 
     package var isNewest: Bool { self.level >= FeatureLevel.newest }
-
-    /// The highest level that every member has shown that it reads.
-    package var common: UInt8 {
-        self.lacking.map { $0.level ?? FeatureLevel.released }.min() ?? FeatureLevel.newest
-    }
-
-    /// When the leader raises the level to `FeatureLevel.settled` by itself; nil: it does not.
-    package var dueAt: Instant? {
-        guard self.level < FeatureLevel.settled, self.common >= FeatureLevel.settled else {
-            return nil
-        }
-        return self.since + Self.rollbackWindow
-    }
 
     /// Why it cannot be raised: "b runs an earlier release; c was not heard yet".
     package var lackSentence: String {
@@ -67,6 +56,9 @@ package struct LevelReadiness: Hashable, Sendable {
         return parts.joined(separator: "; ")
     }
 
+    package static let waitRemedy =
+        "run `posthouse cluster finalize` on a node that still runs the previous release"
+
     package static let lackRemedy =
         "start this release there; if a node is gone for good: posthouse "
         + "cluster remove NODE"
@@ -78,18 +70,33 @@ extension NodeMachine {
         _ peers: MemberPeers, founders: [BootstrapRecord.Member]
     ) -> LevelReadiness {
         let configuration = self.configuration
-        var readiness = LevelReadiness(
-            level: self.queue.level, lacking: [], since: peers.startedAt)
+        var readiness = LevelReadiness(level: self.queue.level, lacking: [])
         let disks = configuration.allVoters + configuration.learners + configuration.learnersNext
         for disk in Set(disks) where disk != self.id {
             let peer = peers.peer(of: disk)
-            if let peer { readiness.since = max(readiness.since, peer.levelSince) }
             guard peer?.level != FeatureLevel.newest else { continue }
             let name = peer?.name ?? self.name(of: disk, founders)
             readiness.lacking.append(LevelReadiness.Blocker(name: name, level: peer?.level))
         }
         readiness.lacking.sort { $0.name < $1.name }
         return readiness
+    }
+
+    /// Whether the cluster is below the oldest served level, and has a leader that accepts that. A
+    /// node that is merely behind the leader cannot tell the cluster's level.
+    package func awaitsRaise(_ peers: MemberPeers) -> Bool {
+        guard !self.hasServedLevel, let leader = peers.peer(of: self.replica.raft.leader),
+            let applied = leader.applied
+        else { return false }
+        return leader.level < FeatureLevel.newest && self.applied.index >= max(1, applied)
+    }
+
+    func hasUpgradedMajority(_ peers: MemberPeers) -> Bool {
+        let voters = self.configuration.voters
+        let upgraded = voters.count {
+            $0 == self.id || peers.peer(of: $0)?.level == FeatureLevel.newest
+        }
+        return upgraded >= Quorum.majority(of: voters.count)
     }
 
     /// The node name for a disk that has no link.

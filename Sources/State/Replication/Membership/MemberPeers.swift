@@ -37,8 +37,8 @@ package struct MemberPeer: Hashable, Sendable {
     package var isSick = false
     /// The highest feature level in the peer's last Hello, capped at this node's newest.
     package var level = FeatureLevel.newest
-    /// When the peer began to report this level.
-    package var levelSince = Instant.zero
+    /// The applied index in the peer's last status; nil before the first.
+    package var applied: UInt64?
 
     package init(
         _ holder: Holder, isOfCluster: Bool, hasControl: Bool, hasBulk: Bool, heardAt: Instant

@@ -68,7 +68,7 @@ extension NodeMachine {
             isUrgent = command.action.kind == .outcome && command.origin?.session == self.session
         }
         guard isUrgent, index - commit - 1 <= Self.postponedEntriesMax,
-            self.replica.raft.traffic == .heavy, self.queue.level >= FeatureLevel.sharedSyncs
+            self.replica.raft.traffic == .heavy
         else { return }
         self.trafficMeter.lastReleased = index
         self.replica.releaseEntries()

@@ -142,6 +142,13 @@ extension NodeMachine {
         }
     }
 
+    /// Asks the leader to raise the level. The request needs no session, and is not resent.
+    mutating func requestRaise(to level: UInt8) {
+        var writer = ByteWriter()
+        self.written(Command(.raise(to: level))).encode(into: &writer)
+        self.outgoing.append(.forward(to: self.replica.raft.leader, command: writer.bytes))
+    }
+
     /// Handles a command forwarded by a peer.
     package mutating func receiveCommand(
         _ bytes: [UInt8], from peer: MemberID, at clocks: Clocks

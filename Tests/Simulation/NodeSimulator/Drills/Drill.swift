@@ -33,7 +33,7 @@ package enum Drill: Equatable, Sendable {
 extension SimulationRun {
     func run(_ drill: Drill, _ truth: Truth, _ servers: MailServers) {
         self.wait(truth, 10, "the cluster does not get whole") {
-            let hasLevel = self.options.isUnfinalized || truth.queue.level == FeatureLevel.newest
+            let hasLevel = truth.queue.level == FeatureLevel.newest
             if !hasLevel {
                 truth.nodes[0].onLoop { $0.carryOut(ClusterChange(.finalize, node: nil)) }
             }

@@ -18,12 +18,7 @@ extension SimulationRun {
 
     func drillZones(_ truth: Truth, _ clients: [SimulatedClient], _ operators: Operators) {
         let world = truth.world
-        self.wait(truth, 14, "the zones stay unknown") {
-            if truth.queue.level < FeatureLevel.zones {
-                truth.nodes[0].onLoop { $0.carryOut(ClusterChange(.finalize, node: nil)) }
-            }
-            return truth.zonesAreKnown && truth.queue.level >= FeatureLevel.zones
-        }
+        self.wait(truth, 14, "the zones stay unknown") { truth.zonesAreKnown }
         self.wait(truth, 14, "voters are not spread") {
             truth.membersAreRight && truth.votersAreSpread && clients.allSatisfy(\.isIdle)
                 && truth.nodes.allSatisfy { $0.state == .ready && truth.hasAll($0) }

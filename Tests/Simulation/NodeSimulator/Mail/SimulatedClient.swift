@@ -75,7 +75,7 @@ final class SimulatedClient {
         let sender = self.world.chance(100) ? "" : "client@\(destinations[0])"
         var envelope = Envelope(sender: sender, recipients: recipients)
         guard !self.isPlain else { return envelope }
-        if self.truth.scenario.hasTimes, self.truth.queue.level >= FeatureLevel.scheduling {
+        if self.truth.scenario.hasTimes {
             self.addTimes(to: &envelope)
         }
         self.addAccount(to: &envelope)

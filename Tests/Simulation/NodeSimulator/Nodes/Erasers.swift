@@ -36,17 +36,14 @@ final class Erasers {
     func heal() { self.isOver = true }
 
     private func propose(_ action: Command.Action) {
-        self.world.pick(self.truth.nodes).onLoop { node in
-            if node.look({ $0.queue.level }) >= FeatureLevel.erasure { node.propose(action) }
-        }
+        self.world.pick(self.truth.nodes).onLoop { $0.propose(action) }
     }
 
     private func eraseLater() {
         self.world.timeline.plan(in: self.world.magnitude(.milliseconds(200), .seconds(6))) {
             guard !self.isOver else { return }
             self.eraseLater()
-            guard !self.truth.live.isEmpty, self.truth.queue.level >= FeatureLevel.erasure,
-                self.truth.applied >= Self.indexLeast
+            guard !self.truth.live.isEmpty, self.truth.applied >= Self.indexLeast
             else { return }
             // The recipient of a report is the sender of other mail.
             let record = self.truth.mail[self.world.pick(self.truth.live)]

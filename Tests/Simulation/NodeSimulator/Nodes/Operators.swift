@@ -83,7 +83,6 @@ final class Operators {
     }
 
     private func change(accountOn node: Node) {
-        guard node.look({ $0.queue.level }) >= FeatureLevel.managedAccounts else { return }
         let time = WallTime(milliseconds: 1)
         var account = ManagedAccount(name: self.world.pick(Truth.accountNames), createdAt: time)
         if self.world.chance(300) { account.pause = .init(reason: "", by: "", at: time) }

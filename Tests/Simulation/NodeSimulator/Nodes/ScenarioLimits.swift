@@ -50,9 +50,7 @@ extension NodeLimits {
         // With 0 the leader is always busy, and with 1 it changes often.
         self.busyEntries = UInt64(log.keptBytesMax / 1000 % 3)
         // Some clusters begin at an earlier level, and TableUsers raise it under the faults.
-        let early = FeatureLevel.tables - 1
-        let newest = FeatureLevel.newest
-        self.firstLevel = generator.pick([early, early, newest - 1, newest])
+        self.firstLevel = generator.pick([FeatureLevel.oldestServed, FeatureLevel.newest])
         self.tableStepBytes = generator.pick([200, 1 << 20])
         self.tableRowsMax = generator.pick([4, .max])
     }

@@ -60,10 +60,7 @@ final class TableUsers: @unchecked Sendable {
 
     private func write(on node: Node) {
         let level = node.look { $0.queue.level }
-        guard level >= FeatureLevel.tables else {
-            if level > FeatureLevel.released { node.propose(self.legacyAction()) }
-            return
-        }
+        guard level >= FeatureLevel.oldestServed else { return }
         var batch = TableBatch()
         let types = ClusterRecords.allTables.filter { $0.table.level <= level }
         for _ in 0...self.world.generator.below(self.world.pick([2, 12])) {
@@ -85,23 +82,6 @@ final class TableUsers: @unchecked Sendable {
         }
         self.truth.tables.proposed.insert(batch)
         node.propose(.change(batch))
-    }
-
-    private func legacyAction() -> Command.Action {
-        let (number, size) = (
-            self.world.generator.below(Self.keysPerTable), 1 + self.world.generator.below(60)
-        )
-        let address = "\(number)@sample.invalid"
-        return self.world.pick([
-            .suppress(.add([address, "1\(address)"], reason: "\(size)")),
-            .suppress(.remove([address])),
-            .storePolicy(
-                StoredSTSPolicy(domain: "\(number).sample.invalid", seconds: size, bytes: [1])),
-            .moveWebhook(
-                WebhookPosition(
-                    name: "sample \(number)", position: EventPosition(index: UInt64(size)))),
-            .setRule(StandingRule(.hold, QueueFilter(to: address), for: .seconds(size))),
-        ])
     }
 
     // MARK: Reading.

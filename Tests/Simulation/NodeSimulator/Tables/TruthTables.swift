@@ -1,4 +1,4 @@
-// TruthTables.swift - every table against its model: results, pages, watches, sweeps, migration.
+// TruthTables.swift - every table against its model: results, pages, watches, sweeps.
 //
 // See       invariant 13; TableModel, TableUsers.
 
@@ -17,8 +17,6 @@ struct TableTruth {
     var counted: Set<UInt8> = [59, 60, 61, 62, 120, 121, 130]
 
     var model = TableModel()
-    /// What the commands of earlier levels have stored; nil once it should be in the tables.
-    var legacy: TableModel? = TableModel()
     /// Any other batch is the product's own. Never iterated.
     var proposed: Set<TableBatch> = []
 }
@@ -28,12 +26,8 @@ extension Truth {
     func checkTables(_ action: Command.Action, _ result: CommandResult) {
         let entry = EntryStamp(index: self.queue.applied, time: self.queue.time)
         if case .refused = result { return }
-        if case .change(let batch) = action {
-            if !self.erasures.removals.contains(batch) { self.check(batch, result, in: entry) }
-        } else if !self.queue.records.usesTables {
-            _ = self.tables.legacy?.apply(self.batch(for: action), in: entry)
-        } else if let legacy = self.tables.legacy.take() {
-            self.checkMigration(of: legacy, in: entry)
+        if case .change(let batch) = action, !self.erasures.removals.contains(batch) {
+            self.check(batch, result, in: entry)
         }
     }
 
@@ -89,41 +83,6 @@ extension Truth {
         guard row != nil, row?.version == nil else { return }
         row?.version = info?.version
         self.tables.model.set(id, key, row, at: entry.index)
-    }
-
-    // MARK: The migration.
-
-    /// What a command of an earlier level means for the tables.
-    private func batch(for action: Command.Action) -> TableBatch {
-        let later = MailQueue(level: FeatureLevel.tables)
-        var batch = TableBatch()
-        switch action {
-        case .suppress(.add(let addresses, let reason)):
-            for address in addresses {
-                batch.suppress(
-                    Suppression(address, since: .zero, isAutomatic: false, reason: reason))
-            }
-        case .suppress(.remove(let addresses)):
-            for address in addresses { batch.delete(Suppression.self, Suppression.key(address)) }
-        case .storePolicy(let policy): return later.records.action(storing: policy).batch
-        case .moveWebhook(let webhook): return later.records.action(moving: webhook).batch
-        case .setRule(let rule): return later.records.action(setting: rule).batch
-        case _: break
-        }
-        return batch
-    }
-
-    private func checkMigration(of legacy: TableModel, in entry: EntryStamp) {
-        for table in self.queue.records.tables.tables {
-            for key in legacy.keys(in: table.id) {
-                guard let row = legacy.row(table.id, key), row.isLive(at: entry.time) else {
-                    continue
-                }
-                self.tables.model.set(table.id, key, row, at: entry.index)
-                self.compare(table.id, key, in: entry)
-                self.count(.rowsMigrated)
-            }
-        }
     }
 
     // MARK: Readers.

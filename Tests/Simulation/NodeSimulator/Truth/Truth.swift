@@ -69,7 +69,7 @@ package enum Count: String, CaseIterable, Sendable {
     /// A node was set aside for an outage that all nodes share, until the other nodes probed too.
     case briefBlames
     case refusals, concerned, unconcerned
-    case batches, pages, rowsExpired, rowsEvicted, rowsMigrated
+    case batches, pages, rowsExpired, rowsEvicted
     /// With `--scale`: bytes that a node sends for each message that it takes. The leader's are for
     /// each member and each message of the cluster.
     case bodyBytes, otherBytes, leaderBytes

@@ -62,31 +62,4 @@ struct OperatorVerbTests {
         }
         try await rig.end()
     }
-
-    /// As of a cluster in which a node of the first release may still be.
-    @Test func `below their level a part of a delivery is refused, and nothing changes`()
-        async throws
-    {
-        let rig = try Rig()
-        // It does not know that it is new, so it does not raise the level.
-        let (node, _) = try await rig.open(delivers: false) {
-            $0.node.members.controller = MembershipController()
-        }
-        _ = try await rig.send(
-            node, on: rig.loop(0), content: Array("x\r\n".utf8),
-            recipients: ["a@sink.test", "b@sink.test"])
-        let one = QueueFilter(to: "a@sink.test")
-        do throws(NodeError) {
-            _ = try await node.services.queue.act(.drop, one, dryRun: false, reason: "")
-            Issue.record("a part was changed")
-        } catch {
-            guard case .conflict(let reason) = error else { throw error }
-            #expect(reason.contains("Nothing changed"))
-        }
-        let all = try await node.services.queue.act(
-            .drop, QueueFilter(domain: "sink.test"), dryRun: false, reason: "")
-        #expect(all.changed == 1 && all.recipients == 2)
-        await node.stop()
-        try await rig.end()
-    }
 }

@@ -145,6 +145,22 @@ struct LinkRefusalTests {
         try await scene.rig.end()
     }
 
+    @Test func `an old release is refused until another process has its name`() async throws {
+        let scene = try await Scene()
+        var hello = PeerNode.hello("b")
+        hello.process = 1
+        let first = try await scene.friend(hello)
+        try await scene.node.on { $0.refuseOldRelease("b") }
+        try await scene.expect(.featureLevel, first, "older than 0.6.0")
+        let again = try await scene.dial(scene.identity)
+        again.send(hello)
+        #expect(try await again.goodbye().sentence.contains("older than 0.6.0"))
+        hello.process = 2
+        hello.boot += 1
+        _ = try await scene.friend(hello)
+        try await scene.rig.end()
+    }
+
     @Test func `a node with our own name`() async throws {
         let scene = try await Scene()
         let peer = try await scene.dial(try scene.rig.files.issue("a"))

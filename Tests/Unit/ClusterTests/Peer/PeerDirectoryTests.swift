@@ -17,12 +17,11 @@ struct PeerDirectoryTests {
         }
         var directory = PeerDirectory()
         let start = Instant.zero + .seconds(10)
-        directory.up(hello(2), .control, at: start)
+        directory.up(hello(6), .control, at: start)
         directory.down("b", Incarnation(raw: 3), .control)
-        #expect(directory["b"]?.level == 2)
+        #expect(directory["b"]?.level == 6)
         directory.up(hello(Hello.featureLevel), .control, at: start + .seconds(1))
         directory.up(hello(Hello.featureLevel + 1), .control, at: start + .seconds(2))
         #expect(directory["b"]?.level == FeatureLevel.newest)
-        #expect(directory["b"]?.levelSince == start + .seconds(1))
     }
 }

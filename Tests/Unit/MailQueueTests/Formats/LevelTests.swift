@@ -105,16 +105,6 @@ struct LevelTests {
         }
     }
 
-    @Test(arguments: [FeatureLevel.transcripts - 1, FeatureLevel.transcripts])
-    func `leases go back with facts only from their level on`(level: UInt8) throws {
-        var facts = Facts<AttemptFact>()
-        facts[text: .localAddress] = "192.0.2.1"
-        let action = Command.Action.giveBack(deliveries: [], reports: [], facts: facts)
-        let command = Command(ReleasedCommands.origin, action).written(at: level)
-        #expect(try decoded(encoded(command)) == command)
-        #expect((command.action == action) == (level == FeatureLevel.transcripts))
-    }
-
     @Test func `a raised log stays raised, and says so in its checkpoints`() throws {
         let log = try OldLog()
         var queue = MailQueue()
@@ -172,7 +162,7 @@ struct LevelTests {
         var dice = CommandDice(seed: 3)
         for _ in 0..<1000 {
             let command = dice.command()
-            for level in FeatureLevel.released...FeatureLevel.newest
+            for level in FeatureLevel.oldestServed...FeatureLevel.newest
             where command.isRaise || command.action.kind.level <= level {
                 let written = command.written(at: level)
                 #expect(try decoded(encoded(written)) == written)

@@ -38,7 +38,7 @@ final class ScreenedMail {
     func enableOperatorsList() {
         var policy = SuppressionPolicy()
         (policy.isOn, policy.isAutomatic, policy.interval) = (true, true, .seconds(86_400))
-        self.apply(Command(self.rig.queue.records.action(setting: policy)))
+        self.apply(Command(self.rig.queue.records.loggedAction(setting: policy)))
     }
 
     @discardableResult

@@ -66,17 +66,4 @@ import Testing
             try rig.sweep(IdempotencyRow.self)
         }
     }
-
-    @Test func `a limit that an earlier release cannot keep is written as its default`() {
-        for (wanted, written) in [(1_000_000, 1_000_000), (1_000_001, 250_000)] {
-            var message = Rig.message()
-            self.key(1, of: wanted).add(to: &message.envelope.facts)
-            let limits = Rig.tableLevels.map { level -> Int? in
-                let command = Command(.enqueue(message)).written(at: level)
-                guard case .enqueue(let message) = command.action else { return nil }
-                return IdempotencyKey(message.envelope.facts)?.keysMax
-            }
-            #expect(limits == [written, wanted])
-        }
-    }
 }

@@ -18,7 +18,7 @@ import Testing
         let session = rig.open("a")
         if hasKeys { rig.send(session, .announceKeys([1])) }
         for (domain, bytes) in [("m", 1), ("z", 2), ("a", 3), ("m", 4)] {
-            let action = rig.queue.records.action(storing: self.policy(domain, bytes: bytes))
+            let action = rig.queue.records.loggedAction(storing: self.policy(domain, bytes: bytes))
             #expect(rig.send(session, action).isDone)
         }
         try rig.restoreQueue()

@@ -117,8 +117,8 @@ import Testing
                 time: WallTime(milliseconds: 1), serial: UInt64(number), node: "a", action: "x",
                 summary: "x", by: "x", facts: facts)
         }
-        func cut(auditPercent: Int, level: UInt8 = FeatureLevel.owners) -> Bool {
-            let rig = Rig(level: level)
+        func cut(auditPercent: Int) -> Bool {
+            let rig = Rig(level: FeatureLevel.owners)
             let each = rig.queue.records.memory(for: RowUse(rows: 1), in: AuditRow.table)
             for number in 0..<Self.budget * auditPercent / 100 / each {
                 rig.queue.records.tables.put(entry(number))
@@ -130,7 +130,6 @@ import Testing
                 < rig.queue.records.tables.count(of: AuditRow.table)
         }
         #expect(cut(auditPercent: 60) && !cut(auditPercent: 20))
-        #expect(!cut(auditPercent: 60, level: FeatureLevel.owners - 1))
         let rows = [entry(0), entry(1, facts: [AuditRow.accountFact: "shop"])]
         #expect(
             rows.map { RowShares.outlastsShortage(SavedRow($0, key: $0.key)) } == [true, false])

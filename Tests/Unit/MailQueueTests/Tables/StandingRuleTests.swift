@@ -23,7 +23,8 @@ private struct Rules {
         _ verb: QueueAction.Verb, _ filter: QueueFilter = QueueFilter(), for time: Duration = hour
     ) -> Bool {
         let rule = StandingRule(verb, filter, for: time, reason: "loops", by: "jo")
-        return self.rig.send(self.session, self.rig.queue.records.action(setting: rule)).isDone
+        return self.rig.send(self.session, self.rig.queue.records.loggedAction(setting: rule))
+            .isDone
     }
 
     /// Each pending recipient with its state.
@@ -197,7 +198,7 @@ private struct Rules {
                 earlier
             ])
         let results = (0..<2).map { _ in
-            at.rig.send(at.session, at.rig.queue.records.action(cancelling: row))
+            at.rig.send(at.session, at.rig.queue.records.loggedAction(cancelling: row))
         }
         let counted = [1, 0].map { CommandResult.tables(.applied(changed: $0)) }
         #expect(

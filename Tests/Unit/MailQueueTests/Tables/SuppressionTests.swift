@@ -23,7 +23,7 @@ private struct Bounces {
     func configure(isAutomatic: Bool) {
         var policy = SuppressionPolicy()
         (policy.isOn, policy.isAutomatic, policy.interval) = (true, isAutomatic, Self.day)
-        self.rig.apply(Command(self.rig.queue.records.action(setting: policy)))
+        self.rig.apply(Command(self.rig.queue.records.loggedAction(setting: policy)))
     }
 
     func entries() throws -> [Suppression] {

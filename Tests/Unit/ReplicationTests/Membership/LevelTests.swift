@@ -12,35 +12,109 @@ import Testing
 struct LevelTests {
     private static let well = MembershipController.Condition(
         isStopping: false, isLowOnDisk: false, syncsSince: nil)
-    private static let raise = [MembershipController.Step.raise(to: FeatureLevel.newest)]
 
     /// Three nodes on a log at `level`; the first result is who leads.
     private func group(
-        level: UInt8 = FeatureLevel.released
+        level: UInt8 = FeatureLevel.oldestServed
     ) throws -> (leader: Int, group: MachineGroup) {
         let group = MachineGroup(3, seed: 3, level: level)
         group.run(.seconds(20)) {
-            group.leader != nil && group.members.allSatisfy { $0.session != .none }
+            group.members.contains { $0.machine.isCurrentLeader }
+                && group.members.allSatisfy { $0.session != .none || !$0.machine.hasServedLevel }
         }
-        return (try #require(group.leader), group)
+        group.run(.seconds(1))
+        return (try #require(group.members.firstIndex { $0.machine.isCurrentLeader }), group)
     }
 
-    /// What the leader knows of the others: each read the newest level from `since` on.
+    /// What a member knows of the others. Each reads the newest level.
     private func peers(
-        _ group: MachineGroup, _ leader: Int, since: Instant, startedAt: Instant = .zero,
-        now: Instant, _ change: (inout [MemberPeer]) -> Void = { _ in }
+        _ group: MachineGroup, _ place: Int, _ change: (inout [MemberPeer]) -> Void = { _ in }
     ) -> MemberPeers {
-        let own = group.members[leader]
+        let own = group.members[place]
         var lines = group.members.filter { $0.id != own.id }.map { member in
             var peer = MemberPeer(
                 Holder(node: member.name, incarnation: member.id), isOfCluster: true,
-                hasControl: true, hasBulk: true, heardAt: now)
-            peer.levelSince = since
+                hasControl: true, hasBulk: true, heardAt: group.now)
+            peer.applied = member.machine.applied.index
             return peer
         }
         change(&lines)
-        return MemberPeers(
-            own: Holder(node: own.name, incarnation: own.id), lines, startedAt: startedAt, now: now)
+        return MemberPeers(own: Holder(node: own.name, incarnation: own.id), lines, now: group.now)
+    }
+
+    private func raiseIfDue(
+        _ controller: inout MembershipController, _ group: MachineGroup, _ place: Int,
+        _ change: (inout [MemberPeer]) -> Void = { _ in }
+    ) -> MembershipController.Step? {
+        let peers = self.peers(group, place, change)
+        return controller.raiseIfDue(&group.members[place].machine, peers, at: group.clocks)
+    }
+
+    @Test func `a new cluster begins at the newest level`() throws {
+        let (leader, group) = try self.group(level: FeatureLevel.released)
+        var controller = MembershipController()
+        #expect(self.raiseIfDue(&controller, group, leader) == .raise(to: FeatureLevel.newest))
+        // It is in the log, and not applied.
+        #expect(self.raiseIfDue(&controller, group, leader) == nil)
+        group.run(.seconds(2)) { group.members.allSatisfy { $0.level == FeatureLevel.newest } }
+        #expect(group.members.map(\.level) == Array(repeating: FeatureLevel.newest, count: 3))
+        #expect(self.raiseIfDue(&controller, group, leader) == nil)
+    }
+
+    @Test func `a new cluster serves at level 6 until it has heard all members`() throws {
+        let (leader, group) = try self.group(level: FeatureLevel.released)
+        var controller = MembershipController()
+        #expect(self.raiseIfDue(&controller, group, leader) { $0.removeLast() } == .raise(to: 6))
+        group.run(.seconds(5)) { group.members.allSatisfy { $0.session != .none } }
+        #expect(self.raiseIfDue(&controller, group, leader) { $0.removeLast() } == nil)
+        #expect(self.raiseIfDue(&controller, group, leader) == .raise(to: FeatureLevel.newest))
+    }
+
+    @Test func `a new cluster with a node of the previous release stays at level 6`() throws {
+        let (leader, group) = try self.group(level: FeatureLevel.released)
+        var controller = MembershipController()
+        #expect(self.raiseIfDue(&controller, group, leader) { $0[1].level = 6 } == .raise(to: 6))
+        group.run(.seconds(5)) { group.members.allSatisfy { $0.session != .none } }
+        let mixed = self.peers(group, leader) { $0[1].level = 6 }
+        #expect(self.keep(&controller, group, leader, mixed) == [])
+        #expect(self.keep(&controller, group, leader, self.peers(group, leader)) == [])
+    }
+
+    @Test func `an existing cluster at level 6 stays there`() throws {
+        let (leader, group) = try self.group()
+        var controller = MembershipController()
+        #expect(self.raiseIfDue(&controller, group, leader) == nil)
+    }
+
+    @Test func `below level 6 a leader appends nothing but a raise`() throws {
+        let (leader, group) = try self.group(level: 5)
+        let last = group.members[leader].lastIndex
+        #expect(group.members[leader].machine.propose(Command(.tick), at: group.clocks) == nil)
+        #expect(!group.members[leader].machine.isReadyLeader)
+        #expect(group.members[leader].lastIndex == last)
+    }
+
+    @Test func `a leader of the previous release is asked once most voters are upgraded`() throws {
+        let (leader, group) = try self.group(level: 5)
+        let follower = (leader + 1) % 3
+        let name = group.members[leader].name
+        func withOldLeader(_ lines: inout [MemberPeer]) {
+            for index in lines.indices where lines[index].name == name { lines[index].level = 6 }
+        }
+        var controller = MembershipController()
+        let alone = self.raiseIfDue(&controller, group, follower) { lines in
+            for index in lines.indices { lines[index].level = 6 }
+        }
+        #expect(alone == nil)
+        let behind = self.raiseIfDue(&controller, group, follower) { lines in
+            withOldLeader(&lines)
+            for index in lines.indices { lines[index].applied = 1000 }
+        }
+        #expect(behind == nil)
+        // A leader of this release needs no request.
+        #expect(self.raiseIfDue(&controller, group, follower) == nil)
+        #expect(self.raiseIfDue(&controller, group, follower, withOldLeader) == .raise(to: 6))
+        #expect(self.raiseIfDue(&controller, group, follower, withOldLeader) == nil)
     }
 
     private func keep(
@@ -56,99 +130,17 @@ struct LevelTests {
             Self.well, settings: nil, at: group.clocks)
     }
 
-    @Test func `the leader of a new cluster raises it as soon as it has heard all`() throws {
-        let (leader, group) = try self.group()
-        var controller = MembershipController()
-        controller.clusterBegins()
-        let now = group.now
-        let two = self.peers(group, leader, since: now, now: now) { $0.removeLast() }
-        #expect(self.keep(&controller, group, leader, two) == [])
-        let all = self.peers(group, leader, since: now, now: now)
-        #expect(self.keep(&controller, group, leader, all) == Self.raise)
-        // It is in the log, and not applied.
-        #expect(self.keep(&controller, group, leader, all) == [])
-        group.run(.seconds(2)) { group.members.allSatisfy { $0.level == FeatureLevel.newest } }
-        #expect(group.members.map(\.level) == Array(repeating: FeatureLevel.newest, count: 3))
-        #expect(self.keep(&controller, group, leader, all) == [])
-    }
-
-    @Test func `an earlier release in a new cluster makes it wait as an old one does`() throws {
-        let (leader, group) = try self.group()
-        var controller = MembershipController()
-        controller.clusterBegins()
-        let now = group.now
-        let mixed = self.peers(group, leader, since: now, now: now) {
-            $0[1].level = FeatureLevel.released
-        }
-        #expect(self.keep(&controller, group, leader, mixed) == [])
-        let all = self.peers(group, leader, since: now, now: now)
-        #expect(self.keep(&controller, group, leader, all) == [])
-    }
-
-    @Test func `a day after the last member has shown that it can, the leader raises it`() throws {
-        let (leader, group) = try self.group()
-        var controller = MembershipController()
-        let shown = group.now
-        let end = shown + LevelReadiness.rollbackWindow
-        func steps(
-            at now: Instant, startedAt: Instant = .zero,
-            _ change: (inout [MemberPeer]) -> Void = { _ in }
-        ) -> [MembershipController.Step] {
-            self.keep(
-                &controller, group, leader,
-                self.peers(
-                    group, leader, since: shown, startedAt: startedAt, now: now, change))
-        }
-        #expect(steps(at: end - .milliseconds(1)) == [])
-        // One of them came later; another was never heard, or runs an earlier release.
-        #expect(steps(at: end) { $0[0].levelSince = shown + .seconds(1) } == [])
-        #expect(steps(at: end) { $0.removeFirst() } == [])
-        #expect(steps(at: end) { $0[1].level = FeatureLevel.released } == [])
-        // This very process has run for less.
-        #expect(steps(at: end, startedAt: shown + .seconds(1)) == [])
-        // Who is away, and had shown it, does not hold it back.
-        #expect(steps(at: end) { $0[0].hasControl = false } == [.raise(to: 3)])
-    }
-
-    @Test func `members that read level 3 get it after a day, whatever the leader reads`() throws {
-        let (leader, group) = try self.group()
-        var controller = MembershipController()
-        let end = group.now + LevelReadiness.rollbackWindow
-        let mixed = self.peers(group, leader, since: group.now, now: end) { $0[1].level = 3 }
-        #expect(self.keep(&controller, group, leader, mixed) == [.raise(to: 3)])
-    }
-
-    @Test func `a new cluster begins at the highest level that all its members read`() throws {
-        let (leader, group) = try self.group()
-        var controller = MembershipController()
-        controller.clusterBegins()
-        let mixed = self.peers(group, leader, since: group.now, now: group.now) { $0[1].level = 3 }
-        #expect(self.keep(&controller, group, leader, mixed) == [.raise(to: 3)])
-    }
-
-    @Test(arguments: [false, true], [UInt8(3), 4])
-    func `no wait takes a cluster beyond level 3`(isFounder: Bool, level: UInt8) throws {
-        let (leader, group) = try self.group(level: level)
-        var controller = MembershipController()
-        if isFounder { controller.clusterBegins() }
-        let end = group.now + LevelReadiness.rollbackWindow * 30
-        let all = self.peers(group, leader, since: group.now, now: end)
-        #expect(self.keep(&controller, group, leader, all) == [])
-    }
-
     @Test func `who keeps it back is named`() throws {
         let (leader, group) = try self.group()
         let others = group.members.indices.filter { $0 != leader }.map { group.members[$0].name }
-        let now = group.now
-        let peers = self.peers(group, leader, since: now, now: now) { lines in
-            lines[0].level = FeatureLevel.released
+        let peers = self.peers(group, leader) { lines in
+            lines[0].level = FeatureLevel.oldestServed
             lines.removeLast()
         }
         let founders = group.members.map {
             BootstrapRecord.Member(name: $0.name, incarnation: $0.id)
         }
         let readiness = group.members[leader].machine.levelReadiness(peers, founders: founders)
-        #expect(readiness.dueAt == nil)
         #expect(
             readiness.lackSentence
                 == "\(others[0]) runs an earlier release; \(others[1]) was not heard yet")

@@ -152,7 +152,6 @@ struct FullStopTests {
         let group = MachineGroup(3, seed: 12)
         group.members[0].machine.campaign()
         group.run(.seconds(20)) { group.members.allSatisfy { $0.session != .none } }
-        _ = group.submit(0, .raise(to: FeatureLevel.scheduling))
         group.run(.seconds(1))
         _ = try #require(group.enqueue(0, to: "a.test", sendAt: group.wall + Self.stop))
         group.wallsAhead[0] = Self.stop * 2

@@ -250,7 +250,7 @@ final class MachineGroup {
         member.machine.tick(random: self.dice.next())
         member.machine.expireSessions(at: self.clocks(of: place))
         member.machine.retryCommands()
-        if member.machine.session == .none, !member.isOpening {
+        if member.machine.session == .none, member.machine.hasServedLevel, !member.isOpening {
             member.isOpening = true
             // As after a restart: the node's own count of starts grows with each session.
             member.boot += 1

@@ -192,16 +192,6 @@ final class NodeBootstrap: @unchecked Sendable {
 }
 
 extension Recovery {
-    /// The disk has no log and no checkpoint.
-    var isNew: Bool {
-        self.checkpoint == nil && self.log.base == .zero && self.log.entries.isEmpty
-    }
-
-    /// This disk is one of the cluster's founders.
-    var isFounder: Bool {
-        self.bootstrap?.members.contains { $0.incarnation == self.identity.incarnation } ?? false
-    }
-
     /// The configuration before the first log entry; empty if there is no cluster.
     var firstConfiguration: Configuration {
         if let bootstrap = self.bootstrap { return bootstrap.configuration }

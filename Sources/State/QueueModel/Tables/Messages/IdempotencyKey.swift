@@ -117,11 +117,6 @@ extension ClusterRecords {
             ? self.tables.count(of: IdempotencyRow.table) : self.legacy.idempotency.count
     }
 
-    /// The limit that holds for a node with this setting.
-    package func idempotencyKeysMax(_ setting: Int) -> Int {
-        self.usesTables ? setting : LegacyIdempotency.limit(setting)
-    }
-
     package func answer(to key: IdempotencyKey, at now: QueueTime) -> IdempotencyKey.Answer {
         guard self.usesTables else { return self.legacy.idempotency.answer(to: key, at: now) }
         if let account = key.account { return self.answer(to: key, of: account, at: now) }

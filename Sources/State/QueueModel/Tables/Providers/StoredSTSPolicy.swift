@@ -80,7 +80,6 @@ extension ClusterRecords {
     }
 
     package func action(storing policy: StoredSTSPolicy) -> Command.Action {
-        self.usesTables
-            ? .change(TableBatch(put: STSPolicyRow(policy: policy))) : .storePolicy(policy)
+        .change(TableBatch(put: STSPolicyRow(policy: policy)))
     }
 }

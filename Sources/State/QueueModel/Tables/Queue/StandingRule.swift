@@ -267,7 +267,6 @@ extension ClusterRecords {
     }
 
     package func action(setting rule: StandingRule) -> Command.Action {
-        guard self.usesTables else { return .setRule(rule) }
         var batch = TableBatch(put: RuleRow(rule))
         // The table is small, so a rule that has ended must not wait for the leader's sweep.
         for row in self.tables.rows(RuleRow.self, at: .zero).all() {
@@ -277,7 +276,6 @@ extension ClusterRecords {
     }
 
     package func action(cancelling row: RuleRow) -> Command.Action {
-        guard self.usesTables else { return .cancelRule(row.id) }
         var batch = TableBatch()
         batch.delete(RuleRow.self, row.key)
         return .change(batch)

@@ -110,7 +110,6 @@ extension ClusterRecords {
     }
 
     package func action(setting policy: SuppressionPolicy) -> Command.Action {
-        guard self.usesTables else { return .suppress(.configure(policy)) }
-        return .change(TableBatch(put: SuppressionSettings(policy)))
+        .change(TableBatch(put: SuppressionSettings(policy)))
     }
 }

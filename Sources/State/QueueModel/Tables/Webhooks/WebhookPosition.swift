@@ -84,7 +84,6 @@ extension ClusterRecords {
     }
 
     package func action(moving webhook: WebhookPosition) -> Command.Action {
-        self.usesTables
-            ? .change(TableBatch(put: WebhookRow(webhook: webhook))) : .moveWebhook(webhook)
+        .change(TableBatch(put: WebhookRow(webhook: webhook)))
     }
 }
