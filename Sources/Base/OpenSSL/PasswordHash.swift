@@ -73,12 +73,6 @@ package enum PasswordHash {
     /// Whether `text` can be checked by `verify`.
     package static func isValid(_ text: String) -> Bool { Self.fault(of: text) == nil }
 
-    /// Whether `text` can be checked, but only by releases since 0.5.0.
-    package static func needsLibcrypt(_ text: String) -> Bool {
-        // An invalid hash needs no library, so the reason for the error does not matter.
-        if case .crypt? = try? Self.read(text) { true } else { false }
-    }
-
     /// Whether `password` is the one that `text` was made of; false for a text that is not valid.
     package static func verify(_ password: [UInt8], _ text: String) -> Bool {
         guard (1...Self.longestPasswordBytes).contains(password.count) else { return false }

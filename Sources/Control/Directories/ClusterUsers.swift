@@ -116,8 +116,6 @@ package final class ClusterUsers: UserDirectory {
     /// A cluster that keeps no users or accounts pays no log entry for a wrong name.
     private func isCurrent() async -> Bool {
         guard self.isEmpty, !self.hasAccounts else { return await self.node.sharedReadBarrier() }
-        return await self.node.inspect { queue, state in
-            queue.level < FeatureLevel.clusterUsers || state.hasQuorum
-        }
+        return await self.node.state().hasQuorum
     }
 }

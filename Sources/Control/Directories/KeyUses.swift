@@ -70,7 +70,7 @@ package final class KeyUses: Sendable {
             do {
                 try await self.store(uses)
             } catch {
-                // There is no quorum, or the upgrade is not finalized. The status reports both.
+                // There is no quorum, which the status reports.
                 self.state.withLock { $0.owed.formUnion(uses.map(\.id)) }
             }
             await Periodic.wait(Self.pause)

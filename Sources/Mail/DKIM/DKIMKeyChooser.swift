@@ -39,7 +39,6 @@ package enum UnsignedReason: String, Error, Sendable {
     case alreadySigned = "already_signed"
     case stranger
     case route
-    case featureLevel = "feature_level"
 }
 
 package struct KeyChoice: Hashable, Sendable {

@@ -35,8 +35,6 @@ package enum IntakeRefusal: Error, Equatable, Sendable {
     case accountGone
     /// The client's `[[account]]` has the name of a managed account: 451 4.3.5.
     case accountClash
-    /// The message asks for something that needs a higher feature level: 451 4.3.3.
-    case notFinalized
     /// Another session has just passed this report on. Admission answers 250 instead.
     case repeated
 
@@ -54,10 +52,6 @@ package enum IntakeRefusal: Error, Equatable, Sendable {
         case .accountClash:
             Reply(
                 451, EnhancedCode(4, 3, 5), "The name of this [[account]] is taken by the cluster")
-        case .notFinalized:
-            Reply(
-                451, EnhancedCode(4, 3, 3),
-                "Posthouse-* header fields and send_at need `posthouse cluster finalize`")
         case .userLimit:
             Reply(
                 450, EnhancedCode(4, 7, 1),
@@ -79,7 +73,6 @@ package enum IntakeRefusal: Error, Equatable, Sendable {
         case .accountGone: "account_gone"
         case .repeated: "repeated"
         case .accountClash: "account_clash"
-        case .notFinalized: "not_finalized"
         }
     }
 }

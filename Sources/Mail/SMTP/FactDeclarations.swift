@@ -5,8 +5,8 @@
 // an erased address could survive in that fact. So each fact is declared once. The code that
 // copies, limits or masks facts reads the declaration.
 //
-// For example, the subject is declared as personal text of level 5 that events and refusals repeat.
-// A cluster at level 4 therefore writes no subject, and an erasure masks the address in it.
+// For example, the subject is declared as personal text that events and refusals repeat. An
+// erasure therefore masks the address in each of those copies.
 //
 // To add    a fact, add a case to `MessageFact`. The compiler then demands its declaration here.
 //           The searches by address are the exception, because they are written for speed. They
@@ -50,14 +50,13 @@ package struct FactDeclaration: Sendable {
     package let level: UInt8
     package let personal: Personal
     package let copies: Copies
-    /// The name of the option with which a sender sets the fact. Such a fact is never left out:
-    /// below its level, the message is refused. The fact also counts for an idempotency key.
-    package let option: String?
+    /// A sender sets the fact with an option, so the fact counts for an idempotency key.
+    package let isOption: Bool
 
     fileprivate init(
-        _ bytesMax: Int, level: UInt8, personal: Personal, copies: Copies, option: String? = nil
+        _ bytesMax: Int, level: UInt8, personal: Personal, copies: Copies, isOption: Bool = false
     ) {
-        self.option = option
+        self.isOption = isOption
         self.bytesMax = bytesMax
         self.level = level
         self.personal = personal
@@ -134,7 +133,7 @@ extension MessageFact {
         case .countsAsTest, .keepsContent: Fact(Size.small, level: 5, personal: .no, copies: [])
         case .acceptingCluster: Fact(Size.number, level: 6, personal: .no, copies: .events)
         case .isNotKept:
-            Fact(Size.small, level: 6, personal: .no, copies: .refusals, option: "keep")
+            Fact(Size.small, level: 6, personal: .no, copies: .refusals, isOption: true)
         case .resendOf: Fact(Size.queueID, level: 5, personal: .no, copies: [.events, .resends])
         case .statedReturnPath: Fact(Size.small, level: 3, personal: .no, copies: .resends)
         case .sendAt: Fact(Size.number, level: 3, personal: .no, copies: .events)
@@ -154,7 +153,7 @@ extension MessageFact {
 
     package static let inRefusals = Self.all { $0.copies.contains(.refusals) }
     package static let inResends = Self.all { $0.copies.contains(.resends) }
-    package static let options = Self.all { $0.option != nil }
+    package static let options = Self.all { $0.isOption }
     package static let personal = Self.all { $0.personal != .no }
     package static let authors = Self.all { $0.personal == .author }
 }
@@ -172,11 +171,6 @@ extension Facts<MessageFact> {
         var facts = self
         for fact in missing { facts[bytes: fact] = nil }
         return facts
-    }
-
-    /// An option of the sender's that this feature level lacks.
-    package func option(above level: UInt8) -> FactDeclaration? {
-        MessageFact.options.first { $0.declaration.level > level && self.has($0) }?.declaration
     }
 
     /// Takes the values of these facts from `other`. A fact that `other` lacks is removed.

@@ -68,7 +68,6 @@ extension AdmissionSession {
         let intake = self.service.intake
         guard let account = self.managedAccount else {
             return intake.findSuppression(of: address, on: self.loop) { reply in
-                // Below feature level 5, only the note makes the queue stop this recipient.
                 guard let reply, self.skipping?.isByAccount == true,
                     max(self.counted.recipients, self.tally.counted.count) < Envelope.skippedMax
                 else { return answer(reply) }

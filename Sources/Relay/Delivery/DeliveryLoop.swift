@@ -168,11 +168,6 @@ final class DeliveryLoop: @unchecked Sendable {
             self.giveBack(Piece(.mail(lease), positions))
             return
         }
-        if !leasePart.delivery.work.throttling.readsGroupMarks,
-            leasePart.awaitsProvider || host.hop?.settings.pool != nil
-        {
-            return self.loop.execute { self.end(leasePart, Self.routeAwaitsLevel) }
-        }
         if leasePart.awaitsProvider { return self.lookUpProvider(of: host.domain, for: leasePart) }
         if self.returnsForPool(leasePart) { return }
         if let hop = host.hop, !hop.settings.connects {

@@ -186,7 +186,6 @@ package final class DeliveryService: LeaseConsumer {
     package func noteOwnCheck(source: String?, senderDomain: String?, problem: String?) {
         let owner = self.loops[0]
         owner.loop.execute {
-            guard owner.judge.hasCharges else { return }
             let name = source ?? owner.routing.nodeSource
             let time = owner.judge.time
             owner.judge.with {

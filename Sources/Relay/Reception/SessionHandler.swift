@@ -198,7 +198,7 @@ final class SessionHandler: ChannelDuplexHandler, RegisteredSession {
             case .unavailable, .noCopies, .withheld:
                 Reply(421, EnhancedCode(4, 3, 2), "Queue not available, try again later")
             case .accountQuota, .tooManyKeys, .accountGone, .accountClash, .repeated: nil
-            case .full, .overQuota, .timedOut, .userLimit, .notFinalized, nil: nil
+            case .full, .overQuota, .timedOut, .userLimit, nil: nil
             }
         if let refusal { self.logConnectionRefusal(refusal.summary, reason: "queue", context) }
         self.currentAdmission?.startFilters()

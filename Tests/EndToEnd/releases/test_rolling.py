@@ -11,7 +11,7 @@ from kit.messages import long_text, message
 from kit.node import Node
 from kit.rig import Rig
 from kit.smtp_client import Client
-from kit.system import LOOPBACK, wait_for
+from kit.system import wait_for
 
 pytestmark = pytest.mark.slow
 
@@ -46,10 +46,9 @@ class Sender:
         return reply.code == 250
 
 
-@pytest.mark.parametrize("version", [
-    pytest.param(version, marks=pytest.mark.release(version)) for version in ("0.4.0", "0.6.0")])
-def test_upgrade_under_load(rig: Rig, version: str) -> None:
-    last = releases.program(version)
+@pytest.mark.release("0.6.0")
+def test_upgrade_under_load(rig: Rig) -> None:
+    last = releases.program("0.6.0")
     rig.cluster()
     for node in rig.relays:
         node.program = last
@@ -92,30 +91,3 @@ def test_upgrade_under_load(rig: Rig, version: str) -> None:
               [to for to, text in accepted.items() if rig.host.mails[to].body != text], [])
     status = a.get("/v1/cluster")
     rig.equal("the feature level", status["feature_level"], status["feature_level_newest"])
-
-
-@pytest.mark.release("0.4.0")
-def test_going_back_with_new_files(rig: Rig) -> None:
-    """The last release starts beside files that it does not know, and delivers the queued mail."""
-    last, node = releases.program("0.4.0"), rig.relay
-    del node.settings["route"]
-    node.settings["delivery"]["port"] = rig.host.port
-    domain = "far.test"
-    rig.dns.put(domain, "A", LOOPBACK)
-    node.program = last
-    rig.start()
-    node.stop()
-    node.program = rig.program
-    node.start()
-    node.send(first := rig.recipient(domain))
-    rig.arrived(first)
-    wait_for("the known providers", (node.data / "providers").exists)
-    node.restart()
-    node.command("queue", "hold", "--all", "--for", "1h", "--yes")
-    node.send(held := rig.recipient(domain))
-    node.kill()
-    rig.check("the record of starts", (node.data / "starts").exists())
-    node.program = last
-    node.start()
-    node.command("queue", "release", "--all", "--yes")
-    rig.host.wait_for([held])

@@ -25,7 +25,8 @@ extension ProcessTests {
             relay.kill()
             relay.settings.delivers = true
             try relay.start()
-            let level = finalizes ? Release.newestLevel : release.level
+            // Without `finalize`, a cluster raises itself only to the previous release's level.
+            let level = finalizes ? Release.newestLevel : Release.previous.level
             #expect(Int(any: try relay.cluster()["feature_level"]) == level)
             if release.level >= 3 {
                 #expect(try relay.command("suppress", "list").outputText.contains("gone@one"))

@@ -1,7 +1,7 @@
-// UpgradeTests.swift - a cluster goes from each earlier release to this one and back, node by
+// UpgradeTests.swift - a cluster goes from the previous release to this one and back, node by
 // node, under load: nothing is lost, and what is repeated was counted.
 //
-// Needs     the programs that Tests/EndToEnd/releases/build makes.
+// Needs     the program that Tests/EndToEnd/releases/build makes.
 // See       Docs/Guides/Upgrades.md; Docs/Internals/Formats.md, "Feature levels".
 
 import Foundation
@@ -13,12 +13,11 @@ private final class Upgrade {
     let fleet: Fleet
     let sink: Sink
     let clients: LedgerClients
-    let release: Release
+    let release = Release.previous
     /// Seconds without a 250 from a node while another one was restarted.
     private(set) var longestPause = 0.0
 
-    init(from release: Release) throws {
-        self.release = release
+    init() throws {
         // Some mail waits for a second attempt, perhaps by another program.
         let dots = Shared(0)
         self.sink = try Sink(contentBytesMax: 1000) { stage, _ in
@@ -30,7 +29,7 @@ private final class Upgrade {
             return count % 10 == 0 ? .reply("451 4.3.0 later") : nil
         }
         var settings = RelaySettings(sinkPort: self.sink.port)
-        settings.program = release.program
+        settings.program = self.release.program
         self.fleet = try Fleet(settings, isFixed: true)
         try self.fleet.waitUntilHealthy()
         self.clients = LedgerClients(4, self.fleet.addresses)
@@ -64,7 +63,7 @@ private final class Upgrade {
             let kills = step == round % 6
             if kills, round % 2 == 0 { try self.lead(step % 3) }
             try self.restart(step % 3, step < 3 ? self.release.program : nil, kills: kills)
-            if step == 2 { #expect(try self.levels().allSatisfy { $0 ?? 2 == self.release.level }) }
+            if step == 2 { #expect(try self.levels().allSatisfy { $0 == self.release.level }) }
         }
     }
 
@@ -75,7 +74,7 @@ private final class Upgrade {
         try self.expectMail("led by \(name)")
     }
 
-    /// What the nodes say of the log; nil: the first release does not say it.
+    /// What the nodes say of the log.
     func levels() throws -> [Int?] {
         try self.fleet.nodes.map { Int(any: try $0.cluster()["feature_level"]) }
     }
@@ -92,22 +91,17 @@ private final class Upgrade {
 
 extension ProcessTests {
     @Suite("Upgrades", .timeLimit(.minutes(15))) struct UpgradeTests {
-        @Test(
-            .enabled(if: Release.running.allSatisfy(\.isBuilt), Release.absence), .serialized,
-            arguments: Release.running)
-        func `a cluster goes to this release and back under load, then for good`(
-            from release: Release
-        ) throws {
-            let upgrade = try Upgrade(from: release)
-            let before = Array(repeating: release.level, count: 3)
+        @Test(.enabled(if: Release.previous.isBuilt, Release.absence))
+        func `a cluster goes to this release and back under load, then for good`() throws {
+            let upgrade = try Upgrade()
+            let before = Array(repeating: upgrade.release.level, count: 3)
             defer { _ = upgrade.clients.stop() }
             // Each program leads the other, in both mixtures.
             try upgrade.restart(0, nil)
             try upgrade.lead(0)
-            let raisesLevel = release.level < Release.newestLevel
-            #expect(try upgrade.finalize(0).status == (raisesLevel ? 75 : 0))
-            #expect(try upgrade.hasNote(0) == raisesLevel)
-            if release.level >= 3 { try self.keepsFacts(upgrade) }
+            #expect(try upgrade.finalize(0).status == 75)
+            #expect(try upgrade.hasNote(0))
+            try self.keepsFacts(upgrade)
             try upgrade.lead(1)
             try upgrade.restart(1, nil)
             try upgrade.lead(2)
@@ -124,7 +118,7 @@ extension ProcessTests {
             let after: [Int?] = Array(repeating: Release.newestLevel, count: 3)
             #expect(try eventually(within: 10) { try upgrade.levels() == after })
             try upgrade.expectMail("at the new level")
-            if raisesLevel { try self.refusesReleased(upgrade) }
+            try self.refusesReleased(upgrade)
             try self.judge(upgrade)
         }
 

@@ -16,7 +16,7 @@ struct AddressFamilyTests {
 
     /// One host with both families. It answers each message with the reply given for the family.
     private struct Rig {
-        let throttle = NotingThrottle(hasCharges: true)
+        let throttle = NotingThrottle()
         let v4: ScriptedServer
         let v6: ScriptedServer
         let bench: DeliveryBench

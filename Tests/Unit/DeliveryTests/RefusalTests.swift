@@ -13,7 +13,7 @@ import Testing
 @Suite("What one message's refusal does to other mail", .timeLimit(.minutes(1)))
 struct RefusalTests {
     private static let blocked = "550 5.7.1 Your IP is blacklisted"
-    private let throttle = NotingThrottle(hasCharges: true)
+    private let throttle = NotingThrottle()
 
     private var isPaused: Bool {
         !self.throttle.pauses.isEmpty

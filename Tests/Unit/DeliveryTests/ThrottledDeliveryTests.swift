@@ -14,15 +14,13 @@ import Testing
 /// Takes every record at once, as a single node's log would.
 final class NotingThrottle: ThrottleSource {
     var sourceMap: SourceMap { SourceMap() }
-    var charges: ChargeBook? {
-        guard self.hasCharges else { return nil }
+    var charges: ChargeBook {
         var book = ChargeBook()
         for record in self.records(of: Charge.provider) {
             if let charge = try? Charge(record) { book.set(charge) }
         }
         return book
     }
-    private let hasCharges: Bool
     let owners: [String: Int] = [:]
     struct State {
         var records: [ThrottleRecord] = [] {
@@ -39,15 +37,11 @@ final class NotingThrottle: ThrottleSource {
 
     let state = Mutex(State())
     private let start = SystemClock.bootTime()
-    let isActive = true
     let nodes: Int
 
-    init(nodes: Int = 1, hasCharges: Bool = false) {
-        self.nodes = nodes
-        self.hasCharges = hasCharges
-    }
+    init(nodes: Int = 1) { self.nodes = nodes }
 
-    var pauses: [Charge] { self.charges?.all(at: self.now).filter(\.rule.isPause) ?? [] }
+    var pauses: [Charge] { self.charges.all(at: self.now).filter(\.rule.isPause) }
 
     var now: QueueTime {
         .zero + (SystemClock.bootTime() - self.start) + self.state.withLock { $0.skipped }
@@ -131,9 +125,8 @@ struct ThrottledDeliveryTests {
         bench.take(Self.mail(2, to: "d.example"))
         #expect(try await bench.outcome().verdicts[0].verdict.kind == .deferred)
         bench.take(Self.mail(3, to: "d.example"))
-        guard case .released = try await bench.leaseSource.next() else {
-            throw DeliveryBench.Unexpected()
-        }
+        #expect(try await bench.outcome().verdicts[0].verdict.isUntried)
+        #expect(self.throttle.pauses.count == 1)
         #expect(server.seen.lines.count { $0.hasPrefix("RCPT") } == 2)
         try await bench.stop()
         try await server.stop()
@@ -153,7 +146,7 @@ struct ThrottledDeliveryTests {
             #expect(outcome.facts[text: .provider] == "google")
             #expect(outcome.verdicts[0].verdict.kind == .deferred)
         }
-        #expect(self.throttle.records.allSatisfy { $0.pausedUntil == .zero })
+        #expect(self.throttle.pauses.isEmpty)
         try await bench.stop()
         try await server.stop()
     }
@@ -181,11 +174,11 @@ struct ThrottledDeliveryTests {
             bench.take(Self.mail(number, to: "d.example"))
             #expect(try await bench.outcome().verdicts[0].verdict.replyClass == .rateLimited)
         }
-        #expect(try #require(self.throttle.records.first).stoppedSince != .zero)
+        #expect(try #require(self.throttle.records(of: "d.example").first).stoppedSince != .zero)
         self.throttle.skip(.seconds(16))
         bench.take(Self.mail(6, to: "d.example"))
         #expect(try await bench.outcome().verdicts[0].verdict.kind == .delivered)
-        #expect(self.throttle.records.first?.stoppedSince == .zero)
+        #expect(self.throttle.records(of: "d.example").first?.stoppedSince == .zero)
         try await bench.stop()
         try await server.stop()
     }

@@ -14,7 +14,7 @@ struct CryptHashTests {
         sha512 + ":1000:1000:Ann Lee:/home/ann::userdb_quota_rule=*:storage=1G",
     ])
     func `only the right password matches`(hash: String) {
-        #expect(PasswordHash.fault(of: hash) == nil && PasswordHash.needsLibcrypt(hash))
+        #expect(PasswordHash.fault(of: hash) == nil)
         #expect(PasswordHash.verify(Array("secret".utf8), hash))
         for wrong in ["Secret", "secret\0x"] {
             #expect(!PasswordHash.verify(Array(wrong.utf8), hash))

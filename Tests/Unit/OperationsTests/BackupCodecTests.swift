@@ -76,7 +76,7 @@ import Testing
             Issue.record("the first record is no header")
             return
         }
-        for (level, format) in [(3, 1), (4, 2), (5, 2), (6, 3)] as [(UInt8, UInt8)] {
+        for (level, format) in [(3, 1), (4, 3), (5, 3), (6, 3)] as [(UInt8, UInt8)] {
             header.level = level
             let file = self.encode([.header(header)])
             #expect(file[8] == format)

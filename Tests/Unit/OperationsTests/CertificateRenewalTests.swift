@@ -157,7 +157,7 @@ import Testing
         var settings = Settings.ACME()
         settings.names = [Self.name]
         settings.agree = true
-        let symptom = try #require(CertificateService.symptoms(settings, row, level: 6).first)
+        let symptom = try #require(CertificateService.symptoms(settings, row).first)
         #expect(symptom.sentence.hasSuffix("the CA answers 429: rateLimited: too many"))
         #expect(symptom.remedy.hasSuffix((Self.start + .seconds(7200)).rfc3339))
     }

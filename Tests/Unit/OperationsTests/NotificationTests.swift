@@ -14,13 +14,13 @@ struct NotificationTests {
     /// Looks every five seconds, and returns the second and the direction of each message.
     private func messages(
         for seconds: Int, told: inout [NotifiedProblem], silent: [NodeName] = [],
-        isDurable: Bool = true, _ problems: (Int) -> [StatusReason]
+        _ problems: (Int) -> [StatusReason]
     ) -> [String] {
         var watch = ProblemWatch(at: .zero)
         var sent: [String] = []
         for second in stride(from: 0, through: seconds, by: 5) {
             let now = Instant.zero + .seconds(second)
-            watch.look(at: problems(second), silent: silent, isDurable: isDurable, now)
+            watch.look(at: problems(second), silent: silent, now)
             let begun = watch.beginnings(of: watch.lasting, for: "url", told: told)
             for change in begun + watch.ends(of: told) {
                 told.removeAll { $0.identity == change.row.identity }
@@ -65,7 +65,7 @@ struct NotificationTests {
         ]
         var watch = ProblemWatch(at: .zero)
         for now in [Instant.zero, Instant.zero + ProblemWatch.Limit.beginning] {
-            watch.look(at: problems, silent: ["a", "b"], isDurable: true, now)
+            watch.look(at: problems, silent: ["a", "b"], now)
         }
         #expect(watch.lastingWithoutQuorum(on: "c").map(\.name) == ["no_quorum", "alarm_disk"])
     }
@@ -73,10 +73,10 @@ struct NotificationTests {
     @Test func `a quorum that only a peer has lost ends after that peer has stayed`() {
         let told = [NotifiedProblem(channel: "url", identity: "no_quorum", sentence: "x", node: "")]
         var watch = ProblemWatch(at: .zero)
-        watch.look(at: [], silent: ["c"], isDurable: true, Instant.zero + .seconds(600))
-        watch.look(at: [], silent: [], isDurable: true, Instant.zero + .seconds(660))
+        watch.look(at: [], silent: ["c"], Instant.zero + .seconds(600))
+        watch.look(at: [], silent: [], Instant.zero + .seconds(660))
         #expect(watch.ends(of: told).isEmpty)
-        watch.look(at: [], silent: [], isDurable: true, Instant.zero + .seconds(690))
+        watch.look(at: [], silent: [], Instant.zero + .seconds(690))
         #expect(watch.ends(of: told).count == 1)
     }
 
@@ -100,10 +100,9 @@ struct NotificationTests {
         #expect(blind == ["15 begun", "325 ended", "445 ended"])
     }
 
-    @Test func `crashes are reported at once, unless each restart would repeat the report`() {
+    @Test func `crashes are reported at once`() {
         let crashes = [StatusReason(.crashLoop, on: "a", "a has crashed 3 times")]
         var told: [NotifiedProblem] = []
-        #expect(self.messages(for: 10, told: &told, isDurable: false) { _ in crashes } == [])
         #expect(self.messages(for: 10, told: &told) { _ in crashes } == ["0 begun"])
     }
 
@@ -139,9 +138,9 @@ struct NotificationTests {
         }
         var watch = ProblemWatch(at: .zero)
         let later = Instant.zero + .seconds(600)
-        watch.look(at: [], silent: [], isDurable: true, isBlindToMail: true, later)
+        watch.look(at: [], silent: [], isBlindToMail: true, later)
         #expect(watch.ends(of: told).map(\.row.label) == ["crash_loop"])
-        watch.look(at: [], silent: [], isDurable: true, later + ProblemWatch.Limit.rediscovery)
+        watch.look(at: [], silent: [], later + ProblemWatch.Limit.rediscovery)
         #expect(watch.ends(of: told).count == 2)
     }
 

@@ -44,7 +44,7 @@ import Testing
             site_paused site_suspended source_blocked stopping transfers_stalled users_differ
             voter_refused voter_replaced voter_unreachable warm_up webhook_failing webhook_missing
             webhooks_differ worker_unreachable zone_at_risk zone_copies_under_way zone_down
-            zone_missing zone_voters_under_way zones_inactive
+            zone_missing zone_voters_under_way
             """
         let labels = released.split(whereSeparator: \.isWhitespace).map { String($0) }
         #expect(labels.filter { ProblemKind(rawValue: $0) == nil } == [])

@@ -156,10 +156,6 @@ struct RouteSettingsTests {
         let joined = try parse(try #require(own.portableRoutes)).routes[0]
         #expect(joined.tls == .verify)
         #expect((joined.tlsOfMovedMail != nil) == (keys == "tls = 'verify'"))
-        let older = try parse(try #require(own.withStatedTLS.portableRoutes))
-        #expect(
-            older.routes[0].tls == .verify && older.routes[0].movesKeepTLS
-                && !older.routes[0].verifiesForLogin)
     }
 
     @Test func `a joining node and the cluster get every key, and nodes compare them`() throws {

@@ -36,11 +36,22 @@ struct WarmUpTests {
         self.plan.age += .seconds(days * 86_400)
     }
 
-    @Test(arguments: [false, true])
-    mutating func `it rises after clean days, holds or falls after deferrals, and ends`(
-        followsCalendar: Bool
-    ) {
-        self.plan.followsCalendar = followsCalendar
+    /// Lets one day pass under a record as it was stored below feature level 6.
+    private mutating func dayByCalendar(daily: UInt64, accepting share: Double) {
+        let now = self.provider.now
+        var state = self.provider.tuner.state
+        state.warmUp.daily = daily
+        var record = self.provider.tuner.record
+        record.state = state.bytes
+        record.sent = max(1, UInt64(Double(daily) * share))
+        record.allowance = daily
+        record.allowanceUntil = state.warmUp.isOver ? .zero : now + WarmUp.day
+        record.forgetAt = now + ThrottleTuner.Limit.namedMemory
+        self.provider.set(record)
+        self.idle(days: 1)
+    }
+
+    @Test mutating func `it rises after clean days, holds or falls after deferrals, and ends`() {
         let daily = (0..<20).map { self.day(deferring: $0 == 2 ? 0.1 : $0 == 4 ? 1 : 0) }
         #expect(daily[..<7] == [100, 200, 400, 400, 800, 400, 800])
         #expect(daily[19] == nil)
@@ -76,21 +87,16 @@ struct WarmUpTests {
     mutating func `an upgrade keeps the allowance of an address that uses it`(
         share: Double, expected: Int
     ) {
-        self.plan.followsCalendar = true
         self.idle(days: 7)
-        let before = self.days(1, accepting: share)
-        #expect(before == [12_800])
-        self.plan.followsCalendar = false
+        self.dayByCalendar(daily: 12_800, accepting: share)
         let after = self.days(1)
         #expect(after == [UInt64(expected)])
     }
 
     @Test mutating func `a warm-up that the calendar has ended stays over`() {
-        self.plan.followsCalendar = true
         self.idle(days: 20)
-        _ = self.days(1, accepting: 0)
+        self.dayByCalendar(daily: 100 << 14, accepting: 0)
         self.idle(days: 30)
-        self.plan.followsCalendar = false
         let known = self.days(1, accepting: 0)
         #expect(known == [nil] && self.provider.tuner.state.warmUp.hasEndedByCalendar)
         self.provider.record = nil

@@ -71,7 +71,7 @@ package enum Catalogue {
                 "The memory that this node may use. 0B means the cgroup's limit, or else the "
                     + "machine's memory. New mail is rejected with 452 before the queue "
                     + "outgrows the memory of the smallest node."
-            ).since(.v4).needsRestart.ofMachine,
+            ).needsRestart.ofMachine,
             Key(
                 "loops", .integer(0...Settings.Node.loopsMax), \.loops,
                 "The number of event loops for SMTP sessions. 0 means one less than the number "
@@ -220,9 +220,7 @@ package enum Catalogue {
                 "tls", .choice, \.tls,
                 "\"off\" disables TLS, \"starttls\" offers STARTTLS, and \"implicit\" uses TLS "
                     + "from the start of the connection."
-            ).since(.v5, "without a certificate") { listener, _ in
-                listener.tls != .off && listener.certificate.isEmpty
-            },
+            ),
             Key(
                 "certificate", .file, \.certificate,
                 "A PEM file with the certificate and its chain. If empty, the certificate of "
@@ -283,10 +281,7 @@ package enum Catalogue {
                 "listen", .listen, \.listen,
                 "The IP address and port. The cluster stores this setting only if the address is "
                     + "0.0.0.0 or [::]."
-            ).since(.v5, "without a certificate") { admin, node in
-                IPAddress(admin.listen.host)?.isLoopback != true && !node.isClustered
-                    && node.admin.certificate.isEmpty
-            }.needsRestart,
+            ).needsRestart,
             Key(
                 "token_file", .path, \.tokenFile,
                 "A file whose first line is the bearer token that every client must send. "
@@ -307,8 +302,7 @@ package enum Catalogue {
                 "max_idempotency_keys", .integer(1...50_000_000), \.maxIdempotencyKeys,
                 "The maximum number of idempotency keys from the last 24 hours, for the "
                     + "operators and for each account; see "
-                    + "Docs/Guides/Sending.md#send-over-http. Use the same value on all nodes. "
-                    + "Below feature level 4, a value above 1,000,000 is treated as 250,000."
+                    + "Docs/Guides/Sending.md#send-over-http. Use the same value on all nodes."
             ).needsRestart,
         ])
 }

@@ -64,26 +64,26 @@ extension Catalogue {
             Key(
                 "report_spam_refusals", .optional(.share), \.reportSpamRefusals,
                 "Warns about an account if this percentage of its mail is rejected as spam."
-            ).since(.v5),
+            ),
             Key(
                 "pause_spam_refusals", .optional(.share), \.pauseSpamRefusals,
                 "Pauses an account if this percentage of its mail is rejected as spam by "
                     + "providers that accept other mail."
-            ).since(.v5),
+            ),
             Key(
                 "report_key_volume", .optional(.multiple), \.reportKeyVolume,
                 "Warns if an API key sends this many times as much as on its busiest earlier day."
-            ).since(.v5),
+            ),
             Key(
                 "pause_key_volume", .optional(.multiple), \.pauseKeyVolume,
                 "Pauses the account of an API key that sends this many times as much as on its "
                     + "busiest earlier day."
-            ).since(.v5),
+            ),
             Key(
                 "min_key_recipients", .integer(1...100_000_000), \.minKeyRecipients,
                 "The minimum number of recipients per day before the volume thresholds apply to "
                     + "an API key."
-            ).since(.v5),
+            ),
         ]
     }
 }

@@ -16,8 +16,7 @@ extension Catalogue {
                 "Clients that may send to any recipient without authenticating, even on "
                     + "submission listeners. The entry \"host\" means this machine, or the host "
                     + "of this container."
-            ).since(.v5, "with the word host") { relay, _ in relay.allowed.contains(.host) }.adding(
-                to: \.allowed),
+            ).adding(to: \.allowed),
             Key(
                 "domains",
                 .domains(allowAll: false),
@@ -80,7 +79,7 @@ extension Catalogue {
                     + "TLS offer AUTH to clients that may already relay. An unknown user name "
                     + "is accepted with any password, and is then ignored. This setting has no "
                     + "effect with Dovecot."
-            ).since(.v4),
+            ),
             Key(
                 "client_ca", .file, \.clientCA,
                 "A PEM file with a CA certificate. Clients with a certificate from this CA may "
@@ -143,7 +142,7 @@ extension Catalogue {
                 "The maximum number of queued messages. From 91 % of the limit, mail from the "
                     + "largest senders is rejected with 452. If empty, the limit is derived "
                     + "from the memory of the smallest node."
-            ).emptySince(.v5),
+            ),
             Key(
                 "max_queued_bytes", .size(1_000_000...1_000_000_000_000_000), \.maxQueuedBytes,
                 "The maximum size of the queue, counting one compressed copy of each message. "
@@ -194,12 +193,12 @@ extension Catalogue {
                 \.publicAddresses,
                 "The public IP addresses of a node behind NAT, for use in the DNS plan. If "
                     + "empty, the node's own public addresses are used."
-            ).since(.v5).ofMachine,
+            ).ofMachine,
             Key(
                 "source_pool", .optional(.throttleName()), \.sourcePool,
                 "The [[pool]] to which this node adds the addresses in `source`. Other nodes do "
                     + "not need to list these addresses."
-            ).since(.v4).ofMachine,
+            ).ofMachine,
             Key(
                 "ipv6", .flag, \.ipv6,
                 "Whether to deliver over IPv6 as well as IPv4."),
@@ -262,7 +261,7 @@ extension Catalogue {
                 "report_from", .mailbox, \.reportFrom,
                 "The From address of delivery reports. If empty, the address is MAILER-DAEMON at "
                     + "node.hostname, or at relay.default_domain if the host name is localhost."
-            ).since(.v4),
+            ),
             Key(
                 "report_message", .size(0...4_000_000), \.reportMessageBytes,
                 "If a message is larger than this, a delivery report (DSN) includes only its "

@@ -34,7 +34,7 @@ extension Catalogue {
                 "expire_after", .duration("0s", to: "3650d"), \.expireAfter,
                 "How long new automatic entries stay on the list. With 0s, entries expire only "
                     + "for closed mailboxes and for domains that do not accept mail."
-            ).since(.v4),
+            ),
         ]
     }
 }

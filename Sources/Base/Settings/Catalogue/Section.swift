@@ -5,9 +5,9 @@
 /// The values of one table. The initializer provides the defaults.
 package protocol SettingsTable: Hashable, Sendable { init() }
 
-/// The release that introduced a setting, by its minor version. Clusters have stored settings since
-/// 0.3.0, so `v3` includes all earlier releases.
-package enum Release: Int, Sendable { case v3 = 3, v4, v5 }
+/// The release that introduced a setting, by its minor version. No node of a cluster is older than
+/// 0.6.0, so `v6` includes all earlier releases.
+package enum Release: Int, Sendable { case v6 = 6, v7 }
 
 /// A key, or a form of its value, that the releases before `since` reject.
 package struct SettingsFeature: Hashable, Sendable {
@@ -60,8 +60,7 @@ struct Key<Table: SettingsTable>: Sendable {
     /// The example file has `example` even if there is a default.
     var showsExample = false
     var effect = Effect.reload
-    var release = Release.v3
-    var releaseOfEmpty = Release.v3
+    var release = Release.v6
     var laterForms: [(SettingsFeature, isUsed: @Sendable (Table, Settings) -> Bool)] = []
     var owner: KeyOwner
     var content: KeyContent
@@ -98,8 +97,6 @@ struct Key<Table: SettingsTable>: Sendable {
     var secretIfURL: Key { self.changed { $0.content = .secretIfURL } }
 
     func since(_ release: Release) -> Key { self.changed { $0.release = release } }
-
-    func emptySince(_ release: Release) -> Key { self.changed { $0.releaseOfEmpty = release } }
 
     /// Declares a form of the value that is newer than the key.
     ///
@@ -177,7 +174,7 @@ struct Section<Table: SettingsTable>: Sendable {
     var name: String
     var storage: Storage<Table>
     var isArray: Bool { self.storage.isArray }
-    var since = Release.v3
+    var since = Release.v6
     /// The keys that tell the tables apart. Without them, all keys do.
     var identity: [String] = []
     /// The keys that select mail, if the tables are rules of which the first match applies.
@@ -206,16 +203,12 @@ struct Section<Table: SettingsTable>: Sendable {
     fileprivate func features(_ layer: Reading, _ node: Settings) -> [SettingsFeature] {
         let values = layer.tables.filter { $0.section == self.name }.flatMap(\.values)
         let stated = Set(values.map(\.key.name))
-        let empty = Set(values.filter { $0.text == "" }.map(\.key.name))
         let tables = self.storage.tables(layer.settings)
         var found: [SettingsFeature] = []
         for key in self.keys {
             if stated.contains(key.name) {
                 found.append(
-                    .init(name: key.name, since: key.release == .v3 ? self.since : key.release))
-            }
-            if empty.contains(key.name) {
-                found.append(.init(name: "\(key.name) without a value", since: key.releaseOfEmpty))
+                    .init(name: key.name, since: key.release == .v6 ? self.since : key.release))
             }
             for (form, isUsed) in key.laterForms where tables.contains(where: { isUsed($0, node) })
             {

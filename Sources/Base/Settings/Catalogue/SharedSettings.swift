@@ -59,23 +59,10 @@ extension Settings {
             + (self.delivery.cells > 1 ? "cells = \(self.delivery.cells)\n" : "")
     }
 
-    /// The routes that state optional TLS in spite of an override. `routeSummary` leaves this out,
-    /// because nodes compare that text with release 0.4.0.
+    /// The routes that state optional TLS in spite of an override. Nodes compare the digest of
+    /// `routeSummary` followed by this text.
     package var optionalTLSSummary: String {
         self.nextHosts.filter(\.route.allowsPlainTextExpressly).map { "\($0.path).tls\n" }.joined()
-    }
-
-    /// Returns the routes in a form that release 0.4.0 can read. Moved mail then keeps their TLS.
-    package var withStatedTLS: Settings {
-        var settings = self
-        for index in settings.routes.indices {
-            settings.routes[index].movesKeepTLS = true
-            settings.routes[index].stateTLS()
-            for place in settings.routes[index].fallbacks.indices {
-                settings.routes[index].fallbacks[place].stateTLS()
-            }
-        }
-        return settings
     }
 
     /// All that `routeSummary` covers, with passwords; nil if a route needs local files.
@@ -120,11 +107,6 @@ extension Settings {
 }
 
 extension Settings.Route {
-    /// Any other default stays a default, because a written `tls` would change the summary.
-    fileprivate mutating func stateTLS() {
-        if self.tls == self.comparedTLS { self.verifiesForLogin = false }
-    }
-
     /// All but `domains`. A route without newer keys has the text that earlier releases give it.
     fileprivate var summary: String {
         let names =

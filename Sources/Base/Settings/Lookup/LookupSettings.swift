@@ -61,18 +61,18 @@ extension Catalogue {
     static let domainTablesKey = Key<Settings.Relay>(
         "domain_tables", .tableNames, \.domainTables,
         "Lookup tables whose keys are added to `domains`; see Docs/Guides/Tables.md."
-    ).since(.v5).adding(to: \.domainTables)
+    ).adding(to: \.domainTables)
 
     static let recipientTablesKey = Key<Settings.Relay>(
         "recipient_tables", .tableNames, \.recipientTables,
         "Lookup tables that list the valid addresses in all relay domains. Incoming mail for any "
             + "other address is rejected, unless the address has an alias or its route has "
             + "verify = \"rcpt\"."
-    ).since(.v5).adding(to: \.recipientTables)
+    ).adding(to: \.recipientTables)
 
     /// The cluster does not store this section, or a request could read any file of a node.
     static let watchedTable = Section<Settings.WatchedTable>(
-        name: "table", storage: .many(\.watchedTables), since: .v5, identity: ["name"],
+        name: "table", storage: .many(\.watchedTables), identity: ["name"],
         check: { $0.lookupTables($1) },
         text: "Loads a lookup table from a file whenever the file changes; see "
             + "Docs/Guides/Tables.md. A table that you load with posthouse table "
@@ -114,7 +114,7 @@ extension Key {
     ) -> Key {
         Key(
             name, Kind<String?>.optional(Kind<String>.throttleName()), path, text
-        ).since(.v5)
+        )
     }
 }
 

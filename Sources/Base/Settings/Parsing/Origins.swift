@@ -12,11 +12,6 @@ package struct Origins: Hashable, Sendable {
     /// The settings whose values come from the cluster, such as `history.keep` or `account`.
     package var ofCluster: Set<String> = []
 
-    /// What the node's files state where the cluster's settings state another value. Release 0.4.0
-    /// has applied the files' values, so they protect content until the upgrade is finalized.
-    package var displacedKeepContent: Duration?
-    package var displacedContentBytes: Int?
-
     init() {}
 
     init(_ places: Places) {

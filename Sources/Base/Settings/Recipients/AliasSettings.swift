@@ -88,7 +88,7 @@ extension Catalogue {
                 "rewrite_from", .flag, \.rewritesFrom,
                 "Replaces the From field for external targets if a filter reports that the "
                     + "message has passed DMARC, and forwarding would make DMARC fail."
-            ).since(.v5),
+            ),
         ]
     }
 

@@ -23,13 +23,13 @@ extension Catalogue {
             "verify_via", .optional(.via), \.verifyVia,
             "The host that verifies whether a recipient exists. If empty, the host in `via` is "
                 + "used. The route's TLS and AUTH settings apply to this host too."
-        ).since(.v5),
+        ),
         Key(
             "unverified", .choice, \.unverified,
             "How to handle a recipient that has not been verified while the next hop is slow or "
                 + "down. \"defer\" replies with 450. \"accept\" queues the mail, which may "
                 + "bounce later."
-        ).since(.v5),
+        ),
     ]
 }
 

@@ -71,7 +71,7 @@ extension Catalogue {
                 \.clients,
                 "Restricts the rule to these clients. The address of sendmail is 127.0.0.1. An "
                     + "empty list matches all clients."
-            ).since(.v4),
+            ),
             Key(
                 "reply_to", .flagOrAuto, \.statedReplyTo,
                 "Copies the original From address to Reply-To, unless the message already has "

@@ -31,7 +31,7 @@ extension Settings {
 
 extension Catalogue {
     static let acme = Section<Settings.ACME>(
-        name: "acme", storage: .one(\.acme), since: .v5, check: { $0.acme($1.acme) },
+        name: "acme", storage: .one(\.acme), check: { $0.acme($1.acme) },
         text: "A certificate for all ports and nodes, which the cluster obtains and renews "
             + "automatically; see Docs/Guides/Certificates.md.",
         keys: acmeKeys,

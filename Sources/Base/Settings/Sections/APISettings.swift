@@ -42,9 +42,7 @@ extension Catalogue {
                 "listen", .optional(.listen), \.listen,
                 "The IP address and port. If empty, the port is closed. The cluster stores this "
                     + "setting only if the address is 0.0.0.0 or [::]."
-            ).since(.v5, "without a certificate") { _, node in
-                node.api.usesTLS && node.api.certificate.isEmpty
-            },
+            ),
             Key(
                 "url", .optional(Self.baseURL), \.url,
                 "The URL at which applications reach this port."),
@@ -56,7 +54,7 @@ extension Catalogue {
                 "Whether the port uses HTTPS. \"auto\" uses HTTPS if `certificate` is set, or if "
                     + "`listen` is not a loopback address and proxy_trusted is empty. Use true "
                     + "behind a load balancer that passes TLS through."
-            ).since(.v5),
+            ),
             Key(
                 "certificate", .file, \.certificate,
                 "A PEM file with the certificate and its chain. If empty, the certificate of "

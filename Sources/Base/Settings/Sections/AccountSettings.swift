@@ -106,7 +106,7 @@ extension Catalogue {
                 "stream", .optional(.choice), \.stream,
                 "The stream for messages that do not specify one. If empty, the stream is "
                     + "derived from each message's header."
-            ).since(.v5),
+            ),
             Key(
                 "replace_sender", .flag, \.replacesSender,
                 "If false, the account's mail keeps its envelope sender even if [feedback] is "
@@ -119,17 +119,17 @@ extension Catalogue {
                 "reports", .choice, \.reports,
                 "With \"events\", no bounces or delay notifications are mailed to the account's "
                     + "senders."
-            ).since(.v4),
+            ),
             Key(
                 "suppressed", .choice, \.suppressed,
                 "With \"skip\", SMTP accepts a suppressed recipient, but no mail is sent to that "
                     + "recipient."
-            ).since(.v4),
+            ),
             Key(
                 "complaints", .choice, \.complaints,
                 "With \"all\", a complaint about non-bulk mail also stops mail to that recipient "
                     + "that is not marked as transactional."
-            ).since(.v4),
+            ),
         ]
     }
 
@@ -139,18 +139,18 @@ extension Catalogue {
                 "subjects", .optional(.flag), \.subjects,
                 "Whether the subjects of the account's mail are recorded. If empty, "
                     + "history.subjects applies."
-            ).since(.v4),
+            ),
             Key(
                 "keep_content", .optional(.duration("0s", to: "3650d")),
                 \.keepContent,
                 "How long the account's message content is retained. 0s disables retention. If "
                     + "empty, history.keep_content applies."
-            ).since(.v4),
+            ),
             Key(
                 "content_size", .optional(.size(10_000...100_000_000_000_000)), \.contentBytes,
                 "The maximum size of the account's retained content. If empty, only "
                     + "history.content_size applies."
-            ).since(.v4),
+            ),
         ]
     }
 }

@@ -51,7 +51,7 @@ extension Catalogue {
                 "forwarding_domain", .host, \.forwardingDomain,
                 "The return domain for incoming mail that aliases forward to external addresses. "
                     + "It defaults to `domain`, and needs the same DNS records."
-            ).since(.v5),
+            ),
             Key(
                 "complaints", Self.word("local part", like: "complaints", lengths: 1...32),
                 \.complaints,

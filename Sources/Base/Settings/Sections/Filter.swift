@@ -164,22 +164,22 @@ extension Catalogue {
             Key(
                 "protocol", .choice, \.wireProtocol,
                 "The filter's protocol. \"policy\" is Postfix's policy delegation protocol."
-            ).since(.v5),
+            ),
             Key(
                 "stages", stages, \.stages,
                 "When a policy service is queried: at each RCPT, at DATA, or after the content."
-            ).since(.v5),
+            ),
             Key(
                 "recipients", .choice, \.recipients,
                 "Which recipients a policy service is queried about. A quota service needs "
                     + "\"mailboxes\", which are the addresses in relay.domains after alias "
                     + "expansion."
-            ).since(.v5),
+            ),
             Key(
                 "only_incoming", .flagOrAuto, \.onlyIncoming,
                 "Queries a policy service only for clients that may not relay. \"auto\" means "
                     + "true, unless ways_in contains http or sendmail."
-            ).since(.v5),
+            ),
         ]
     }
 

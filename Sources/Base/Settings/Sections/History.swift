@@ -86,7 +86,7 @@ extension Catalogue {
                 "Delivered and erased content is removed from the data directory within this "
                     + "time. Files with such content are rewritten twice per period; see "
                     + "Docs/Guides/PersonalData.md."
-            ).since(.v4),
+            ),
             Key(
                 "size", .size(100_000...1_000_000_000_000), \.bytes,
                 "The maximum disk space for events. At the limit, the oldest events are deleted "
@@ -95,20 +95,20 @@ extension Catalogue {
                 "subjects", .flag, \.subjects,
                 "Whether the subjects of new messages are recorded. Viewing and searching "
                     + "subjects requires the permission to read content."
-            ).since(.v4),
+            ),
             Key(
                 "keep_content", .duration("0s", to: "3650d"), \.keepContent,
                 "How long a message's content is retained after the message has left the queue. "
                     + "0s disables retention. Unless the cluster's settings specify a value, "
                     + "the longest time on any node applies."
-            ).since(.v4).ofLeader,
+            ).ofLeader,
             Key(
                 "content_size", .size(10_000...100_000_000_000_000), \.contentBytes,
                 "The maximum size of all retained content, counting one compressed copy. At the "
                     + "limit, the oldest content of the accounts that use the most space is "
                     + "deleted. Unless the cluster's settings specify a value, the largest size "
                     + "on any node applies."
-            ).since(.v4).ofLeader,
+            ).ofLeader,
         ])
 
     static let webhook = Section<Settings.Webhook>(
@@ -156,11 +156,11 @@ extension Catalogue {
             Key(
                 "format", format, \.format,
                 "The request format: posthouse, ses or postmark."
-            ).since(.v4),
+            ),
             Key(
                 "skip", .list(of: eventID, limit: 100, name: "list of event ids"), \.skip,
                 "Individual events to skip because the endpoint rejects them."
-            ).since(.v4),
+            ),
             Key(
                 "name", name, \.name,
                 "The webhook's name in logs and metrics. The cluster stores the webhook's "

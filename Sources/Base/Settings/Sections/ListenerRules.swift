@@ -39,9 +39,7 @@ extension Catalogue {
                 "allow", .rangesOrAuto, \.allowed,
                 "Clients that may relay through this listener without authenticating. The list "
                     + "replaces relay.allow, so [] allows no clients. \"auto\" uses relay.allow."
-            ).since(.v5, "with the word host") { listener, _ in
-                listener.allowed?.contains(.host) == true
-            },
+            ),
             Key(
                 "auth", .flag, \.offersSignIn,
                 "If false, clients cannot authenticate on this listener, either with AUTH or "
@@ -69,7 +67,7 @@ extension Catalogue {
                 "hide_extensions", .hiddenExtensions, \.hiddenExtensions,
                 "EHLO keywords and AUTH mechanisms that are not offered. Their commands and "
                     + "parameters are refused."
-            ).since(.v4),
+            ),
         ]
     }
 }

@@ -21,7 +21,7 @@ extension Settings {
 
 extension Catalogue {
     static let notify = Section<Settings.Notify>(
-        name: "notify", storage: .one(\.notify), since: .v5, check: { $0.notify(&$1.notify) },
+        name: "notify", storage: .one(\.notify), check: { $0.notify(&$1.notify) },
         text: "Where to send a notification when a serious problem begins or ends; see "
             + "Docs/Guides/Monitoring.md#notifications.",
         keys: notifyKeys,

@@ -140,7 +140,7 @@ extension Catalogue {
                 \.warmUpAddresses,
                 "The addresses to warm up, if the pool's other addresses are already "
                     + "established. An empty list means all addresses."
-            ).since(.v5),
+            ),
             Key(
                 "warm_up_daily",
                 .list(
@@ -150,7 +150,7 @@ extension Catalogue {
                 "How many messages an address may send to one provider on each day of its "
                     + "warm-up, such as [50, 100, 500]. If empty, the limit starts at 100 and "
                     + "doubles 13 times."
-            ).since(.v5),
+            ),
             Key(
                 "overflow", .optional(.throttleName()), \.overflow,
                 "The [[pool]] for mail that exceeds the warm-up limit, and for transactional "

@@ -141,15 +141,13 @@ extension Catalogue {
                 "The maximum message rate, such as \"600/m\". The units are s, m, h and d. The "
                     + "rate of the provider \"*\" applies to each provider that has no rate of "
                     + "its own."
-            ).since(.v5, "for all providers") { provider, _ in
-                provider.name == Settings.Provider.allName && provider.rate != nil
-            },
+            ),
             Key(
                 "hide_extensions", .hiddenExtensions, \.hiddenExtensions,
                 "EHLO keywords and AUTH mechanisms that are not used, even if the provider's "
                     + "hosts offer them. The list of the provider \"*\" applies to all next "
                     + "hops. STARTTLS is still used where TLS is required."
-            ).since(.v4),
+            ),
         ]
     }
 

@@ -59,12 +59,12 @@ extension Catalogue {
             "The request format for a route to an http or https URL. \"raw\" posts the message "
                 + "itself. \"ses\" posts the notification that Amazon SES sends for received "
                 + "mail."
-        ).since(.v5),
+        ),
         Key(
             "secret_file", .file, \.posting.secretFile,
             "A file with the secret that signs the requests of a route to an http or https URL. "
                 + "The format is the same as for a [[webhook]]."
-        ).since(.v5),
+        ),
     ]
 }
 

@@ -231,7 +231,7 @@ extension Catalogue {
             + "recipient's domain. See Docs/Guides/Routes.md.",
         keys: Array(
             [
-                [routeNameKey], conditionKeys, selectionKeys.map { $0.since(.v5) }, nextHostKeys,
+                [routeNameKey], conditionKeys, selectionKeys, nextHostKeys,
                 routeOnlyKeys, recipientCheckKeys, postingKeys, [weightKey], signingKeys,
             ]
             .joined()),
@@ -255,14 +255,14 @@ extension Catalogue {
         \.name,
         "The route's name, for use with posthouse queue move. A named route without conditions "
             + "is used only for mail that is moved to it."
-    ).since(.v5)
+    )
 
     private static let weightKey = Key<Settings.Route>(
         "weight", .optional(.integer(0...1000)), \.weight,
         "If a route and its fallbacks have weights, mail is distributed among the hosts in that "
             + "proportion, and each host is a fallback for the others. A host with the weight 0 "
             + "is only a fallback."
-    ).since(.v5)
+    )
 
     private static let routeTableKey = Key<Settings.Route>.table(
         "to_table", \Settings.Route.toTable,
@@ -307,19 +307,12 @@ extension Catalogue {
                     + "\"discard\", an http or https URL to which the mail is posted, or "
                     + "\"maildir:/srv/mail/{domain}/{user}\" for local mailboxes "
                     + "(Docs/Guides/Maildir.md)."
-            ).since(.v5, "with a URL or a table") { route, _ in
-                // A stored URL is a secret, which leaves the route without a host here.
-                route.scheme == .smtp && !route.namesHost
-            }.secretIfURL,
+            ).secretIfURL,
             Key(
                 "user", .plain("name", like: "\"relay\""), \.user,
                 "The user name for SMTP AUTH or Basic authentication at the next hop. If empty, "
                     + "Posthouse does not authenticate."
-            ).since(.v5, "without tls") { route, _ in
-                !route.user.isEmpty && route.crossesNetwork && route.tls == .may
-                    && route.scheme != .smtps && route.certificate.isEmpty
-                    && route.oauth.tokenURL == nil
-            },
+            ),
             Key(
                 "password", .plain("text", like: "\"…\""), \.password,
                 "Password for AUTH. Prefer password_file."
@@ -339,12 +332,12 @@ extension Catalogue {
                 "min_tls", .choice, \.minimumTLS,
                 "The minimum TLS version. Go below 1.2 only for a legacy host that supports "
                     + "nothing newer. With \"1.3\", TLS is required even with tls = \"may\"."
-            ).since(.v4),
+            ),
             Key(
                 "hide_extensions", .hiddenExtensions, \.hiddenExtensions,
                 "EHLO keywords and AUTH mechanisms that are not used, even if the next hop "
                     + "offers them."
-            ).since(.v4),
+            ),
             Key(
                 "messages_per_connection", .optional(.integer(1...100_000)),
                 \.messagesPerConnection,
@@ -363,7 +356,7 @@ extension Catalogue {
                 "ca", .file, \.ca,
                 "A PEM file with the CAs to trust for the next hop, instead of the system's CAs. "
                     + "This key implies tls = \"verify\"."
-            ).since(.v5),
+            ),
         ]
     }
 
@@ -372,17 +365,17 @@ extension Catalogue {
             "pool", .optional(.throttleName()), \.pool,
             "The [[pool]] from which mail is sent to the next hop and its fallbacks. If empty, "
                 + "the account's pool is used."
-        ).since(.v5),
+        ),
         Key(
             "expire", .optional(.duration("1s", to: "60d")),
             \.expire,
             "Overrides delivery.expire for this route's mail."
-        ).since(.v5),
+        ),
         Key(
             "moves_keep_tls", .flag, \.movesKeepTLS,
             "Whether this route's TLS requirement still applies to mail that is moved to another "
                 + "route. Use false if TLS only protects the connection to a smart host."
-        ).since(.v5),
+        ),
         Key(
             "create", .flag, \.createsMailboxes,
             "Creates a Maildir when its first message arrives. List the recipients in `to`, "
@@ -404,7 +397,7 @@ extension Catalogue {
             "add_headers", .addedFields, \.signing.addedFields,
             "Header fields that are added before the message is signed. A field that may occur "
                 + "only once, such as Reply-To, is not added to a message that has it."
-        ).since(.v5),
+        ),
         Key(
             "sign", .signingMode, \.signing.mode,
             "Whether mail is signed with DKIM. \"once\" adds a single signature, and only to "

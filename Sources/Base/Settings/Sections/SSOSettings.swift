@@ -23,7 +23,7 @@ extension Settings {
 
 extension Catalogue {
     static let sso = Section<Settings.SSO>(
-        name: "sso", storage: .one(\.sso), since: .v5, check: { $0.sso(&$1.sso) },
+        name: "sso", storage: .one(\.sso), check: { $0.sso(&$1.sso) },
         text: "With single sign-on, a reverse proxy authenticates the users of the admin port; "
             + "see Docs/Guides/SingleSignOn.md.",
         keys: [

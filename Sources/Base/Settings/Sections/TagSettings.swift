@@ -38,7 +38,7 @@ extension Settings {
 
 extension Catalogue {
     static let tag = Section<Settings.Tag>(
-        name: "tag", storage: .many(\.tags), since: .v5, conditions: ["name", "header", "pattern"],
+        name: "tag", storage: .many(\.tags), conditions: ["name", "header", "pattern"],
         check: { $0.tags($1) },
         text: "Creates a tag from a header field when a message is accepted, so that routes and "
             + "commands can select mail by that tag; see "

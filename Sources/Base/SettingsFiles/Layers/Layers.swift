@@ -38,10 +38,6 @@ struct Layers {
     private let files: FileAccess
     private let bundle: SettingsBundle
     private var storedDocument: SettingsDocument?
-    /// The settings of the node's files that yield to another value of the cluster.
-    private var displaced: Set<String> = []
-    /// The table `[history]` as the node's files state it, if one of its settings is displaced.
-    private var writtenHistory: Settings.History?
 
     init(
         _ path: String, over bundle: SettingsBundle?, version: UInt64?, files: FileAccess
@@ -55,10 +51,6 @@ struct Layers {
                 .filter { $0.owner != .machine }
         }
         for setting in written { self.decide(setting) }
-        if self.displaced.contains(where: { $0.hasPrefix("history.") }) {
-            let reading = Reading(self.documents, mainFile: path, isLayer: true)
-            self.writtenHistory = reading.settings.history
-        }
         let names = Set(self.own.map(\.name))
         self.documents = self.documents.map { $0.keeping(names) }
     }
@@ -85,9 +77,7 @@ struct Layers {
         if setting.owner == .leader {
             let isSame =
                 setting.meaningHash(self.content) == stored.meaningHash(self.bundle.content)
-            guard !isSame else { return }
-            self.differing.append(note)
-            self.displaced.insert(setting.name)
+            if !isSame { self.differing.append(note) }
             return
         }
         let values = setting.values.map(\.toml)
@@ -171,12 +161,6 @@ struct Layers {
             var settings = try SettingsParser.checked(documents, path: self.path, files: self.files)
             settings.memoryFiles = held
             settings.origins.ofCluster = Set(self.stored.map(\.name))
-            if self.displaced.contains("history.keep_content") {
-                settings.origins.displacedKeepContent = self.writtenHistory?.keepContent
-            }
-            if self.displaced.contains("history.content_size") {
-                settings.origins.displacedContentBytes = self.writtenHistory?.contentBytes
-            }
             return settings
         } catch {
             var faults = error

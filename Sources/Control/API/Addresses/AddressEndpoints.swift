@@ -74,8 +74,7 @@ package struct UncheckedDocument: Document {
             "The history has events from before `Reply-To` was recorded.")
         visitor.visit(
             "old_events_until", &self.oldEventsUntil,
-            "About when those events expire. Null if there are none, or if they are still being "
-                + "written because `posthouse cluster finalize` has not been run.")
+            "About when those events expire. Null if there are none.")
         visitor.visit("nodes", &self.nodes, "Nodes whose history could not be searched.")
         visitor.visitIfPresent(
             "former_accounts", &self.hasFormerAccounts,
@@ -209,7 +208,6 @@ package struct ErasureDocument: Document {
     package var isFinished = false
     package var isUnknown = false
     package var addresses: [Address] = []
-    package var needsFinalize = false
     package var scope: String?
     package var stillQueued: [AddressMessage] = []
     package var rules: [String] = []
@@ -237,7 +235,6 @@ package struct ErasureDocument: Document {
         self.isFinished = self.isFinished && next.isFinished
         self.isUnknown = self.isUnknown && next.isUnknown
         self.addresses += next.addresses
-        self.needsFinalize = self.needsFinalize || next.needsFinalize
         let listed = Set(self.stillQueued.map(\.id))
         self.stillQueued += next.stillQueued.filter { !listed.contains($0.id) }
         self.rules += next.rules.filter { !self.rules.contains($0) }
@@ -275,9 +272,8 @@ package struct ErasureDocument: Document {
             "The result for each address; empty while the search goes on in the background.")
         visitor.visit(
             "reply_to_left", &replyToLeft, "Messages that stay until `confirm_reply_to` is given.")
-        visitor.visit(
-            "needs_finalize", &self.needsFinalize,
-            "Those messages can be erased only after `posthouse cluster finalize`.")
+        var needsFinalize = false
+        visitor.visit("needs_finalize", &needsFinalize, "Always false.")
         visitor.visit(
             "still_queued", &self.stillQueued,
             "Mail that stays for other recipients or for a report, or that has arrived during the "

@@ -35,8 +35,6 @@ package struct SuppressionQuery: Document {
 /// `posthouse.suppressions/1`.
 package struct SuppressionsDocument: Document {
     package var isEnabled = false
-    package var keepsImports = false
-    package var keepsNarrowComplaints = false
     package var inherits: Bool?
     package var total = 0
     package var entries: [Entry] = []
@@ -49,12 +47,10 @@ package struct SuppressionsDocument: Document {
         visitor.visit(
             "enabled", &self.isEnabled,
             "False if the operator's list is off. Entries that have a `list` apply all the same.")
-        visitor.visit(
-            "keeps_imports", &self.keepsImports,
-            "Whether entries keep `import` and `expires`, which needs feature level 5.")
-        visitor.visit(
-            "keeps_narrow_complaints", &self.keepsNarrowComplaints,
-            "Whether entries can have a `from_hash` or a List-Id, which needs feature level 6.")
+        // The `suppress import` of release 0.6.0 leaves out what these members do not promise.
+        var keepsAll = true
+        visitor.visit("keeps_imports", &keepsAll, "Always true.")
+        visitor.visit("keeps_narrow_complaints", &keepsAll, "Always true.")
         visitor.visitIfPresent(
             "inherits", &self.inherits,
             "On an export's last page: bulk mail also obeys a former account's entries, which "
@@ -133,8 +129,7 @@ package struct SuppressionRequest: Document {
             visitor.visitIfPresent(
                 "automatic", &self.isAutomatic, "With the cause `bounce`: refusals have added it.")
             visitor.visitIfPresent(
-                "from_hash", &self.fromHash,
-                "As a listing gives it for a complaint's `*`. Needs feature level 6.")
+                "from_hash", &self.fromHash, "As a listing gives it for a complaint's `*`.")
         }
     }
 
@@ -163,8 +158,7 @@ package struct SuppressionRequest: Document {
         visitor.visitIfPresent("addresses", &self.addresses, "At most \(Self.entriesMax).")
         visitor.visitIfPresent(
             "entries", &self.entries,
-            "For `add`, in place of `addresses`; at most \(Self.entriesMax). Needs feature level 4."
-        )
+            "For `add`, in place of `addresses`; at most \(Self.entriesMax).")
         visitor.visitIfPresent("reason", &self.reason, "For `add`.")
         visitor.visitAge(
             "since_ms", &self.sinceMilliseconds,

@@ -74,7 +74,7 @@ package struct UserRequest: Document {
         visitor.visitIfPresent(
             "stream", &self.stream,
             "`transactional` or `bulk`, for the user's messages that state none; `none` removes "
-                + "it. If left out, it stays as it is. Needs feature level 6.")
+                + "it. If left out, it stays as it is.")
     }
 }
 

@@ -28,8 +28,6 @@ extension NodeError: APIErrorConvertible {
         case .refused(.accountGone): APIError(.noSuchAccount, "the account was deleted")
         case .refused(.accountClash):
             APIError(.conflict, "the cluster keeps an account with the name of this [[account]]")
-        case .refused(.notFinalized):
-            APIError(.conflict, "Posthouse-* header fields need `posthouse cluster finalize`")
         case .refused(.noCopies):
             APIError(.noCopies, "too few nodes can store a copy of the message")
         case .refused(.withheld):

@@ -200,10 +200,6 @@ extension AccountService {
         for _ in 0..<Self.attemptsMax {
             let found = try await self.current(platform: name)
             let platform = try self.changed(found.row, by: request)
-            let level = await self.node.peekLevel()
-            if platform.handlesPersonalData, level < FeatureLevel.customerErasure {
-                throw NodeError.notFinalized
-            }
             let batch = TableBatch(replacing: found, with: platform)
             guard try await self.node.tables.commitUnlessConflict(batch, audit: audit) else {
                 continue

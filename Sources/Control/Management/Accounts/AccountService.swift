@@ -159,10 +159,7 @@ package final class AccountService: Sendable {
         try await self.allow(request.limits.senders, for: &account)
         guard !self.accounts.configuredNames.contains(name) else { throw self.absence(of: name) }
         var former = try await self.current(account: name)
-        let level = try await self.level(forStoring: account)
-        if request.limits.complaints == nil, level >= FeatureLevel.accountOptions {
-            account.options.complaintsStopAll = true
-        }
+        if request.limits.complaints == nil { account.options.complaintsStopAll = true }
         if let found = former, found.row.life != .active {
             former = try await self.clearName(of: found)
         }
@@ -255,7 +252,6 @@ package final class AccountService: Sendable {
                 limits = stored.row
             }
             try await change(&account, limits)
-            _ = try await self.level(forStoring: account)
             batch.put(account, if: .version(found.version))
             guard try await self.node.tables.commitUnlessConflict(batch, audit: audit) else {
                 continue
@@ -264,13 +260,6 @@ package final class AccountService: Sendable {
             return await self.documents(of: [account])[0]
         }
         throw APIError(.conflict, "the account \(name) keeps changing; try again")
-    }
-
-    /// The cluster's feature level. Throws if an older node would not store all of the row.
-    private func level(forStoring account: ManagedAccount) async throws(NodeError) -> UInt8 {
-        let level = await self.node.peekLevel()
-        guard level >= account.level else { throw .notFinalized }
-        return level
     }
 
     func apply(_ request: AccountRequest, to account: inout ManagedAccount) throws(APIError) {

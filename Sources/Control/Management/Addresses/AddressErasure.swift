@@ -21,26 +21,21 @@ import Tenants
 private struct ErasurePlan {
     let requests: [ErasureRequest]
     let people: People
-    let isThorough: Bool
-    private let level: UInt8
     var survey: AddressSurvey
     /// The people for whom the caller has confirmed erasing any number of messages by Reply-To.
     let confirmed: Set<Int>
     /// For each person, whether the mail that has the address in Reply-To is erased too.
     let includesReplyTo: [Bool]
 
-    init(_ requests: [ErasureRequest], _ people: People, _ survey: AddressSurvey, level: UInt8) {
-        let isThorough = level >= FeatureLevel.thoroughErasure
+    init(_ requests: [ErasureRequest], _ people: People, _ survey: AddressSurvey) {
         let confirmed = people.indexes(of: requests.filter(\.confirmsReplyTo).map(\.person.address))
         self.requests = requests
         self.people = people
-        self.isThorough = isThorough
-        self.level = level
         self.survey = survey
         self.confirmed = Set(confirmed)
         self.includesReplyTo = survey.findings.enumerated().map { person, found in
             let isFew = found.replyToIDs.count <= ErasureDocument.unconfirmedMessagesMax
-            return isThorough && (isFew || confirmed.contains(person))
+            return isFew || confirmed.contains(person)
         }
     }
 
@@ -71,8 +66,7 @@ private struct ErasurePlan {
             result.replyToLeft = self.includesReplyTo[person] ? 0 : found.replyToIDs.count
             return result
         }
-        answer.needsFinalize = !self.isThorough && answer.replyToLeft > 0
-        answer.unchecked = self.survey.unchecked(at: self.level)
+        answer.unchecked = self.survey.unchecked
         answer.stillQueued = self.stillQueued(
             own: self.survey.findings.flatMap(\.queued).filter(\.staysForOthers),
             byReplyTo: self.survey.findings.flatMap(\.queuedByReplyTo), reports: [])
@@ -100,7 +94,6 @@ extension AddressService {
     func erase(_ requests: [ErasureRequest], _ run: ErasureRun) async throws {
         let people = People(requests.map { self.scoped($0.person) })
         let key = try await self.node.addressKey(of: AddressKeys.cluster)
-        let level = try await self.node.readLevel()
         let queued = try await self.search.queued(for: people, before: requests[0].index)
         // The deliveries must stop now, and the survey may take long.
         _ = try await self.eraseOnce(queued.own, of: people)
@@ -108,7 +101,7 @@ extension AddressService {
             keptMax: Self.keptRowsMax, readsAllHeaders: requests.contains(where: \.confirmsReplyTo))
         var survey = try await self.search.survey(people, beside: queued, extent)
         try await self.addPeerHistories(of: people, to: &survey)
-        var plan = ErasurePlan(requests, people, survey, level: level)
+        var plan = ErasurePlan(requests, people, survey)
         var answer = plan.answer
         run.publish(answer)
 
@@ -317,12 +310,6 @@ extension AddressService {
     private func commitHistoryRows(_ plan: ErasurePlan, key: AddressKey) async throws {
         let people = plan.people.all
         var rows = people.map { HistoryErasure($0, key: key, searchKey: $0.searchKey) }
-        guard plan.isThorough else {
-            for (person, row) in zip(people, rows) {
-                try await self.commit(ErasureStep(person.address, history: row))
-            }
-            return
-        }
         let idsMax = min(HistoryErasure.messagesMax, Self.listedIDsMax / people.count)
         var overflow: [(person: Person, ids: [QueueID])] = []
         for person in people.indices {

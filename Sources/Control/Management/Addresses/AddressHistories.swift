@@ -31,14 +31,10 @@ extension AddressService {
         var request = ByteWriter()
         request.string(people.account ?? "")
         for person in people.all { request.string(person.address) }
-        var isWhole = self.node.history != nil && !survey.hasHistoryFailed
-        if isWhole { isWhole = try await self.history.askUnerased { $0.gaps.isEmpty } }
         let answers = await self.node.askMembers(
             .replyToSearch, request.bytes, timeout: Self.peerSearchTime)
         let own = await self.node.state().name
         for (node, answer) in answers where node != own {
-            // A node of release 0.4.0 has no events with Reply-To, and the answer says so anyway.
-            if isWhole, answer == .failure(.notServed) { continue }
             do {
                 try survey.add(answer: try answer.get())
             } catch {

@@ -83,8 +83,7 @@ extension AddressService {
         answer.unreadReports = reports.unread
         answer.kept = (resends.kept + found.kept + found.keptByReplyTo).prefix(limit).map(\.text)
         answer.replyTo = found.replyToIDs.count
-        answer.unchecked = survey.unchecked(
-            at: try await self.node.readLevel())
+        answer.unchecked = survey.unchecked
         answer.unchecked.nodes = people.shown(nodes: answer.unchecked.nodes)
         answer.unchecked.hasFormerAccounts = try await self.hasFormerAccounts(call)
         answer.similar = try await self.addresses(similarTo: person)
@@ -146,8 +145,6 @@ extension AddressService {
         let people = try await self.people(addresses, of: body.account, call)
         let confirms = body.confirmsReplyTo == true
         try await self.node.awaitQuorum()
-        try await self.node.requireLevel(
-            confirms ? FeatureLevel.thoroughErasure : FeatureLevel.erasure)
         try await self.checkLimits(erasing: people)
         let rules = try await self.rules(for: people)
         let similar = await self.hints(for: people)

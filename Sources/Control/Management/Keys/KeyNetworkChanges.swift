@@ -36,8 +36,6 @@ extension KeyService {
             }
             if !networks.contains(network) { networks.append(network) }
         }
-        // A node of release 0.4.0 could not enforce the limit.
-        try await self.node.requireLevel(FeatureLevel.stolenKeys)
         return networks
     }
 

@@ -87,12 +87,11 @@ extension KeyService {
         return try self.roomForKey(of: account, isOwnRequest: call.account != nil)
     }
 
-    private func stream(of request: KeyRequest) async throws -> StreamMark? {
+    private func stream(of request: KeyRequest) throws(APIError) -> StreamMark? {
         guard let text = request.stream else { return nil }
         guard let stream = StreamMark(label: text) else {
             throw APIError.invalid("stream takes \(StreamMark.rule)")
         }
-        try await self.node.requireLevel(FeatureLevel.streams)
         return stream
     }
 
@@ -116,12 +115,8 @@ extension KeyService {
         guard self.keys[request.name.uppercased()] == nil else {
             throw APIError.invalid("name is the id of another key; say whose key it is")
         }
-        let stream = try await self.stream(of: request)
+        let stream = try self.stream(of: request)
         let networks = try await self.networks(request.networks, grantedBy: call.caller.key)
-        if role == .support || role == .platform {
-            // An older node would refuse every request with such a key.
-            try await self.node.requireLevel(FeatureLevel.roles)
-        }
         let account = request.account ?? ""
         let ended = account.isEmpty ? [] : try await self.room(call, in: account)
         if let own = call.account { try self.checkName(request.name, chosenBy: own) }

@@ -22,13 +22,8 @@ package final class AuditService: Sendable {
 
     func auditLog(_ query: AuditQuery) async throws -> AuditDocument {
         var after = try query.start()
-        let level = try await self.node.readLastKnown { queue, _ in queue.level }
-        guard level >= AuditRow.table.level else {
-            throw APIError(
-                .conflict,
-                "the audit log begins once the upgrade is finalized; until then see each node's "
-                    + "log, or run `posthouse cluster finalize`")
-        }
+        // Fails while the node has no state that it may show.
+        try await self.node.readLastKnown { _, _ in }
         if after == nil { _ = await self.node.tryReadBarrier() }
         let oldest = query.sinceMilliseconds.map(WallTime.init(millisecondsAgo:))
         let limit = query.limit ?? AuditQuery.usualLimit

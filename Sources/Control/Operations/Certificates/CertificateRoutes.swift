@@ -67,9 +67,6 @@ extension CertificateService {
         guard self.settings.isOn else {
             throw NodeError.conflict("the cluster obtains no certificate; set acme.names and agree")
         }
-        guard await self.node.peekLevel() >= FeatureLevel.acme else {
-            throw NodeError.notFinalized
-        }
         try await self.node.awaitCurrentState()
         let found = try await self.node.tables.row(ACMECertificate.self, RowKey(self.wantedID))
         let now = SystemClock.wallTime()

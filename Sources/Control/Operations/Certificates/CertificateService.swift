@@ -95,15 +95,15 @@ package actor CertificateService {
         await self.port?.listen(on: self.settings.isOn ? self.settings.listen : nil)
         let rows = await self.rows()
         self.serve(rows)
-        let (state, level) = await self.node.inspect { queue, state in (state, queue.level) }
+        let state = await self.node.state()
         let leads = state.leadingTerm != nil && state.hasBestSettings
         var symptoms = await self.port?.symptoms(on: state.name) ?? []
         if leads {
             let row = rows.first { $0.id == self.wantedID }
-            symptoms += Self.symptoms(self.settings, row, level: level)
+            symptoms += Self.symptoms(self.settings, row)
         }
         self.node.report(symptoms: symptoms, from: "acme")
-        guard leads, level >= FeatureLevel.acme, self.work == nil, !self.isStopped else { return }
+        guard leads, self.work == nil, !self.isStopped else { return }
         self.work = Task {
             do {
                 try await self.lead(rows)
@@ -187,9 +187,7 @@ package actor CertificateService {
         try await self.node.tables.put(row, if: .version(stored.version))
     }
 
-    static func symptoms(_ settings: Settings.ACME, _ row: ACMECertificate?, level: UInt8)
-        -> [StatusReason]
-    {
+    static func symptoms(_ settings: Settings.ACME, _ row: ACMECertificate?) -> [StatusReason] {
         guard let first = settings.names.first else { return [] }
         let name = settings.names.count > 1 ? "\(first) and other names" : first
         func warning(_ sentence: String, _ remedy: String) -> [StatusReason] {
@@ -202,11 +200,6 @@ package actor CertificateService {
             return warning(
                 "no certificate for \(name) is requested until you agree to the CA's terms",
                 "read the terms, and run posthouse config set acme.agree true")
-        }
-        guard level >= FeatureLevel.acme else {
-            return warning(
-                "no certificate for \(name) is requested until the upgrade is finalized",
-                "run posthouse cluster finalize")
         }
         guard let row, !row.error.isEmpty else { return [] }
         let what =

@@ -117,10 +117,9 @@ struct Authority {
 // MARK: Into the cluster
 
 extension Authority {
-    /// Whether the settings ask to store the authority of the files, and the cluster can take it.
+    /// Whether the settings ask to store the authority of the files.
     var shares: Bool {
         self.state.settings.cluster?.sharesCAKey == true && !self.keyFile.isEmpty
-            && self.state.canKeepAuthority
     }
 
     /// Stores the authority of the files if the cluster has none, an older one, or a useless one.

@@ -103,9 +103,8 @@ package actor NotifyService {
         guard settings.notify.isOn else { return }
         let status = await self.status.status()
         let silent = status.nodes.filter { $0.state == .unreachable || $0.state == .starting }
-        let isDurable = await self.canStore
         self.watch.look(
-            at: status.reasons + status.warnings, silent: silent.map(\.name), isDurable: isDurable,
+            at: status.reasons + status.warnings, silent: silent.map(\.name),
             isBlindToMail: status.flow.isBlind, SystemClock.bootTime())
         for name in sender.channels where self.channels[name]?.isBusy != true {
             // A channel that hangs must not delay the other channels.
@@ -158,10 +157,7 @@ package actor NotifyService {
             stored.filter { $0.channel == name && channel.unsaved[$0.identity] == nil }
             + unsaved
         let hasQuorum = status.health != .noQuorum
-        if hasQuorum, Self.speaker(in: status) != status.node {
-            // Before the upgrade is finalized, no other node can learn what this node has sent.
-            return await self.canStore ? [] : self.watch.ends(of: unsaved)
-        }
+        if hasQuorum, Self.speaker(in: status) != status.node { return [] }
         // Without a quorum, a node knows too little to declare an end.
         let lasting =
             hasQuorum ? self.watch.lasting : self.watch.lastingWithoutQuorum(on: status.node)
@@ -179,10 +175,6 @@ package actor NotifyService {
             return node.state != .unreachable && vitals.figures[Self.channelsFigure] != nil
         }.map(\.name)
         return candidates.first { $0 == status.leader } ?? candidates.min()
-    }
-
-    private var canStore: Bool {
-        get async { await self.node.peekLevel() >= FeatureLevel.notifications }
     }
 
     private func record(
@@ -207,8 +199,7 @@ package actor NotifyService {
     }
 
     private func save(_ name: String) async {
-        guard let unsaved = self.channels[name]?.unsaved, !unsaved.isEmpty, await self.canStore
-        else { return }
+        guard let unsaved = self.channels[name]?.unsaved, !unsaved.isEmpty else { return }
         do {
             try await self.node.tables.putInSlices(
                 unsaved.values.sorted { $0.identity < $1.identity })

@@ -68,10 +68,9 @@ struct ProblemWatch {
 
     /// - Parameters:
     ///   - silent: the members that are unreachable or starting.
-    ///   - isDurable: reports are stored, so a node that keeps crashing cannot repeat them.
     ///   - isBlindToMail: mail waits from before the start, so an outage may still go on.
     mutating func look(
-        at problems: [StatusReason], silent: [NodeName], isDurable: Bool,
+        at problems: [StatusReason], silent: [NodeName],
         isBlindToMail: Bool = false, _ now: Instant
     ) {
         let previous = self.now
@@ -104,7 +103,7 @@ struct ProblemWatch {
                 problem.label == .notFounded
                 ? span.total >= Limit.founding
                 : now - span.first >= Limit.beginning || span.total >= Limit.spells
-            let hasLasted = isLong || (isDurable && problem.label.has(.summarizesPast))
+            let hasLasted = isLong || problem.label.has(.summarizesPast)
             if hasLasted, !isEffect { self.lasting.append(problem) }
         }
     }

@@ -14,9 +14,9 @@
 // For example, if three nodes need a token at once, one node wins step 2. The other two poll the
 // row, and find the new access token in step 1, so the endpoint receives one request.
 //
-// Steps 1 and 2 prove that the response can be stored: they fail without a quorum, without the seal
-// key, or below feature level 4. If the quorum is lost later, the node holds the response in memory
-// and repeats step 4. A reload does not cancel that step, and a shutdown waits 8 seconds.
+// Steps 1 and 2 prove that the response can be stored: they fail without a quorum or without the
+// seal key. If the quorum is lost later, the node holds the response in memory and repeats step 4.
+// A reload does not cancel that step, and a shutdown waits 8 seconds.
 //
 // If the node crashes between steps 2 and 4, it takes over its own claim at its next start. Another
 // node takes over after it has seen the claim unchanged for 30 seconds. Either node sends the

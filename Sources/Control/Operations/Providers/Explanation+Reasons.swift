@@ -70,7 +70,7 @@ extension Explanation {
                     "other_route",
                     "some of this domain's mail waits for \(provider), not for this route",
                     "posthouse queue list \(self.filter); mail follows a new route once all nodes "
-                        + "have it and the upgrade is finalized"))
+                        + "have it"))
         }
         reasons += self.routedReasons
         if document.nextAttempt != nil { reasons += self.retryReasons }
@@ -84,12 +84,6 @@ extension Explanation {
                             "flowing", "mail is being sent within the limits", "nothing")
                     : ReasonDocument("idle", "no mail is waiting for this destination", "nothing")
             ]
-        }
-        if !self.throttle.isActive {
-            reasons.append(
-                ReasonDocument(
-                    "feature_level", "providers are not throttled until the upgrade is finalized",
-                    "upgrade all nodes, then run posthouse cluster finalize"))
         }
         return Array(reasons.prefix(StatusReason.listMax))
     }

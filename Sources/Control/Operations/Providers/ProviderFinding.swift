@@ -58,8 +58,7 @@ extension ProviderService {
         }
         func found(_ provider: Provider, _ how: String) -> FoundProvider {
             FoundProvider(
-                provider: throttle.isActive ? provider : directory.provider(named: group),
-                how: throttle.isActive ? how : "its own", domain: name, group: group,
+                provider: provider, how: how, domain: name, group: group,
                 route: routes.route(for: name))
         }
         // A route for all domains must not make a mistyped provider's name look like one.

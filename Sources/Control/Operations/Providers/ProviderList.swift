@@ -218,7 +218,7 @@ extension ProviderService {
         return (overview, cost)
     }
 
-    /// Nil if there are no statistics, as before an upgrade is finalized.
+    /// Nil if the statistics cannot be read.
     private func lastHourByProvider() async -> StatsDocument? {
         var query = StatsQuery()
         (query.since, query.by, query.limit) = ("1h", "site", StatsQuery.pageRows)

@@ -49,12 +49,6 @@ extension ProviderService {
 
     fileprivate func pauseSource(_ request: SourceRequest) async throws -> SourceChangeDocument {
         let (throttle, source, providers) = try await self.resolve(request)
-        guard await self.node.peekLevel() >= FeatureLevel.charges else {
-            throw APIError(
-                .conflict,
-                "pausing an address requires a finalized upgrade. Next: upgrade all nodes, then "
-                    + "run posthouse cluster finalize")
-        }
         var done = SourceChangeDocument()
         done.source = source
         done.provider = providers[0]

@@ -23,7 +23,6 @@ struct ThrottleSnapshot: Sendable {
     var table = ThrottleTable()
     var now = QueueTime.zero
     var wall = WallTime(milliseconds: 0)
-    var isActive = true
     /// The source addresses of each node that takes deliveries.
     var lists: [SourceList] = []
     var sourceMap = SourceMap()
@@ -384,7 +383,6 @@ extension ThrottleSnapshot {
         }
         self.init(
             settings: settings, table: queue.throttle, now: now, wall: SystemClock.wallTime(),
-            isActive: queue.level >= FeatureLevel.throttling, lists: lists,
-            sourceMap: queue.outliers.sourceMap(in: queue.roster))
+            lists: lists, sourceMap: queue.outliers.sourceMap(in: queue.roster))
     }
 }

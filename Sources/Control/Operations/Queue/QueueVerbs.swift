@@ -55,7 +55,6 @@ extension QueueService {
         if !dryRun {
             try await self.node.awaitCurrentState()
         }
-        try await self.refuseParts(filter)
         var filter = filter
         filter.sparesRules = verb == .release && (filter.heldBy != nil || filter.isConfined)
         var result = ActionDocument(isDryRun: dryRun)
@@ -212,30 +211,6 @@ extension QueueService {
                 return
             }
             do { try await self.node.pause() } catch { return }
-        }
-    }
-
-    /// Refuses the whole request if the filter splits a delivery below the `recipientVerbs` feature
-    /// level, where only whole deliveries can be changed.
-    private func refuseParts(_ filter: QueueFilter) async throws(NodeError) {
-        guard filter.choosesRecipients,
-            await self.node.peekLevel() < FeatureLevel.recipientVerbs
-        else { return }
-        var cursor = QueueCursor()
-        while !cursor.isDone {
-            let part = try await self.node.read(advancing: &cursor) { queue, _, cursor in
-                MailListing.match(
-                    filter, cursor: &cursor, steps: Self.sliceMessages, limit: QueueAction.itemsMax,
-                    in: queue
-                ).first { !$0.isWhole }
-            }
-            guard let part else { continue }
-            throw .conflict(
-                "the filter matches only some of the recipients of message \(part.id.message.text) "
-                    + "that are waiting for \(part.destination). Nodes of the first release "
-                    + "can only change these recipients together. Nothing changed. Next: "
-                    + "upgrade all nodes, then run posthouse cluster finalize; or select the "
-                    + "message by its id")
         }
     }
 }

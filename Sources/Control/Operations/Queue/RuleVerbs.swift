@@ -121,16 +121,6 @@ extension MailQueue {
 
     /// Why `rule` cannot be set now.
     fileprivate func obstacle(to rule: StandingRule, at now: QueueTime) -> String? {
-        guard self.level >= FeatureLevel.standingRules else {
-            return
-                "nodes of the first release cannot apply a verb to future mail. Nothing changed. "
-                + "Next: upgrade all nodes, then posthouse cluster finalize"
-        }
-        guard self.level >= rule.level else {
-            return "nodes of release 0.4.0 know only rules that hold, bounce or drop by sender, "
-                + "recipient, domain and account. Nothing changed. "
-                + "Next: upgrade all nodes, then posthouse cluster finalize"
-        }
         guard
             self.records.standingRules(at: now).count(where: { !$0.rule.isRenewed(by: rule) })
                 < StandingRule.countMax

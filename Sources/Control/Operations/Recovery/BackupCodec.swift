@@ -25,17 +25,15 @@ package enum BackupFault: Error, Equatable, Sendable {
 private enum Format {
     static let magic = Array("PSTOBK01".utf8)
     static let version: UInt32 = 1
-    /// From `FeatureLevel.tables`, so that an earlier release names the cause of its refusal.
+    /// Only read. It has the layout of format 3.
     static let versionWithTables: UInt32 = 2
-    /// From `FeatureLevel.laterBackups`, with the layout of format 2. Release 0.4.0 would call a
-    /// file of that format damaged if it did not know the level.
     static let laterVersion: UInt32 = 3
     /// Room for the most recipients, each with the longest reply.
     static let payloadBytesMax = 128 << 20
 
+    /// A stopped node's data may be from before the tables, and only format 1 has its lists.
     static func version(at level: UInt8) -> UInt32 {
-        if level >= FeatureLevel.laterBackups { return Self.laterVersion }
-        return level >= FeatureLevel.tables ? Self.versionWithTables : Self.version
+        level >= FeatureLevel.tables ? Self.laterVersion : Self.version
     }
 
     enum Kind: UInt8 {

@@ -72,11 +72,11 @@ extension ConfigService {
                 "the files and secrets of version \(plan.document.base) are lost; give them again "
                     + "with posthouse config apply FILE, and then repeat this command")
         }
-        var bundle = try self.bundle(for: change, over: present?.bundle, &plan)
+        let bundle = try self.bundle(for: change, over: present?.bundle, &plan)
         if case .apply(let given) = change, options.base == nil, let present {
             try self.checkAge(of: given.written ?? "", bundle, over: present.bundle, plan.earlier)
         }
-        try await self.compare(&bundle, with: present?.bundle, for: change, &plan)
+        try self.compare(bundle, with: present?.bundle, for: change, &plan)
         if !Set(present?.bundle.adoptedHashes ?? []).isSubset(of: bundle.adoptedHashes) {
             plan.document.opensRelaying.append(
                 "adopted settings count from the nodes' files again, and may let more clients relay"
@@ -133,20 +133,12 @@ extension ConfigService {
         document.warnings += try await self.node.checkAccounts(against: new)
     }
 
-    /// Notes the difference in the plan, and drops comments that the feature level does not permit.
+    /// Notes the difference in the plan.
     private func compare(
-        _ bundle: inout SettingsBundle, with present: SettingsBundle?, for change: ConfigChange,
+        _ bundle: SettingsBundle, with present: SettingsBundle?, for change: ConfigChange,
         _ plan: inout ConfigPlan
-    ) async throws {
-        let level = await self.node.peekLevel()
+    ) throws {
         let difference = SettingsDifference(from: present, to: bundle)
-        if level < FeatureLevel.settingsComments {
-            if !bundle.comments.isEmpty {
-                plan.document.warnings.append(
-                    "comments are stored only after posthouse cluster finalize")
-            }
-            bundle.written = nil
-        }
         plan.document.changes = difference.changes.map(ConfigChangeDocument.Change.init)
         plan.document.opensRelaying = difference.opensRelaying
         guard difference.isEmpty, let present else { return }

@@ -11,7 +11,7 @@
 // file repeatedly. The command lists those versions in further heading lines, which are not stored
 // (see AppliedFile). Each unbroken series of other versions is compared with the version before
 // that series. Only headings that end in a sentence of `SettingsHeading.AgeCheck` are checked, so
-// exports and the files of release 0.4.0 can be applied at any time. `config add` makes its own
+// exports and files without a heading can be applied at any time. `config add` makes its own
 // comparison in the command.
 //
 // A second guard, `checkLevel`, refuses settings that an earlier release cannot read until the
@@ -162,9 +162,8 @@ extension Release {
     /// From this feature level on, no node can run an earlier release.
     fileprivate var level: UInt8 {
         switch self {
-        case .v3: FeatureLevel.managedSettings
-        case .v4: 5
-        case .v5: FeatureLevel.laterSettings
+        case .v6: 6
+        case .v7: 7
         }
     }
 }

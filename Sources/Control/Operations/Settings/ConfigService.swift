@@ -127,15 +127,10 @@ package final class ConfigService: Sendable {
 
     /// The oldest first.
     func versions() async throws(NodeError) -> [SettingsVersion] {
-        let (level, versions, state) = await self.node.inspect { queue, state in
-            (queue.level, queue.records.settingsVersions, state)
+        let (versions, state) = await self.node.inspect { queue, state in
+            (queue.records.settingsVersions, state)
         }
         if versions.isEmpty, let error = state.unavailability { throw error }
-        guard level >= FeatureLevel.managedSettings else {
-            throw .conflict(
-                "the cluster can keep settings once its upgrade is finalized; run `posthouse "
-                    + "cluster finalize`")
-        }
         return versions
     }
 

@@ -27,9 +27,7 @@ extension Differences {
 
     private var retentionNotes: [StatusReason] {
         // Accounts come last, and one missing file can make thousands of them differ.
-        var notes = self.retentionCuts.prefix(Self.retentionNotesMax).map(Self.note(onCut:))
-        notes += self.retention.prefix(Self.retentionNotesMax - notes.count)
-            .map(Self.note(onRetention:))
+        var notes = self.retention.prefix(Self.retentionNotesMax).map(Self.note(onRetention:))
         if !self.unstatedRetention.isEmpty {
             let times = self.unstatedRetention.prefix(Self.keysMax).joined(separator: ", ")
             notes.append(
@@ -41,25 +39,15 @@ extension Differences {
         guard !self.unknownRetention.isEmpty else { return notes }
         let nodes = self.unknownRetention.joined(separator: ", ")
         let settings = self.waitingSettings.joined(separator: " and ")
-        let alternative = ", or set \(settings) in the cluster's settings: posthouse config edit"
         notes.append(
             StatusReason(
                 .retentionUnknown,
                 on: self.unknownRetention.only,
                 "the settings of \(nodes) are unknown, so kept content is not deleted by "
                     + settings,
-                remedy: "upgrade or start \(nodes)"
-                    + (self.clusterDecidesRetention ? alternative : "")))
+                remedy: "start \(nodes), or set \(settings) in the cluster's settings: "
+                    + "posthouse config edit"))
         return notes
-    }
-
-    private static func note(onCut cut: RetentionCut) -> StatusReason {
-        StatusReason(
-            .retentionDiffers,
-            "\(cut.setting) is \(cut.now) in a node's file, but \(cut.finalized) in the cluster's "
-                + "settings: `cluster finalize` will delete the kept content beyond "
-                + cut.finalized,
-            remedy: "to keep the content, store the larger value first: posthouse config edit")
     }
 
     private static func note(onRetention difference: RetentionDifference) -> StatusReason {

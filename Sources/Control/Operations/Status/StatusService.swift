@@ -98,7 +98,7 @@ package final class StatusService: StatusServing {
             providers.record(throttle, loads)
             self.bottleneck.look(report, throttle, loads, queue)
             zones.record(status)
-            if queue.level >= FeatureLevel.statistics { traffic.sampleIfDue(self) }
+            traffic.sampleIfDue(self)
             guard report.leader == report.node else { return }
             whileLeading()
             annotations.look(report, throttle, queue)

@@ -34,12 +34,6 @@ extension HealthInputs {
 
     var zoneNotes: [StatusReason] {
         guard self.hasQuorum, let tolerance = self.zones else { return [] }
-        guard !self.zonesWait else {
-            return [
-                StatusReason(
-                    .zonesInactive, "zones take effect only after the upgrade is finalized")
-            ]
-        }
         guard tolerance.unzoned.isEmpty else {
             let one = tolerance.unzoned.only
             return [

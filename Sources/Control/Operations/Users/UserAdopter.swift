@@ -25,16 +25,12 @@ struct UserAdopter: Adopter {
         guard !names.isEmpty else { return }
         let file = try await SignInSettings(settings).file()
         let keyring = try await node.seal.keyring()
-        let level = try await node.readLevel()
         let users: [ClusterUser] = try names.map { name in
             guard let hash = file.hash(of: name) else {
                 throw NodeError.conflict("\(settings.relay.users) has just changed; try again")
             }
             var user = ClusterUser(name: name, hash: hash, isAdopted: true, sealedWith: keyring)
             user.stream = file.stream(of: name).flatMap { StreamMark(label: $0.rawValue) }
-            guard user.stream == nil || level >= FeatureLevel.userStreams else {
-                throw NodeError.notFinalized
-            }
             return user
         }
         try await node.tables.putInSlices(users)
@@ -49,15 +45,8 @@ struct UserAdopter: Adopter {
         let alike = names.filter { rows[RowKey($0)] == nil && known.contains($0.lowercased()) }
         let file = try await SignInSettings(settings).file()
         let unusable = names.filter { !PasswordHash.isValid(file.hash(of: $0) ?? "") }
-        // Release 0.4.0 adopts such hashes too, so their rows need no later feature level.
-        let level = try await node.readLevel()
-        let isFinalized = level >= FeatureLevel.cryptHashes
-        let early = names.filter {
-            !isFinalized && PasswordHash.needsLibcrypt(file.hash(of: $0) ?? "")
-        }
         return [
             (unusable, "these users cannot authenticate until they get a new password"),
-            (early, "nodes of release 0.4.0 cannot verify the bcrypt or SHA-crypt hashes of"),
             (replaced, "the file's passwords replace those that the cluster has for"),
             (
                 alike,

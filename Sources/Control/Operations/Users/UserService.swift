@@ -147,15 +147,11 @@ package final class UserService: Sendable {
             throw APIError.invalid("name takes \(UserFile.nameRule)")
         }
         let hash = try await Self.hash(request)
-        // Nodes of release 0.4.0 would refuse the right password.
-        if PasswordHash.needsLibcrypt(hash) {
-            try await self.node.requireLevel(FeatureLevel.cryptHashes)
-        }
         let keyring = try await self.node.seal.keyring()
         let doubts = try await self.refuseIfInFile(name)
         var user = ClusterUser(name: name, hash: hash, sealedWith: keyring)
         if let text = request.stream {
-            user.stream = try await self.stream(text)
+            user.stream = try self.stream(text)
         } else {
             // Another node may just have set the stream, which a new password must not remove.
             _ = await self.node.tryReadBarrier()
@@ -179,7 +175,7 @@ package final class UserService: Sendable {
     func setStream(_ text: String, of name: String, audit: AuditRow) async throws
         -> UserChangeDocument
     {
-        let stream = try await self.stream(text)
+        let stream = try self.stream(text)
         try await self.node.awaitCurrentState()
         let doubts = try await self.refuseIfInFile(name)
         let key = RowKey(ClusterUsers.canonical(name))
@@ -198,12 +194,11 @@ package final class UserService: Sendable {
         return answer
     }
 
-    private func stream(_ text: String) async throws -> StreamMark? {
+    private func stream(_ text: String) throws -> StreamMark? {
         guard text.lowercased() != UserRequest.noStream else { return nil }
         guard let stream = StreamMark(label: text) else {
             throw APIError.invalid("stream takes transactional, bulk or \(UserRequest.noStream)")
         }
-        try await self.node.requireLevel(FeatureLevel.userStreams)
         return stream
     }
 

@@ -13,7 +13,6 @@ extension NodeAccess {
     package func batch(forRowsOf owner: String) async throws(NodeError) -> TableBatch? {
         var batch = TableBatch()
         if Platform.name(ofOwner: owner) != nil {
-            try await self.requireLevel(FeatureLevel.platformRows)
             return try await self.platform(owning: owner) == nil ? nil : batch
         }
         let found = try await self.tables.row(ManagedAccount.self, RowKey(owner))

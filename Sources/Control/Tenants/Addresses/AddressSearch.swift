@@ -68,13 +68,11 @@ package struct AddressSurvey: Sendable {
         self.use(queuedResends: queued.resends)
     }
 
-    package func unchecked(at level: UInt8) -> UncheckedDocument {
+    package var unchecked: UncheckedDocument {
         var unchecked = UncheckedDocument()
         unchecked.messages = self.uncheckedMessages
         unchecked.hasOldEvents = self.oldEventsUntil != nil
-        if level >= FeatureLevel.thoroughErasure {
-            unchecked.oldEventsUntil = self.oldEventsUntil?.rfc3339
-        }
+        unchecked.oldEventsUntil = self.oldEventsUntil?.rfc3339
         unchecked.nodes = self.unsearchedNodes.sorted()
         return unchecked
     }

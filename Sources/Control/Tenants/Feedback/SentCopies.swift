@@ -32,7 +32,6 @@ extension FeedbackService {
     /// Returns once the event and its consequence are committed; false if that was so before.
     @discardableResult
     package func commit(_ event: LateEvent) async throws(NodeError) -> Bool {
-        try await self.node.requireLevel(FeatureLevel.lateEvents)
         let result = try await self.node.propose(.lateEvent(event))
         guard result == .done || result == .refused(.repeated) else {
             throw await self.node.error(for: result)

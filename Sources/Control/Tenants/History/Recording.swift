@@ -12,10 +12,8 @@ import Synchronization
 extension HistoryService {
     package func attach(to admission: AdmissionService, _ settings: Settings) {
         self.use(settings)
-        admission.recorder.attach { [node = self.node] all in
-            let level = await node.peekLevel()
-            let refused = all.filter { level >= FeatureLevel.incoming || !$0.envelope.isIncoming }
-            guard level >= FeatureLevel.messageRecord, !refused.isEmpty else { return true }
+        admission.recorder.attach { [node = self.node] refused in
+            guard !refused.isEmpty else { return true }
             let result = await node.proposeUntilAnswered(.refusals(refused))
             guard result == .refused(.sessionClosed) else { return true }
             return await node.error(for: result) == .stopping

@@ -47,17 +47,13 @@ extension MessageService {
             $0.hashedKey(keysMax: keysMax, account: account, isTest: isTest)
         }
         let keys = batch.map(hashedKey)
-        let (state, level, answers) = await self.node.inspect { queue, state in
-            (
-                state, queue.level,
-                keys.map { $0.map { queue.records.answer(to: $0, at: state.now) } }
-            )
+        let (state, answers) = await self.node.inspect { queue, state in
+            (state, keys.map { $0.map { queue.records.answer(to: $0, at: state.now) } })
         }
-        // An earlier release may have stored the key, or may get the repeated request.
+        // A key that release 0.3.0 has stored stands for the request in its written order.
         let ordered = batch.indices.filter {
-            keys[$0] != nil && !batch[$0].hashesOrder
+            answers[$0] == .reused && !batch[$0].hashesOrder
                 && (batch[$0].meta != nil || !batch[$0].tags.isEmpty)
-                && (level < FeatureLevel.sortedMeta || answers[$0] == .reused)
         }
         if !ordered.isEmpty {
             var batch = batch
@@ -65,12 +61,9 @@ extension MessageService {
             return try await self.inject(batch, of: principal, expandingFor: call)
         }
         var results = [InjectionResult?](repeating: nil, count: batch.count)
-        if batch.contains(where: { $0.level > FeatureLevel.released }) {
+        if keys.contains(where: { $0 != nil }) {
             if let error = state.unavailability { throw error }
             results = try await self.results(of: answers, to: keys)
-            for index in batch.indices where batch[index].level > level {
-                results[index] = .notFinalized(level: batch[index].level)
-            }
         }
         guard results.contains(where: { $0 == nil }) else { return results.compactMap(\.self) }
         do {

@@ -43,7 +43,7 @@ package struct Injection: Equatable, Sendable {
     var keyIndex: Int?
     /// Stands for the request, if its way in has hashed it already.
     var requestHash: UInt64?
-    /// The order within `meta` and `tags` counts for the key, as it does below feature level 5.
+    /// The order within `meta` and `tags` counts for the key, as in keys stored below level 5.
     var hashesOrder = false
 
     var expectedBytes: Int { self.entry?.bytes ?? self.content.readableBytes }
@@ -51,16 +51,6 @@ package struct Injection: Equatable, Sendable {
     private var hasOptions: Bool {
         self.hasStatedReturnPath || !self.tags.isEmpty || self.list != nil || self.sendAt != nil
             || self.expiresIn != nil
-    }
-
-    /// The feature level that the message needs.
-    var level: UInt8 {
-        if let option = self.facts.option(above: FeatureLevel.streams) { return option.level }
-        if self.stream != nil { return FeatureLevel.streams }
-        if self.hasOptions || self.key != nil && self.keyOwner != nil {
-            return FeatureLevel.messageOptions
-        }
-        return self.key != nil || self.meta != nil ? FeatureLevel.facts : FeatureLevel.released
     }
 
     func message(with key: IdempotencyKey?) -> WholeMessage {
@@ -140,8 +130,6 @@ package enum InjectionResult: Equatable, Sendable {
     case tooManyKeys(wait: Duration)
     /// Nothing is queued, also if the cause is some of the `recipients` only.
     case refused(AdmissionRefusal, recipients: [AdmissionOutcome.Refused])
-    /// The message needs a higher feature level.
-    case notFinalized(level: UInt8)
 }
 
 extension Injection {

@@ -170,15 +170,6 @@ struct Receipt: Sendable {
             throw APIError(.tooManyKeys, reason, retryAfter: wait)
         case .refused(let refusal, let recipients):
             throw APIError(refusal, of: recipients.map { (mail.recipients[$0.index], $0.refusal) })
-        case .notFinalized(let level) where level > FeatureLevel.streams:
-            let option = mail.facts.option(above: level - 1)?.option ?? "an option"
-            throw APIError(.conflict, "\(option) needs `posthouse cluster finalize`")
-        case .notFinalized(let level) where level <= FeatureLevel.facts:
-            throw .invalid("Idempotency-Key and meta need `posthouse cluster finalize`")
-        case .notFinalized:
-            throw APIError(
-                .conflict,
-                "return_path, tags, list, send_at and expires_in need `posthouse cluster finalize`")
         }
     }
 

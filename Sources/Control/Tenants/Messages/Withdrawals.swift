@@ -42,7 +42,6 @@ extension MessageService {
             guard reach.includes(account: view.account, isTest: view.isTest) else {
                 throw .noSuchMessage
             }
-            // Below `FeatureLevel.scheduling`, no message has a time.
             guard view.sendAt != nil else { return .tooLate }
             switch try await self.node.propose(.withdraw(id, by: by)) {
             case .cancelled: return .cancelled

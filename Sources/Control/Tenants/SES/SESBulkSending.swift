@@ -4,6 +4,7 @@
 // exception, the application would send all entries again.
 
 import API
+import Cluster
 import HTTPServer
 import NIOCore
 import OpenSSL
@@ -13,7 +14,7 @@ import SMTP
 
 extension SESService {
     func sendBulk(_ call: Call) async throws -> JSON {
-        let cluster = await self.outwardCluster
+        let cluster = await self.node.state().cluster
         let entries = try self.bulkEntries(call, in: cluster)
         let results = try await self.messages.submit(call, entries: entries)
         let errors = results.compactMap(\.error)
@@ -36,7 +37,7 @@ extension SESService {
         return ["BulkEmailEntryResults": .list(answers)]
     }
 
-    private func bulkEntries(_ call: Call, in cluster: ClusterID?) throws -> [Result<
+    private func bulkEntries(_ call: Call, in cluster: ClusterID) throws -> [Result<
         Injection, APIError
     >] {
         let bulk = try Members.reading(call.members(), SESBulkMessage.init(reading:))

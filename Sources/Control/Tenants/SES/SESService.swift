@@ -71,34 +71,13 @@ package final class SESService: Sendable {
         }
     }
 
-    /// The cluster for new outward ids, or nil while the feature level cannot store it.
-    var outwardCluster: ClusterID? {
-        get async {
-            await self.node.inspect { queue, state -> ClusterID? in
-                queue.level >= FeatureLevel.outwardIDs ? state.cluster : nil
-            }
-        }
-    }
-
     /// Queues the message, and returns the id that its notifications will contain.
     private func submit(_ call: Call, _ mail: Injection) async throws -> String {
-        let cluster = await self.outwardCluster
-        do {
-            return try await self.submit(call, mail, in: cluster)
-        } catch let error as APIError where error.code == .keyReused {
-            // The upgrade was finalized between two attempts, and the other attempt was queued.
-            let current = await self.outwardCluster
-            return try await self.submit(call, mail, in: cluster == nil ? current : nil)
-        }
-    }
-
-    private func submit(
-        _ call: Call, _ mail: Injection, in cluster: ClusterID?
-    ) async throws -> String {
+        let cluster = await self.node.state().cluster
         var mail = mail
         mail.facts.acceptingCluster = cluster
-        // The key already covers the request, so this value only records the form of the id.
-        mail.requestHash = cluster == nil ? 0 : 1
+        // The key already covers the request. All nodes must store the same value here.
+        mail.requestHash = 1
         return try await self.messages.submit(call, mail).id.outwardText(in: cluster)
     }
 }

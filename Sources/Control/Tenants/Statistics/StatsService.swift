@@ -33,13 +33,12 @@ package final class StatsService: Sendable {
         guard query.isIncoming != true || account == nil else {
             throw APIError.invalid("incoming mail belongs to no account")
         }
-        let (level, view, accounts) = try await self.node.readLastKnown { queue, now in
+        let (view, accounts) = try await self.node.readLastKnown { queue, now in
             (
-                queue.level, queue.statistics.view(in: queue.records),
+                queue.statistics.view(in: queue.records),
                 queue.records.tables.rows(ManagedAccount.self, at: now)
             )
         }
-        guard level >= FeatureLevel.statistics else { throw NodeError.notFinalized }
         var scope = StatsScope(
             account: account, isConfined: isConfined, by: request.by, accounts: accounts,
             isIncoming: query.isIncoming)

@@ -4,7 +4,7 @@
 // as "o" with a combining mark. A suppression must apply to all spellings, so an entry is stored
 // under a normalized, or folded, address. Entries of release 0.3.0 may have another spelling.
 //
-// After the upgrade is finalized, the leader reads all suppression lists and renames those entries.
+// The leader reads all suppression lists and renames those entries.
 // One batch deletes the old row and stores the new row, so the address is suppressed at every
 // moment. If the lists are long, a marker row records that the work is done. Short lists are simply
 // read again after a restart.
@@ -24,15 +24,13 @@ extension SuppressionService {
         guard !self.skipsFolding.exchange(true, ordering: .relaxed) else { return }
         Task {
             do {
-                if await self.node.peek({ queue, _ in queue.records.usesWishRules }) {
-                    return try await self.foldLists()
-                }
+                try await self.foldLists()
             } catch {
                 self.node.logger.debug(
                     "the renaming of suppression entries is interrupted; the leader repeats it",
                     metadata: ["error": "\(error)"])
+                self.skipsFolding.store(false, ordering: .relaxed)
             }
-            self.skipsFolding.store(false, ordering: .relaxed)
         }
     }
 

@@ -25,7 +25,7 @@ struct SuppressionEntry: Equatable, Sendable {
     var since: WallTime?
     /// Refusals have added it, so a full list may evict it. Only with the cause `bounce`.
     var isAutomatic = false
-    /// Nil: never. Like `batch`, it is not stored before the upgrade is finalized.
+    /// Nil: never.
     var expires: WallTime?
     /// The import that has added it; 0: none.
     var batch: UInt64 = 0

@@ -66,10 +66,6 @@ extension SuppressionService {
             ? try await self.pageWithoutAccount(filter, limit: limit)
             : try await self.page(of: list, filter, limit: limit)
         var answer = SuppressionsDocument()
-        answer.keepsImports = await self.node.peek { queue, _ in queue.records.usesWishRules }
-        answer.keepsNarrowComplaints = await self.node.peek { queue, _ in
-            queue.level >= FeatureLevel.narrowComplaints
-        }
         answer.isEnabled = page.isEnabled
         answer.total = page.total
         answer.next = page.next

@@ -54,24 +54,18 @@ package final class SuppressionService: Sendable {
         _ filter: SuppressionFilter, limit: Int
     ) async throws(NodeError) -> SuppressionPage {
         let start = await self.node.wallTime(of: .zero)
-        var (page, legacy) = try await self.node.read { queue, _ in
-            let page = SuppressionPage(
+        var page = try await self.node.read { queue, _ in
+            SuppressionPage(
                 total: queue.records.suppressionCount,
                 isEnabled: queue.records.suppressionPolicy.isOn)
-            return (page, queue.records.usesTables ? nil : queue.records.legacy.suppressions)
         }
         let entry = { (row: Suppression) in SuppressionEntry(row, queueStart: start) }
         if let address = filter.address {
-            var row = legacy?[address]
-            for name in await self.storedNames(of: [address], account: "")
-            where legacy == nil && row == nil {
+            var row: Suppression?
+            for name in await self.storedNames(of: [address], account: "") where row == nil {
                 row = try await self.node.tables.row(Suppression.self, Suppression.key(name))?.row
             }
             if let row, filter.matches(entry(row)) { page.entries = [entry(row)] }
-        } else if let legacy {
-            let since = QueueTime.zero + ((filter.since ?? start) - start)
-            let rows = legacy.page(after: filter.after ?? "", since: since, limit: limit + 1)
-            page.entries = rows.map(entry)
         } else {
             var after: RowKey? = Suppression.key(filter.after ?? "")
             var searched = 0
@@ -170,9 +164,7 @@ package final class SuppressionService: Sendable {
     private func apply(_ edit: SuppressionEdit, to list: SuppressionList) async throws(NodeError)
         -> Int
     {
-        if list == .global, try await self.prepareGlobalList(for: edit) < FeatureLevel.tables {
-            return try await self.editLegacy(edit)
-        }
+        if list == .global { try await self.prepareGlobalList(for: edit) }
         switch edit {
         case .add(let entries), .addImported(let entries):
             return try await self.add(entries, to: list, replaces: false)
@@ -183,11 +175,9 @@ package final class SuppressionService: Sendable {
         }
     }
 
-    /// - Returns: the cluster's feature level.
-    private func prepareGlobalList(for edit: SuppressionEdit) async throws(NodeError) -> UInt8 {
+    private func prepareGlobalList(for edit: SuppressionEdit) async throws(NodeError) {
         try await self.node.awaitQuorum()
-        let (level, isOn) = try await self.node.prepareSuppression()
-        guard level >= FeatureLevel.suppression else { throw .notFinalized }
+        let isOn = try await self.node.prepareSuppression()
         switch edit {
         case .add, .addImported, .replace:
             guard isOn else {
@@ -195,7 +185,6 @@ package final class SuppressionService: Sendable {
             }
         case .remove, .removeSince: break
         }
-        return level
     }
 
     /// Adds all entries or none.
@@ -207,23 +196,16 @@ package final class SuppressionService: Sendable {
         var batch = TableBatch()
         let now = SystemClock.wallTime()
         let start = await self.node.wallTime(of: .zero)
-        let level = await self.node.peekLevel()
-        let usesWishRules = level >= FeatureLevel.wishes
         let addresses = try Self.canonical(entries.map(\.address))
         try await self.node.learnKeys(
             in: entries.compactMap { Path.pastedAddress($0.address) }, of: list.accountName)
         for (entry, address) in zip(entries, addresses) {
             var row = Suppression(
-                usesWishRules ? Suppression.folded(address) : address, since: .zero,
+                Suppression.folded(address), since: .zero,
                 isAutomatic: entry.isAutomatic && entry.cause == .bounce, reason: entry.reason)
             row.listedAt = entry.since ?? now
-            if usesWishRules {
-                row.expiry = entry.expires.map { QueueTime.zero + max(.zero, $0 - start) }
-                row.batch = entry.batch
-            } else if entry.expires != nil {
-                throw .notFinalized
-            }
-            guard entry.scope == .allMail || level >= entry.scope.level else { throw .notFinalized }
+            row.expiry = entry.expires.map { QueueTime.zero + max(.zero, $0 - start) }
+            row.batch = entry.batch
             switch list {
             case .global: batch.suppress(row)
             case .account(let name, _):
@@ -328,7 +310,7 @@ package final class SuppressionService: Sendable {
         }
     }
 
-    func queueTime(of time: WallTime) async -> QueueTime {
+    private func queueTime(of time: WallTime) async -> QueueTime {
         QueueTime.zero + (time - (await self.node.wallTime(of: .zero)))
     }
 

@@ -42,9 +42,7 @@ extension HistoryService {
     /// Answers the other nodes. Call it once, at the start.
     package func serveTranscripts() {
         self.node.serve(.transcripts) { request in
-            guard await self.node.isFromMember(request),
-                await self.node.peekLevel() >= FeatureLevel.transcripts
-            else { return [] }
+            guard await self.node.isFromMember(request) else { return [] }
             do {
                 return try await self.answer(toTranscriptSearch: request.bytes)
             } catch {

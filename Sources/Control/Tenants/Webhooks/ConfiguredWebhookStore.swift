@@ -21,7 +21,6 @@ struct ConfiguredWebhookStore: WebhookStore {
     private let configuredAt: WallTime
     private let service: WebhookService
     private let status: ConfiguredWebhookStatus
-    private var hasWarnedOfLevel = false
     private var term: UInt64 = 0
     /// Nil unless this node leads.
     private var schedule: WebhookSaveSchedule?
@@ -39,16 +38,9 @@ struct ConfiguredWebhookStore: WebhookStore {
     mutating func begin() async -> WebhookEngine<ConfiguredWebhook>? {
         let name = self.settings.name
         let found = await self.service.node.inspect { queue, state in
-            (
-                term: state.webhookTerm, level: queue.level,
-                position: queue.records.position(ofWebhook: name)
-            )
+            (term: state.webhookTerm, position: queue.records.position(ofWebhook: name))
         }
         guard let term = found.term else { return nil }
-        guard found.level >= FeatureLevel.history else {
-            self.warnOfLevel()
-            return nil
-        }
         self.term = term
         var start = found.position
         if start == nil { start = await self.commitFirstPosition() }
@@ -62,14 +54,6 @@ struct ConfiguredWebhookStore: WebhookStore {
         var engine = WebhookEngine<ConfiguredWebhook>(head: start, now: now, perLane: 1)
         engine.use(hook, at: start)
         return engine
-    }
-
-    private mutating func warnOfLevel() {
-        guard !self.hasWarnedOfLevel else { return }
-        self.hasWarnedOfLevel = true
-        self.service.node.logger.warning(
-            "webhooks wait until the upgrade is finalized",
-            metadata: ["remedy": "Run `posthouse cluster finalize`."])
     }
 
     /// Waits for the history as long as this node leads.

@@ -52,7 +52,6 @@ extension WebhookService {
                 account: name, slot: slot, id: id, createdAt: SystemClock.wallTime(), secret: sealed
             )
             try await fill(&hook)
-            try await self.requireLevel(for: hook)
             batch.put(hook, if: .absent)
             if try await self.commitUnlessConflict(batch, audit) { return hook }
         }
@@ -71,18 +70,12 @@ extension WebhookService {
             else { throw Self.noSuchWebhook }
             var batch = TableBatch()
             let changed = try await edit(found.row)
-            if let changed { try await self.requireLevel(for: changed) }
             batch.add(
                 AccountWebhook.table.id, hook.key, changed?.value, if: .version(found.version),
                 else: .refuseBatch)
             if try await self.commitUnlessConflict(batch, audit) { return changed ?? found.row }
         }
         throw Self.tooManyRaces
-    }
-
-    private func requireLevel(for hook: AccountWebhook) async throws {
-        guard hook.hasOptions else { return }
-        try await self.node.requireLevel(FeatureLevel.webhookOptions)
     }
 
     /// The event that a request to skip means.

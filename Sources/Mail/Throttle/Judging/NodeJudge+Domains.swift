@@ -61,7 +61,7 @@ extension NodeJudge {
     /// Returns the verdict for mail that must wait for a limit of its domain, or nil.
     package mutating func admitDomain(_ attempt: Attempt) -> Verdict? {
         let limits = attempt.domainLimits
-        // Releases before 0.6.0 store a domain's pause in its record.
+        // A record that release 0.6.0 or an earlier one has written may hold the pause itself.
         for limit in limits {
             if let end = limit.stop {
                 return attempt.verdict(waitingFor: limit.record.key, until: end)
@@ -115,11 +115,7 @@ extension NodeJudge {
     ) {
         var refusal = ThrottleTuner.Refusal(reply, judgement, begunAt: attempt.beginning)
         refusal.pause = pause
-        if let pause {
-            refusal.rate = attempt.domains.providerRate
-            // Nodes of 0.5.0 obey a domain's record only if the record has a pause.
-            refusal.stop = pause.charge.until
-        }
+        if pause != nil { refusal.rate = attempt.domains.providerRate }
         for tuner in pause.map({ [attempt.tuner(of: $0.charge.subject)] }) ?? attempt.domainLimits {
             if let record = tuner.reacting(to: refusal) { self.propose(record) }
         }

@@ -101,7 +101,6 @@ package struct NodeJudge: Sendable {
         }
     }
 
-    /// Below `FeatureLevel.charges`, no stored charges replace this node's own.
     package mutating func forgetOld(at now: Instant, _ time: QueueTime) {
         self.judge.forgetOld(at: now)
         self.charges.forgetOld(at: time)

@@ -327,7 +327,7 @@ package struct ThrottleTuner: Sendable {
             (next.state.warmUp, next.record.allowanceUntil) = (WarmUp(), .zero)
             return next.proposal
         }
-        if !plan.followsCalendar, self.keptWarmUp.daily > 0, self.keptWarmUp.basis == .calendar {
+        if self.keptWarmUp.daily > 0, self.keptWarmUp.basis == .calendar {
             next.state.warmUp = self.keptWarmUp
             next.state.warmUp.basis = .inherited
             return next.proposal

@@ -6,7 +6,6 @@
 // has the first day's allowance on the fifth day.
 //
 // Durable   in the address's `ThrottleRecord`, which the cluster keeps for years.
-// Since     `FeatureLevel.earnedWarmUp`. Below that level, the allowance follows the calendar.
 
 import Primitives
 import QueueModel
@@ -17,8 +16,6 @@ package struct WarmUp: Hashable, Sendable {
         /// The time since the pool's `warm_up` date.
         package var age: Duration
         package var steps: [Int]
-        /// The cluster is below `FeatureLevel.earnedWarmUp`.
-        package var followsCalendar = false
         /// An earlier release has ended this address's warm-up at another provider.
         package var hasEndedElsewhere = false
 
@@ -33,7 +30,7 @@ package struct WarmUp: Hashable, Sendable {
 
     /// The raw values are stored.
     enum Basis: UInt8 {
-        /// The record is as a release before 0.5.0 writes it.
+        /// The record has no warm-up, or one that was stored below feature level 6.
         case calendar
         /// The allowance comes from the calendar, and the record is now kept for years.
         case inherited
@@ -65,7 +62,7 @@ package struct WarmUp: Hashable, Sendable {
     func isOutdated(by plan: Plan) -> Bool {
         let length = self.basis == .earned ? self.step : Self.doublings
         // One day allows for the clocks of the nodes.
-        return self.isOver && !plan.followsCalendar && plan.days + 1 < length
+        return self.isOver && plan.days + 1 < length
     }
 
     /// Begins a day, with an allowance that follows from the results of the last day.
@@ -78,9 +75,7 @@ package struct WarmUp: Hashable, Sendable {
         } else if deferred * 20 <= accepted &+ deferred {
             change = 1
         }
-        if plan.followsCalendar {
-            self.followCalendar(by: change, days: plan.days)
-        } else if self.daily == 0, plan.hasEndedElsewhere, plan.days >= Self.doublings {
+        if self.daily == 0, plan.hasEndedElsewhere, plan.days >= Self.doublings {
             self.daily = Self.end
             self.basis = .inherited
         } else {
@@ -104,16 +99,5 @@ package struct WarmUp: Hashable, Sendable {
         self.step = max(0, min(next, plan.days, plan.steps.count))
         self.daily = self.step < plan.steps.count ? UInt64(plan.steps[self.step]) : Self.end
         self.basis = .earned
-    }
-
-    private mutating func followCalendar(by change: Int, days: Int) {
-        let byCalendar = UInt64(Self.first << min(days, Self.doublings))
-        if self.daily == 0 {
-            self.daily = byCalendar
-        } else if change < 0 {
-            self.daily = max(UInt64(Self.first), self.daily / 2)
-        } else if change > 0 {
-            self.daily = min(2 * self.daily, byCalendar)
-        }
     }
 }

@@ -3,9 +3,7 @@
 // The leader deletes the content of finished messages when its retention ends. If the leader used
 // only its own settings, one node without `history.keep_content` would delete everything on winning
 // an election. So each member publishes its values, and this type combines them:
-// 1. A value from the newest version of the cluster's settings wins. Until the upgrade to feature
-//    level 6 is finalized, it is only one candidate, beside the files' values that it overrides:
-//    release 0.4.0 applied those values, and the operator may still go back to it.
+// 1. A value from the newest version of the cluster's settings wins.
 // 2. Otherwise the largest value of any member applies.
 // 3. If a member's values are unknown, rule 2 deletes nothing, since that member may set more.
 // 4. If no member sets a time any more, existing content retains the last time. Each member repeats
@@ -42,17 +40,12 @@ package struct ContentPolicies: Sendable {
     /// - Parameters:
     ///   - version: the newest of the cluster's settings. An older one no longer speaks for them.
     ///   - isComplete: whether `members` has every member.
-    ///   - isFinalized: whether the cluster can no longer go back to release 0.4.0.
-    init(_ members: [MemberRetention], version: UInt64, isComplete: Bool, isFinalized: Bool = true)
-    {
+    init(_ members: [MemberRetention], version: UInt64, isComplete: Bool) {
         func limit(_ setting: MemberRetention.Setting, otherwise: Limit) -> Limit {
             let shared = members.lazy.filter { $0.version == version }
                 .compactMap { $0.values[setting] }.first(where: \.isClusters)
-            if let shared, isFinalized { return Limit(amount: shared.amount, isCertain: true) }
-            let amounts = members.map { member -> Int in
-                guard let value = member.values[setting] else { return otherwise.amount }
-                return isFinalized ? value.amount : max(value.amount, value.displaced)
-            }
+            if let shared { return Limit(amount: shared.amount, isCertain: true) }
+            let amounts = members.map { $0.values[setting]?.amount ?? otherwise.amount }
             return Limit(amount: amounts.max() ?? otherwise.amount, isCertain: isComplete)
         }
         let noSize = Limit(amount: .max, isCertain: true)
@@ -76,15 +69,6 @@ package struct ContentPolicies: Sendable {
             .filter { stated[$0.key] == nil }
     }
 
-    private var limits: [MemberRetention.Setting: Limit] {
-        var all: [MemberRetention.Setting: Limit] = [
-            .keepContent: self.time, .contentSize: self.bytes,
-        ]
-        for (name, limit) in self.times { all[.keepContent(of: name)] = limit }
-        for (name, limit) in self.sizes { all[.contentSize(of: name)] = limit }
-        return all
-    }
-
     /// The settings that are not applied, because a member's values are unknown.
     var waitingSettings: [String] {
         var names = self.time.isCertain ? [] : [MemberRetention.Setting.keepContent.name]
@@ -99,17 +83,6 @@ package struct ContentPolicies: Sendable {
     var unstatedTimes: [String] {
         self.lastTimes.sortedByKey
             .map { "\($0.key.text) = \($0.key.text(ofLimit: $0.value))" }
-    }
-
-    /// The limits that are smaller in `finalized`.
-    func cuts(by finalized: Self) -> [RetentionCut] {
-        let later = finalized.limits
-        return self.limits.sortedByKey.compactMap { setting, limit in
-            guard let amount = later[setting]?.amount, amount < limit.amount else { return nil }
-            return RetentionCut(
-                setting: setting.text, now: setting.text(ofLimit: limit.amount),
-                finalized: setting.text(ofLimit: amount))
-        }
     }
 
     /// Above this size of all kept content, the oldest is deleted.

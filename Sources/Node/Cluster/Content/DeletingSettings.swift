@@ -24,14 +24,6 @@ package struct RetentionDifference: Equatable, Sendable {
     package let groups: [Group]
 }
 
-/// A limit of kept content that is larger until the upgrade is finalized.
-package struct RetentionCut: Equatable, Sendable {
-    package let setting: String
-    /// Both values are written as in a settings file.
-    package let now: String
-    package let finalized: String
-}
-
 extension MemberRetention.Setting {
     static let keepContent = Self("history.keep_content")
     static let contentSize = Self("history.content_size")
@@ -66,25 +58,21 @@ extension MemberRetention {
         let presets: [Setting: Int] = [
             .keepContent: 0, .contentSize: Settings().history.contentBytes,
         ]
-        func add(_ setting: Setting, _ amount: Int?, _ unit: Value.Unit, displaced: Int? = nil) {
+        func add(_ setting: Setting, _ amount: Int?, _ unit: Value.Unit) {
             var source = Value.Source.file
             if origins.ofCluster.contains(setting.account.isEmpty ? setting.name : "account") {
                 source = .cluster
             } else if amount == presets[setting], origins[setting.name] == nil {
                 source = .preset
             }
-            self.values[setting] = amount.map {
-                Value($0, unit, from: source, displaced: displaced ?? 0)
-            }
+            self.values[setting] = amount.map { Value($0, unit, from: source) }
         }
         func add(_ setting: Setting, _ time: Duration?) {
             add(setting, time.map { Int($0.inMilliseconds) }, .milliseconds)
         }
         let history = settings.history
-        add(
-            .keepContent, Int(history.keepContent.inMilliseconds), .milliseconds,
-            displaced: origins.displacedKeepContent.map { Int($0.inMilliseconds) })
-        add(.contentSize, history.contentBytes, .bytes, displaced: origins.displacedContentBytes)
+        add(.keepContent, history.keepContent)
+        add(.contentSize, history.contentBytes, .bytes)
         add(Setting("history.keep"), history.keep)
         add(Setting("history.size"), history.bytes, .bytes)
         add(Setting("history.scrub_within"), history.scrubWithin)

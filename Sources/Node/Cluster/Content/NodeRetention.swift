@@ -38,7 +38,6 @@ final class NodeRetention {
         var table: UInt64
         var version: UInt64
         var isReady: Bool
-        var isFinalized: Bool
     }
 
     private let context: NodeContext
@@ -54,8 +53,6 @@ final class NodeRetention {
     private var isWriting = false
     private(set) var policies: ContentPolicies
     private(set) var differences: [RetentionDifference] = []
-    /// The limits that `cluster finalize` will lower.
-    private(set) var cuts: [RetentionCut] = []
     /// The members whose settings are not known.
     private(set) var unknown: [NodeName] = []
     private var hostnames: [String] = []
@@ -64,8 +61,8 @@ final class NodeRetention {
         self.context = context
         self.requests = requests
         self.own = MemberRetention(settings, of: context.identity.node)
-        self.policies = ContentPolicies(
-            [self.own], version: 0, isComplete: false, isFinalized: false)
+        // Until the first review, no row speaks for the cluster's settings.
+        self.policies = ContentPolicies([self.own], version: .max, isComplete: false)
         requests.serve(.retention) { [unowned self] request, answer in
             answer(request.bytes == Self.digest(of: self.own) ? [] : self.own.value)
         }
@@ -100,8 +97,7 @@ final class NodeRetention {
         let inputs = Inputs(
             members: self.context.machine.queue.roster.members.map(\.node),
             table: self.context.machine.queue.records.tables.digest(of: MemberRetention.table),
-            version: self.context.kept.newestNumber, isReady: self.context.phase == .ready,
-            isFinalized: self.isFinalized)
+            version: self.context.kept.newestNumber, isReady: self.context.phase == .ready)
         guard inputs != self.inputs else { return }
         let rows = self.context.machine.queue.records.tables.rows(MemberRetention.self, at: .zero)
             .all()
@@ -120,10 +116,7 @@ final class NodeRetention {
         known.sort { $0.node < $1.node }
         self.differences = MemberRetention.differences(among: known, version: inputs.version)
         let isComplete = inputs.isReady && self.unknown.isEmpty
-        self.policies = ContentPolicies(
-            known, version: inputs.version, isComplete: isComplete, isFinalized: inputs.isFinalized)
-        self.cuts = self.policies.cuts(
-            by: ContentPolicies(known, version: inputs.version, isComplete: isComplete))
+        self.policies = ContentPolicies(known, version: inputs.version, isComplete: isComplete)
         self.share()
         self.hostnames = known.map(\.hostname)
         self.shareHostnames()

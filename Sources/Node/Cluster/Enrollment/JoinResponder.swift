@@ -44,8 +44,6 @@ package struct EnrollmentState: Sendable {
     /// The value is nil if the cluster does not store the CA.
     package var authority: AuthorityRow?
     package var tokens: ResidentRows<JoinTokenRecord>
-    /// The feature level allows the cluster to store the CA.
-    package var canKeepAuthority: Bool
     package var keepsSettings: Bool
     package var isReady: Bool
     package var now: WallTime
@@ -114,15 +112,13 @@ extension NodeEnrollment {
         let gone = names.contains(own) ? nil : names.firstIndex(where: removed.contains)
         if let index = seeds.count == 1 ? 0 : gone { seeds[index] = "\(own)@\(mesh.advertised)" }
         let now = context.machine.queue.time
-        let hasMoves = context.machine.queue.level >= FeatureLevel.steering
         return EnrollmentState(
-            settings: hasMoves ? self.settings : self.settings.withStatedTLS,
+            settings: self.settings,
             cluster: mesh.settings, name: own,
             certificate: mesh.certificates.current.server.certificates[0],
             address: "\(mesh.settings.advertise ?? mesh.settings.listen)", seeds: seeds,
             members: members, removed: removed, roster: roster, authority: self.authority,
             tokens: context.machine.queue.records.tables.rows(JoinTokenRecord.self, at: now),
-            canKeepAuthority: context.machine.queue.level >= FeatureLevel.sharedAuthority,
             keepsSettings: context.machine.queue.records.settingsVersion > 0,
             isReady: context.phase == .ready && context.node?.hasQuorum == true,
             now: context.wallClock())

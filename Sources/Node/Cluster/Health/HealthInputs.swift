@@ -67,8 +67,6 @@ package struct HealthInputs: Sendable {
     package var copies: Copies?
     /// Nil: no node has a zone.
     package var zones: ZoneTolerance?
-    /// The feature level is too low for zones.
-    package var zonesWait = false
     /// This node has loaded the queue, but has not opened its listeners yet.
     package var awaitsListeners = false
     /// This node's alarms.
@@ -110,9 +108,6 @@ package struct Differences: Sendable {
     package var unknownRetention: [NodeName] = []
     /// The settings that wait for those members.
     package var waitingSettings: [String] = []
-    /// Whether a value in the cluster's settings would end that wait.
-    package var clusterDecidesRetention = false
-    package var retentionCuts: [RetentionCut] = []
     /// The times that apply to kept content although no member states them any more.
     package var unstatedRetention: [String] = []
 }

@@ -31,11 +31,7 @@ extension Node {
             inputs.levelReadiness = readiness
             inputs.levelWait = readiness.dueAt.map { $0 - SystemClock.bootTime() }
         }
-        guard !inputs.isAlone else {
-            // The file of a single node can differ from the stored settings too.
-            inputs.differences.retentionCuts = self.retention.cuts
-            return inputs
-        }
+        guard !inputs.isAlone else { return inputs }
         inputs.waitsFor = self.bootstrap.wait?.sentence
         inputs.voters = self.context.machine.configuration.allVoters.map {
             self.voterInputs($0, views)
@@ -44,7 +40,6 @@ extension Node {
         self.addConditions(to: &inputs)
         inputs.copies = self.copiesInputs
         inputs.zones = self.zoneTolerance
-        inputs.zonesWait = self.context.machine.queue.level < FeatureLevel.zones
         inputs.settingsDiffer = self.differingSettings
         inputs.differences = self.differences(among: nodes)
         if let enrollment = self.mesh?.enrollment, enrollment.awaitsMembers {
@@ -145,10 +140,7 @@ extension Node {
         let hasContent = self.context.machine.queue.records.keptUsage.messages > 0
         let waiting = hasContent ? self.retention.policies.waitingSettings : []
         return Differences(
-            routes: lines.filter { line in
-                let routes = self.context.clusterSettings.digests(for: line).routes
-                return line.digests?.routes ?? routes != routes
-            }.map(\.name),
+            routes: lines.filter { ($0.digests ?? own).routes != own.routes }.map(\.name),
             users: lines.filter { ($0.digests ?? own).users != own.users }.map(\.name),
             soleKeys: nodes.count > 1 ? self.signingKeys.notable.sole : [],
             winningKeys: self.signingKeys.notable.winning,
@@ -157,8 +149,7 @@ extension Node {
             }, leader: self.leaderName,
             retention: isSettling ? [] : self.retention.differences,
             unknownRetention: waiting.isEmpty ? [] : self.retention.unknown,
-            waitingSettings: waiting, clusterDecidesRetention: self.retention.isFinalized,
-            retentionCuts: self.retention.cuts,
+            waitingSettings: waiting,
             unstatedRetention: hasContent ? self.retention.policies.unstatedTimes : [])
     }
 

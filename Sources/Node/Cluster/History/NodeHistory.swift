@@ -174,9 +174,7 @@ final class NodeHistory: @unchecked Sendable {
     func willApply() { self.context.machine.recordEvents(self.thread != nil) }
 
     func applied(_ index: UInt64, at wall: WallTime?, by session: SessionID?) {
-        let recordsReplyTo = self.context.machine.queue.level >= FeatureLevel.thoroughErasure
-        self.context.shared.recordsReplyTo.store(recordsReplyTo, ordering: .relaxed)
-        self.transcripts.noteApplied(index, level: self.context.machine.queue.level)
+        self.transcripts.noteApplied(index)
         guard let thread else { return }
         var (time, node) = (WallTime(milliseconds: 0), "")
         if self.context.machine.queue.events.records.count > 0 {
@@ -344,8 +342,4 @@ final class NodeHistory: @unchecked Sendable {
             }
         }
     }
-}
-
-extension Intake {
-    package var recordsReplyTo: Bool { self.node.shared.recordsReplyTo.load(ordering: .relaxed) }
 }

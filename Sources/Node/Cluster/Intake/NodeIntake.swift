@@ -47,12 +47,6 @@ extension Node {
         if submission.filtered?.holdReason != nil, !self.mayQuarantine {
             return self.refuse(submission, .unavailable)
         }
-        let level = self.context.machine.queue.level
-        if level < FeatureLevel.scheduling && submission.envelope.needsFinalizing
-            || submission.envelope.facts.option(above: level) != nil
-        {
-            return self.refuse(submission, .notFinalized)
-        }
         let reserved = submission.filtered?.queueID.flatMap { self.reservations.claim($0) }
         guard let queueID = reserved ?? self.context.machine.allocateQueueID() else {
             return self.waitForSession { isOpen in
@@ -210,13 +204,6 @@ extension Node {
             content: .whole(
                 Submission.Whole(blocks: blocks, blockCount: blockCount, digest: digest.finish())),
             contentBytes: UInt64(content.readableBytes), pieces: [], body: nil, loop: nil)
-    }
-}
-
-extension Envelope {
-    /// Members of an earlier release would ignore what its sender has asked for.
-    fileprivate var needsFinalizing: Bool {
-        self.hasTiming || self.facts.has(.list) || self.facts.has(.skipped)
     }
 }
 

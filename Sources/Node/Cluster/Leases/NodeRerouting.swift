@@ -74,7 +74,7 @@ extension Node {
     private var haveNodesSameRoutes: Bool {
         let file = self.context.clusterSettings
         return self.directory.peers.allSatisfy { peer in
-            peer.digests.map { $0.routes == file.digests(for: peer).routes } ?? true
+            peer.digests.map { $0.routes == file.digests.routes } ?? true
         }
     }
 

@@ -20,7 +20,7 @@ extension Node {
         func leased(with feedback: FeedbackInputs?) -> LeasedDelivery {
             LeasedDelivery(
                 work, session: self.context.machine.session, body: self.bodies.recent[id.message],
-                origin: MailOrigin(work.envelope, level: self.context.machine.queue.level),
+                origin: MailOrigin(work.envelope),
                 feedback: feedback, logIndex: self.history.transcripts.appliedIndex)
         }
         switch self.feedback.decide(work) {

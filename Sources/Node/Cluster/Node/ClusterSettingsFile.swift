@@ -22,10 +22,6 @@ struct ClusterSettingsFile {
     let brake: BrakePolicy
     /// The digests of the settings that stay local, for peers to compare.
     private(set) var digests: SettingsDigests
-    /// `digests.routes` as release 0.3.0 computes it, with the addresses of pools.
-    private let routesWithAddresses: UInt64
-    /// `digests.routes` as release 0.4.0 computes it, for which a stated `tls` equals the default.
-    private let routesWithoutStatedTLS: UInt64
     /// Those of `relay.users`, sorted.
     private let users: [(name: String, line: String)]
     /// The digest of the table of adopted objects, whose users `digests` leaves out.
@@ -56,11 +52,9 @@ struct ClusterSettingsFile {
         let file = path.isEmpty ? nil : try? UserFile(saved: FileAccess.system.read(path))
         self.users = (file?.names ?? []).sorted().map { ($0, file?.line(of: $0) ?? "") }
         let routes = settings.withoutPoolAddresses.routeSummary
-        self.routesWithoutStatedTLS = SHA256.digest(Array(routes.utf8)).a
         self.digests = SettingsDigests(
             routes: SHA256.digest(Array((routes + settings.optionalTLSSummary).utf8)).a,
             users: Self.digest(of: self.users))
-        self.routesWithAddresses = SHA256.digest(Array(settings.routeSummary.utf8)).a
         self.helo = settings.delivery.helo.isEmpty ? settings.node.hostname : settings.delivery.helo
         self.sources = settings.delivery.source
         self.webhooks = settings.webhooks.map(\.name)
@@ -75,15 +69,6 @@ struct ClusterSettingsFile {
         self.rates = settings.accounts.reduce(into: [:]) { rates, account in
             rates[account.name] = account.rate.map { AccountRate(count: $0.count, per: $0.per) }
         }
-    }
-
-    /// What to send to this peer, and to compare its digests with.
-    func digests(for peer: PeerEntry) -> SettingsDigests {
-        guard peer.level < FeatureLevel.statedTLS else { return self.digests }
-        let hasAddresses = peer.level < FeatureLevel.placement
-        return SettingsDigests(
-            routes: hasAddresses ? self.routesWithAddresses : self.routesWithoutStatedTLS,
-            users: self.digests.users)
     }
 
     /// Adopted users count from no file, so files may differ in them.
@@ -130,8 +115,7 @@ extension ClusterSettings {
 
 extension NodeContext {
     func sendDigests(to peer: NodeName) {
-        guard let line = self.directory[peer], line.level > FeatureLevel.released else { return }
-        _ = self.mesh?.send(.digests(self.clusterSettings.digests(for: line)), to: peer)
+        _ = self.mesh?.send(.digests(self.clusterSettings.digests), to: peer)
     }
 
     /// Runs once a second, and after each adoption.

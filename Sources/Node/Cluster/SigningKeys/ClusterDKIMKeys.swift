@@ -46,9 +46,8 @@ extension NodeAccess {
     package func signing(of message: QueueID) async throws(NodeError) -> String? {
         let (holder, origin) = try await self.whenReady { node in
             node.signingKeys.refresh()
-            let level = node.context.machine.queue.level
             let envelope = node.context.machine.queue.core.envelope(message)
-            return (node.signingKeys.holder, envelope.map { MailOrigin($0, level: level) })
+            return (node.signingKeys.holder, envelope.map { MailOrigin($0) })
         }
         guard let origin else { return nil }
         return await holder?.describe(message, from: origin)

@@ -77,14 +77,11 @@ extension Intake {
 extension NodeAccess {
     /// Whether suppression is on, in the state or in this node's settings. A leader first proposes
     /// its settings, so that an edit right after a reload is applied under them.
-    package func prepareSuppression() async throws(NodeError) -> (level: UInt8, isOn: Bool) {
+    package func prepareSuppression() async throws(NodeError) -> Bool {
         try await self.whenReady { node in
             node.proposeSuppressionPolicy()
             let isOn = node.context.machine.queue.records.suppressionPolicy.isOn
-            return (
-                node.context.machine.queue.level,
-                isOn || node.context.clusterSettings.suppression.isOn
-            )
+            return isOn || node.context.clusterSettings.suppression.isOn
         }
     }
 }

@@ -16,8 +16,6 @@ package final class ClusterThrottle: ThrottleSource {
 
     init(node: Node) { self.node = node }
 
-    package var isActive: Bool { self.node.throttle.board.withLock { $0.isActive } }
-
     package var nodes: Int { self.node.throttle.board.withLock { $0.nodes } }
 
     package var owners: [String: Int] { self.node.throttle.board.withLock { $0.owners } }
@@ -30,9 +28,7 @@ package final class ClusterThrottle: ThrottleSource {
         self.node.throttle.board.withLock { $0.table[provider: provider] }
     }
 
-    package var charges: ChargeBook? {
-        self.node.throttle.board.withLock { $0.hasCharges ? $0.table.charges : nil }
-    }
+    package var charges: ChargeBook { self.node.throttle.board.withLock { $0.table.charges } }
 
     package var sourceMap: SourceMap { self.node.throttle.board.withLock { $0.sourceMap } }
 

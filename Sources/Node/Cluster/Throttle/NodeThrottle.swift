@@ -17,8 +17,6 @@ import Throttle
 final class NodeThrottle: @unchecked Sendable {
     struct Board {
         var table = ThrottleTable()
-        var isActive = false
-        var hasCharges = false
         var nodes = 1
         var owners: [String: Int] = [:]
         var sourceMap = SourceMap()
@@ -76,8 +74,6 @@ final class NodeThrottle: @unchecked Sendable {
         }
         let board = Board(
             table: self.context.machine.queue.throttle,
-            isActive: self.context.machine.queue.level >= FeatureLevel.throttling,
-            hasCharges: self.context.machine.queue.level >= FeatureLevel.charges,
             nodes: max(1, self.context.machine.queue.roster.openSessions.count),
             owners: self.owners.counts,
             sourceMap: self.context.machine.queue.outliers.sourceMap(

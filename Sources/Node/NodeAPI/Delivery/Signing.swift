@@ -11,16 +11,14 @@ package enum MailOrigin: Equatable, Sendable {
     /// A managed account. Only its own keys sign, and `dkim.own`.
     case account(String)
     case stranger
-    /// The log's feature level has no room for it yet.
-    case unrecorded
 
-    package init(_ envelope: Envelope, level: UInt8) {
+    package init(_ envelope: Envelope) {
         if envelope.facts.has(.managedAccount), let name = envelope.facts[text: .account] {
             self = .account(name)
         } else if envelope.isTrusted || envelope.user != nil {
             self = .trusted
         } else {
-            self = level < FeatureLevel.signing ? .unrecorded : .stranger
+            self = .stranger
         }
     }
 

@@ -7,9 +7,6 @@ package import QueueModel
 /// Callable from any thread. A proposal may be lost, so the caller repeats it while the state
 /// lacks it.
 package protocol ThrottleSource: AnyObject, Sendable {
-    /// False until an upgrade from the first release is finalized.
-    var isActive: Bool { get }
-
     /// Nodes that may deliver.
     var nodes: Int { get }
     /// For each address of any node's pools, how many members have it.
@@ -17,8 +14,7 @@ package protocol ThrottleSource: AnyObject, Sendable {
     var now: QueueTime { get }
     /// Ascending by source.
     func records(of provider: String) -> [ThrottleRecord]
-    /// Nil below `FeatureLevel.charges`.
-    var charges: ChargeBook? { get }
+    var charges: ChargeBook { get }
     var sourceMap: SourceMap { get }
     func propose(_ record: ThrottleRecord)
     func assign(_ assignment: ProviderAssignment)

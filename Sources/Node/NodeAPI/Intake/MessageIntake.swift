@@ -72,10 +72,6 @@ package protocol MessageIntake: ProblemSink {
     /// enough for every message.
     func othersKeepContent(of account: AccountID?) -> Bool
 
-    /// Whether the cluster's feature level stores a message's Reply-To. Cheap enough for every
-    /// message.
-    var recordsReplyTo: Bool { get }
-
     /// The host names of the cluster's members, in lower case. Cheap enough for every message.
     var hostnames: [String] { get }
 
@@ -185,7 +181,6 @@ extension MessageIntake {
     package var greetingMark: String { "" }
     package func othersKeepContent(of account: AccountID?) -> Bool { false }
 
-    package var recordsReplyTo: Bool { true }
     package var transcripts: TranscriptRecorder? { nil }
 
     /// An intake without a queue has nothing to share.

@@ -23,7 +23,6 @@ extension ProblemKind {
         .zoneDown,
         .zoneAtRisk,
         .zoneMissing,
-        .zonesInactive,
         .workerUnreachable,
         .draining,
         .stopping,
@@ -179,11 +178,6 @@ extension ProblemKind {
         "zone_missing", .note, about: .cluster,
         meaning: "Some nodes have a zone, and others do not.",
         remedy: "set node.zone on the nodes without a zone, and restart one node at a time")
-
-    package static let zonesInactive = ProblemKind(
-        "zones_inactive", .note, about: .cluster,
-        meaning: "This node has a zone, but zones have no effect until the upgrade is finalized.",
-        remedy: "upgrade all nodes, then: `posthouse cluster finalize`")
 
     package static let workerUnreachable = ProblemKind(
         "worker_unreachable", .note, about: .node,

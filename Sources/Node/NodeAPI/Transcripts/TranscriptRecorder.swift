@@ -34,14 +34,12 @@ package final class TranscriptRecorder: Sendable {
     private let inbox = Mutex(Inbox())
     private let current = Mutex<Rules?>(nil)
     private let isRuled = Atomic(false)
-    private let level = Atomic<UInt8>(0)
     private let applied = Atomic<UInt64>(0)
 
     package init() {}
 
-    package var hasLevel: Bool { self.level.load(ordering: .relaxed) >= FeatureLevel.transcripts }
     /// Whether this node keeps transcripts at all.
-    package var isOn: Bool { self.hasLevel && self.inbox.withLock { $0.wake != nil } }
+    package var isOn: Bool { self.inbox.withLock { $0.wake != nil } }
     package var hasRules: Bool { self.isRuled.load(ordering: .relaxed) }
     package var hasProviderRule: Bool {
         self.hasRules && self.current.withLock { $0?.book.transcribesProvider == true }
@@ -55,9 +53,8 @@ package final class TranscriptRecorder: Sendable {
         self.inbox.withLock { $0.wake = wake }
     }
 
-    package func noteApplied(_ index: UInt64, level: UInt8) {
+    package func noteApplied(_ index: UInt64) {
         self.applied.store(index, ordering: .relaxed)
-        self.level.store(level, ordering: .relaxed)
     }
 
     /// Call when the rules change, and once a second while `hasRules`.

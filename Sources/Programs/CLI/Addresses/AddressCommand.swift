@@ -73,14 +73,12 @@ extension UncheckedDocument {
                 "Not checked: the platform's former accounts, which only the operator can search.")
         }
         if self.hasOldEvents {
-            let end =
-                self.oldEventsUntil.map { "at about \(EventLine.time($0).prefix(16)) UTC" }
-                ?? "when history.keep has passed after `posthouse cluster finalize`"
+            let end = self.oldEventsUntil.map { " at about \(EventLine.time($0).prefix(16)) UTC" }
             sentences.append(
                 "Not checked: the Reply-To of older mail that is neither queued nor kept, because "
-                    + "events record Reply-To only since `posthouse cluster finalize`. If such "
-                    + "mail named the person only there, as a contact form does, its events stay "
-                    + "until they expire \(end).")
+                    + "its events are from before Reply-To was recorded. If such mail named the "
+                    + "person only there, as a contact form does, its events stay until they "
+                    + "expire\(end ?? "").")
         }
         if self.messages > 0 {
             sentences.append(

@@ -145,9 +145,8 @@ extension ErasureDocument {
         ]
         var notes = self.unchecked.sentences(unreadReports: self.unreadReports)
         if !left.isEmpty {
-            let step = self.needsFinalize ? "run `posthouse cluster finalize`, and " : ""
             notes.insert(
-                "To erase those messages too, \(step)repeat the command with --confirm-reply-to.",
+                "To erase those messages too, repeat the command with --confirm-reply-to.",
                 at: 0)
         } else if self.unchecked.messages > 0 {
             notes.append("With --confirm-reply-to, the command reads all messages.")

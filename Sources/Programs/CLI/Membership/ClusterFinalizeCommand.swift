@@ -17,13 +17,7 @@ struct ClusterFinalizeCommand: CLICommand {
         discussion: """
             During an upgrade, the log uses the previous release's format, so that any node can be \
             downgraded. This command switches to the new format. It fails with exit code 75 while \
-            any node runs an earlier release. Without this command, a cluster advances only to \
-            feature level 3, one day after all nodes support that level.
-
-            The step to level 4 pauses all nodes while they convert idempotency keys and \
-            suppressed addresses. Several hundred thousand entries take a few seconds, so choose a \
-            quiet time. From level 6, the cluster's limits for retained content override larger \
-            limits in a node's file. `cluster status` shows in advance what will be deleted.
+            any node runs an earlier release.
             """)
     @OptionGroup var options: ChangeOptions
     @Flag(help: "Only list the nodes that run an earlier release.")

@@ -75,8 +75,6 @@ struct SuppressList: CLICommand {
         var all = SuppressionsDocument()
         try client.forEachPage(API.listSuppressions, query: query) { page in
             (all.isEnabled, all.total) = (page.isEnabled, page.total)
-            all.keepsImports = page.keepsImports
-            all.keepsNarrowComplaints = page.keepsNarrowComplaints
             all.entries += page.entries
         }
         self.options.session(terminal).show(document: all) { Self.table(of: $0.entries) }

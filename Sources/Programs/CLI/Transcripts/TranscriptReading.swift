@@ -87,7 +87,7 @@ struct TranscriptReader {
             for node in page.missingNodes where self.toldNodes.insert(node).inserted {
                 self.api.terminal.tell(
                     "posthouse: the transcripts of node \(Human.safe(node)) are missing: it does "
-                        + "not answer, its history is off, or the upgrade is not finalized")
+                        + "not answer, or its history is off")
             }
             if page.hasMore { continue }
             guard follows, page.isRecording else { return }

@@ -18,9 +18,6 @@ struct DemoSetup {
     let terminal: Terminal
 
     func fill(_ folder: DemoFolder, dns: DemoDNS, webhookPort: Int) throws(CommandFailure) -> Keys {
-        if ClusterDocument(reading: try self.run("cluster", "status")).isUpgrading {
-            try self.run("cluster", "finalize")
-        }
         let today = self.terminal.wallTime.rfc3339.prefix(10)
         let file = folder.path + "/cluster.toml"
         try DemoFolder.write(Cast.settings(today: today), to: file)
@@ -98,8 +95,4 @@ struct DemoSetup {
                 .internalFault, "posthouse \(words.joined(separator: " ")) printed no JSON")
         }
     }
-}
-
-extension ClusterDocument {
-    fileprivate var isUpgrading: Bool { self.featureLevel != self.featureLevelNewest }
 }

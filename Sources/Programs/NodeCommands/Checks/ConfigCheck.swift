@@ -17,8 +17,7 @@ struct ConfigCheck {
         let ignored = layers.differing.map {
             SettingsFault(
                 file: $0.place, line: 0,
-                what: Self.deletion(by: $0.key, settings)
-                    ?? "\($0.key) differs from the cluster's, and does not count",
+                what: "\($0.key) differs from the cluster's, and does not count",
                 remedy: "store it with posthouse config set, or remove it")
         }
         self.warnings = [
@@ -27,25 +26,6 @@ struct ConfigCheck {
             ProxyCheck.warnings(settings), KeyCheck.warnings(settings, isNode: isNode), ignored,
             layers.hidingFaults { _ in true },
         ].flatMap(\.self)
-    }
-
-    /// Describes what is deleted if the cluster's value keeps less content than the file's value.
-    private static func deletion(by key: String, _ settings: Settings) -> String? {
-        let (origins, history) = (settings.origins, settings.history)
-        let content: String
-        if key == "history.keep_content",
-            origins.displacedKeepContent ?? .zero > history.keepContent
-        {
-            content = "that is older than \(Quantity.print(history.keepContent))"
-        } else if key == "history.content_size",
-            origins.displacedContentBytes ?? 0 > history.contentBytes
-        {
-            content = "beyond \(Quantity.print(bytes: history.contentBytes))"
-        } else {
-            return nil
-        }
-        return "\(key) is larger than the cluster's value, and counts only until `cluster "
-            + "finalize`; from then on, kept content \(content) is deleted"
     }
 
     func checks(_ settings: Settings) -> [DoctorDocument.Check] {

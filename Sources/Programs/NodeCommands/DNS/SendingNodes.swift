@@ -29,7 +29,7 @@ struct SendingNodes: Sendable {
         self.accounts = document.accounts
         guard !document.silent.isEmpty else { return }
         let names = document.silent.joined(separator: ", ")
-        self.silence = "\(names) not checked: down, or the upgrade is not finalized"
+        self.silence = "\(names) not checked: down"
     }
 
     /// For a command. This node counts as its files say, so that a change can be checked before

@@ -114,10 +114,7 @@ struct SetupCommand: CLICommand, CommandWithExamples {
         defer { node.stopIfOurs() }
         let client = try node.start()
         let present = try client.call(API.showConfig).value
-        let bundle = try plan.bundle(over: present) {
-            try client.call(API.clusterStatus).value.featureLevel ?? 0
-        }
-        if let bundle {
+        if let bundle = try plan.bundle(over: present) {
             var request = ConfigApplyRequest()
             request.bundle = Base64.text(bundle.encoded)
             request.options.base = present.version

@@ -162,15 +162,12 @@ struct SetupPlan {
     /// Nil if there is nothing to change.
     ///
     /// - Parameter present: the cluster's settings.
-    /// - Parameter level: returns the cluster's feature level.
-    func bundle(over present: ConfigDocument, level: () throws -> Int) throws(CommandFailure)
-        -> SettingsBundle?
-    {
+    func bundle(over present: ConfigDocument) throws(CommandFailure) -> SettingsBundle? {
         if self.edits.isEmpty { return nil }
         do {
             var text = try SettingsText(present.written ?? present.text)
             for edit in self.edits { try self.apply(edit, to: &text, present.version) }
-            if self.freesMovedMail, try level() >= Int(FeatureLevel.steering) {
+            if self.freesMovedMail {
                 let route = "[[route]]\ndomains = [\"*\"]\nmoves_keep_tls = false\n"
                 try self.apply(.add(route), to: &text, present.version)
             }

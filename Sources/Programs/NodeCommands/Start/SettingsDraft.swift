@@ -51,8 +51,8 @@ struct SmartHost {
 
     /// Adds nothing for delivery by MX.
     ///
-    /// - Parameter isStored: the route goes into the cluster's settings. Release 0.4.0 may read
-    ///   those, and has no `moves_keep_tls`.
+    /// - Parameter isStored: the route goes into the cluster's settings. `setup` then decides on
+    ///   `moves_keep_tls`, since the former route may have demanded TLS for moved mail.
     func write(into draft: inout SettingsDraft, isStored: Bool = true) throws(CommandFailure) {
         try self.checkCompleteness()
         guard var via, via.text != "mx" else { return }

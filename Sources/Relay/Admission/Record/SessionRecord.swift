@@ -14,8 +14,7 @@ extension AdmissionSession {
     func beginRecording(hasHeader: Bool = true) {
         self.tagger.begin(self.policy.tags)
         self.recorded.begin(
-            keepingSubject: hasHeader && self.policy.keepsSubjects(of: self.principal),
-            keepingReplyTo: self.service.intake.recordsReplyTo)
+            keepingSubject: hasHeader && self.policy.keepsSubjects(of: self.principal))
     }
 
     /// Adds the Message-ID, From and the subject to the message's facts.

@@ -156,11 +156,7 @@ final class HostContact {
 
     /// Returns the verdict for mail that must wait for a limit of its domain, or nil.
     func domainVerdict(for lease: Lease) -> Verdict? {
-        let provider = self.destination.provider
-        guard provider.limitsDomains else { return nil }
-        guard self.owner.judge.hasCharges else {
-            return provider.pause(ofSender: lease.delivery.sender)?.verdict
-        }
+        guard self.destination.provider.limitsDomains else { return nil }
         let attempt = self.attempt(of: lease)
         let verdict = self.owner.judge.with { $0.admitDomain(attempt) }
         if verdict == nil, attempt.domains.signingDomains != nil { lease.hasDomainTurn = true }
@@ -201,9 +197,7 @@ final class HostContact {
     func judged(_ verdict: Verdict, _ judgement: Judgement?, of lease: Lease, at position: Int)
         -> Verdict
     {
-        guard let judgement, self.speaksForProvider, self.owner.judge.hasCharges else {
-            return verdict
-        }
+        guard let judgement, self.speaksForProvider else { return verdict }
         var attempt = self.attempt(of: lease)
         attempt.recipient = lease.delivery.recipients[position].recipient.address
         attempt.account = lease.delivery.client.account
@@ -233,7 +227,7 @@ final class HostContact {
     /// Whether the mail's retry from another address will show if this refusal is the sender's
     /// problem. Until then, no alert names the sender's domain.
     func retriesElsewhere(_ lease: Lease, after reply: Reply, _ judgement: Judgement) -> Bool {
-        guard judgement.action == .nothing, self.owner.judge.hasCharges,
+        guard judgement.action == .nothing,
             self.hostRole != .smartHost, !lease.delivery.throttling.earlier.has(.refusedFor)
         else { return false }
         var attempt = self.attempt(of: lease)
@@ -244,9 +238,7 @@ final class HostContact {
         return attempt.substitute != .none
     }
 
-    var bindsDeferrals: Bool {
-        self.owner.judge.hasCharges && self.options.dialect == .smtp
-    }
+    var bindsDeferrals: Bool { self.options.dialect == .smtp }
 
     /// Binds a host's 4xx reply to this connection's address, where the judge does not see the
     /// reply. For example, the next host may be unreachable, so that this verdict is the last one.

@@ -132,8 +132,8 @@ extension Destination {
         return attempt
     }
 
-    /// Releases before 0.6.0, and clusters below `FeatureLevel.charges`, keep the pause of one
-    /// family or of one node's address in a throttle record.
+    /// A throttle record that was stored below feature level 6 may hold the pause of one family or
+    /// of one node's address.
     private func recordedPause(_ egress: Egress, _ host: PlannedHost) -> ThrottleRecord? {
         guard egress.address == nil else { return nil }
         return self.provider.stoppedRecords.first {

@@ -12,30 +12,26 @@ import Synchronization
 import Throttle
 
 final class SharedJudge: Sendable {
-    private let state = Mutex((judge: NodeJudge(), hasCharges: false))
+    private let judge = Mutex(NodeJudge())
     private let throttle: (any ThrottleSource)?  // existential: see DeliveryLoop
 
     init(throttle: (any ThrottleSource)?) { self.throttle = throttle }
-
-    /// Whether the cluster has reached `FeatureLevel.charges`.
-    var hasCharges: Bool { self.state.withLock { $0.hasCharges } }
 
     var time: QueueTime { self.throttle?.now ?? .zero }
 
     /// Returns whether a charge may cover the mail at this provider. It allocates nothing.
     func isCharged(_ mail: LeasedDelivery, at provider: String) -> Bool {
-        self.state.withLock {
-            $0.hasCharges
-                && $0.judge.charges.concerns(
-                    provider, client: mail.throttling.sender, sender: mail.sender, at: self.time)
+        self.judge.withLock {
+            $0.charges.concerns(
+                provider, client: mail.throttling.sender, sender: mail.sender, at: self.time)
         }
     }
 
     /// Returns whether the mail's success at this provider is evidence. It allocates nothing.
     func isWatching(_ mail: LeasedDelivery, at provider: String) -> Bool {
-        self.state.withLock {
-            $0.judge.judge.isWatching(provider)
-                || $0.judge.charges.concerns(
+        self.judge.withLock {
+            $0.judge.isWatching(provider)
+                || $0.charges.concerns(
                     provider, client: mail.throttling.sender, sender: mail.sender,
                     mustBeTested: true,
                     at: self.time)
@@ -43,17 +39,16 @@ final class SharedJudge: Sendable {
     }
 
     func with<Result: Sendable>(_ body: (inout NodeJudge) -> Result) -> Result {
-        let (result, records) = self.state.withLock { state in
-            let result = body(&state.judge)
-            let records = state.judge.takeProposals()
-            return (result, state.hasCharges ? records : [])
+        let (result, records) = self.judge.withLock { judge in
+            let result = body(&judge)
+            return (result, judge.takeProposals())
         }
         for record in records { self.throttle?.propose(record) }
         return result
     }
 
     func pauses(of provider: String) -> [Charge] {
-        self.state.withLock { $0.judge.charges.pauses(of: provider, at: self.time) }
+        self.judge.withLock { $0.charges.pauses(of: provider, at: self.time) }
     }
 
     func forgetOld() { self.with { $0.forgetOld(at: Instant(.now()), self.time) } }
@@ -62,7 +57,6 @@ final class SharedJudge: Sendable {
     func refresh() {
         guard let charges = self.throttle?.charges else { return }
         let time = self.time
-        self.state.withLock { $0.hasCharges = true }
         self.with { $0.use(charges, at: time) }
     }
 }

@@ -18,7 +18,7 @@ extension DeliveryLoop {
     /// Returns the places of the mail's pool. The log may lag behind this node's own addresses, so
     /// they come from the settings.
     func places(for lease: Lease, at provider: String) -> [SourcePlace] {
-        guard let throttle = self.activeThrottle else { return [] }
+        guard let throttle = self.throttle else { return [] }
         let throttling = lease.delivery.throttling
         let node = self.routing.nodeSource
         let stated = self.routing.statedSources
@@ -98,7 +98,7 @@ extension DeliveryLoop {
             provider != lease.delivery.throttling.provider,
             !lease.isShared, lease.delivery.group.host == lease.nextHost
         {
-            self.activeThrottle?.assign(
+            self.throttle?.assign(
                 ProviderAssignment(destination: group, provider: provider, window: 0))
             if attempt.hasOtherSource {
                 lease.pieces = 1
@@ -123,12 +123,10 @@ extension Destination {
     }
 
     /// Returns the verdict for mail that a throttle record stops, which costs no attempt. Returns
-    /// nil below `FeatureLevel.charges`.
+    /// nil if the stop has ended.
     func waitingVerdict(for lease: Lease, stoppedBy record: ThrottleRecord) -> Verdict? {
         var attempt = self.owner.attempt(of: lease, at: self.provider.name, from: record.key.source)
-        guard self.owner.judge.hasCharges, let until = record.stop(at: attempt.time) else {
-            return nil
-        }
+        guard let until = record.stop(at: attempt.time) else { return nil }
         self.compareSources(&attempt, of: lease)
         // The record for all nodes or for one family names no address that the mail could leave.
         let isOfAddress = record.key.isOfNode || IPAddress(record.key.source) != nil

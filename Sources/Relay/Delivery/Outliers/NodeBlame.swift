@@ -121,7 +121,7 @@ struct NodeBlame {
     }
 
     /// Reports a run of 4yz that name no cause in our address, and says which node tries next.
-    /// From `FeatureLevel.charges` on, only LMTP, smart hosts and a refused node's probe come here.
+    /// Only LMTP, smart hosts and a refused node's probe come here.
     private func deferred(_ piece: Piece, of lease: Lease, _ verdict: Verdict) -> NextNode {
         let (isProbe, isFirst) = (lease.opinion.isProbe, lease.earlierNextNode == nil)
         // Greylisting need not say what it is. RFC 3463 §3.4: x.3.z is a fault of the system.

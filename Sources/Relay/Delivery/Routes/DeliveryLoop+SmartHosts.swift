@@ -117,7 +117,7 @@ extension DeliveryLoop {
             deferred.facts[number: .replyClass] = UInt64(ReplyClass.unknown.rawValue)
             deferred.facts[number: .scope] = UInt64(ReplyScope.message.rawValue)
         }
-        if self.activeThrottle != nil, !verdict.facts.has(.wait),
+        if self.throttle != nil, !verdict.facts.has(.wait),
             piece.bodiesSent > 0 || !lease.wantsSecondRefusal,
             let wait = host.judge.probeWait(of: message, at: time)
         {
@@ -158,8 +158,7 @@ extension DeliveryLoop {
 
     /// Spares mail that is held back its attempt, unless a second node must try the host at once.
     private func waiting(_ verdict: Verdict, for host: FailingHost) -> Verdict {
-        guard self.judge.hasCharges,
-            verdict.facts[number: .nextNode] != NextNode.anotherAtOnce.rawValue
+        guard verdict.facts[number: .nextNode] != NextNode.anotherAtOnce.rawValue
         else { return verdict }
         let step = host.judge.probeInterval
         let wait = min(host.judge.wait(at: Instant(.now())), self.routing.longestRetry)
@@ -172,7 +171,7 @@ extension DeliveryLoop {
     func forgetFailingHosts() {
         let groups = Set(self.failingHosts.values.filter(\.owesRetry).flatMap(\.groups))
         self.failingHosts = [:]
-        if self.judge.hasCharges, !groups.isEmpty { self.service?.retry(groups.sorted()) }
+        if !groups.isEmpty { self.service?.retry(groups.sorted()) }
     }
 
     func tickSmartHosts(_ now: NIODeadline) {

@@ -113,20 +113,6 @@ extension DeliveryService {
 }
 
 extension DeliveryLoop {
-    /// Mail whose route needs a higher feature level is retried at this interval.
-    private static let levelWaitSeconds: UInt64 = 60
-
-    /// This verdict defers mail whose route needs a `QueueGroup` with marks, while the queue would
-    /// ignore the marks.
-    static var routeAwaitsLevel: Verdict {
-        let text = "a route with pool or providers needs posthouse cluster finalize"
-        var verdict = Verdict(.deferred, Reply(451, EnhancedCode(4, 3, 5), text))
-        // The wait does not grow, so the mail leaves soon after the level has risen.
-        verdict.facts[number: .wait] = Self.levelWaitSeconds
-        verdict.facts[number: .probe] = 1
-        return verdict
-    }
-
     /// - Parameter whole: a part that has all recipients of its lease.
     func lookUpProvider(of domain: String, for whole: LeasePart) {
         let isFirst = self.awaitingProvider[domain] == nil

@@ -24,7 +24,7 @@ extension DeliveryLoop {
         let isRuled = !part.delivery.work.throttling.ruledProviders.isEmpty
         let isSteered = part.delivery.client.move != nil || part.delivery.client.provider != nil
         guard isRuled || isSteered || self.transcripts?.hasProviderRule == true,
-            part.delivery.throttling.readsGroupMarks, part.nextHost.hop?.settings.isDirect == false
+            part.nextHost.hop?.settings.isDirect == false
         else { return [:] }
         let isWhole = part.parts == nil && part.positions.count == part.delivery.recipients.count
         let mayWait = isRuled || self.providerLookupsResume <= NIODeadline.now()

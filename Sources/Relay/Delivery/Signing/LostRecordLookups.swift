@@ -25,7 +25,7 @@ extension DeliveryLoop {
     ) {
         guard lease.signedWith != nil, !contact.isForeign, !self.isStopping,
             case let refused = verdicts.indices.filter({ verdicts[$0].verdict.isUnauthenticated }),
-            !refused.isEmpty, self.judge.hasCharges, let key = self.mainKey(of: lease),
+            !refused.isEmpty, let key = self.mainKey(of: lease),
             let keys = self.signer?.keys, keys.settings.checksDNS
         else { return conclude(verdicts) }
         let attempt = contact.attempt(of: lease)

@@ -109,7 +109,6 @@ package final class Signer: KeyHolder {
         return switch origin {
         case .trusted, .account: nil
         case .stranger: .stranger
-        case .unrecorded: .featureLevel
         }
     }
 

@@ -16,11 +16,6 @@ import QueueModel
 import Throttle
 
 extension DeliveryLoop {
-    /// If this is nil, every destination is its own provider, and replies cause no reaction.
-    var activeThrottle: (any ThrottleSource)? {
-        self.throttle?.isActive == true ? self.throttle : nil
-    }
-
     func tuner(
         _ provider: Provider, _ key: ThrottleKey, _ throttle: any ThrottleSource, now: QueueTime
     )

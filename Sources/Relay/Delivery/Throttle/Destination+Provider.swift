@@ -37,7 +37,7 @@ extension Destination {
     ///
     /// - Returns: false if that provider is on another loop, which has got the waiting mail.
     func joinProvider(of hosts: [PlannedHost]) -> Bool {
-        guard case .domain(let domain, _) = self.target, self.owner.activeThrottle != nil else {
+        guard case .domain(let domain, _) = self.target, self.owner.throttle != nil else {
             return true
         }
         let directory = self.owner.routing.providers
@@ -144,7 +144,7 @@ extension Destination {
     }
 
     private func assignProvider(of lease: Lease) {
-        self.owner.activeThrottle?.assign(
+        self.owner.throttle?.assign(
             ProviderAssignment(
                 destination: lease.delivery.destination, provider: self.provider.name,
                 window: self.provider.window))
@@ -152,7 +152,7 @@ extension Destination {
 
     /// With each tick: tells the queue the provider of mail that waits or is busy.
     func fileLeases() {
-        guard self.owner.activeThrottle != nil, !self.egresses.isEmpty,
+        guard self.owner.throttle != nil, !self.egresses.isEmpty,
             let lease = self.fresh.last?.lease ?? self.busyLease, self.isMisfiled(lease)
         else { return }
         self.assignProvider(of: lease)
@@ -181,7 +181,7 @@ extension Destination {
         guard let lease = self.fresh.last?.lease,
             lease.delivery.throttling.provider != self.provider.name,
             self.provider.waiting > max(lease.delivery.throttling.window, self.provider.window),
-            self.owner.activeThrottle != nil, self.isOwnGroup(lease)
+            self.owner.throttle != nil, self.isOwnGroup(lease)
         else { return }
         self.assignProvider(of: lease)
         let (group, provider) = (lease.delivery.destination, self.provider.name)
@@ -221,7 +221,7 @@ extension Destination {
         }
         var waitLimit = TimeAmount(self.owner.leaseSource.sessionTimeout)
         if self.egresses.contains(where: \.isScarce) { waitLimit = WaitLimit.scarce }
-        if isStopped, self.owner.activeThrottle != nil { waitLimit = WaitLimit.stopped }
+        if isStopped, self.owner.throttle != nil { waitLimit = WaitLimit.stopped }
         let since = self.sharelessSince ?? now
         self.sharelessSince = since
         guard now - since >= waitLimit else { return self.provider.wake(at: since + waitLimit) }

@@ -79,7 +79,7 @@ final class Egress {
         self.provider = provider
         self.helo = self.address.map { self.owner.helo(of: $0, now) } ?? self.owner.routing.helo
         self.quota = self.address.map { "\(provider.name)|\($0)" } ?? provider.name
-        if let throttle = self.owner.activeThrottle {
+        if let throttle = self.owner.throttle {
             let time = throttle.now
             self.tuner = self.owner.tuner(provider, self.key, throttle, now: time)
             self.stoppedUntil =
@@ -125,8 +125,6 @@ final class Egress {
             return nil
         }
         var plan = WarmUp.Plan(age: SystemClock.wallTime() - schedule.start, steps: schedule.steps)
-        // `FeatureLevel.earnedWarmUp` is the level of the charges.
-        plan.followsCalendar = throttle.charges == nil
         if self.provider.isNamed, self.tuner.state.warmUp.daily == 0 {
             plan.hasEndedElsewhere = self.owner.routing.providers.names.contains {
                 ThrottleState(throttle.records(of: $0)[source: self.key.source]).warmUp

@@ -41,7 +41,7 @@ final class ProviderQueue {
     }
 
     private func readRecords() {
-        self.records = self.owner.activeThrottle?.records(of: self.name) ?? []
+        self.records = self.owner.throttle?.records(of: self.name) ?? []
         let now = self.owner.judge.time
         self.stoppedRecords = self.records.filter { $0.pausedUntil > now }
         self.limitsDomains = self.records.contains {
@@ -201,7 +201,7 @@ final class ProviderQueue {
 
     func tick(_ now: NIODeadline) {
         self.turns.forget(all: self.waiting == 0)
-        guard self.owner.activeThrottle != nil || !self.owner.routing.pools.all.isEmpty else {
+        guard self.owner.throttle != nil || !self.owner.routing.pools.all.isEmpty else {
             return
         }
         self.moveWindows(now)
@@ -211,11 +211,6 @@ final class ProviderQueue {
             let waits = waiting.contains { $0.uses(egress) }
             egress.tick(hasWaitingMail: waits)
         }
-    }
-
-    /// The record that pauses this sender's domain here, below `FeatureLevel.charges`.
-    func pause(ofSender sender: String) -> ThrottleRecord? {
-        self.stoppedRecords.first { $0.key == ThrottleKey(provider: self.name, sender: sender) }
     }
 }
 

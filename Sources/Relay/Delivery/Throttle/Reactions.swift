@@ -66,7 +66,7 @@ struct Reactions {
     /// - Parameter lease: the refused mail, or nil if the reply precedes all mail.
     func handleRefusal(_ masked: MaskedReply, at stage: ReplyStage, of lease: Lease?) -> Judgement?
     {
-        guard self.owner.activeThrottle != nil else { return nil }
+        guard self.owner.throttle != nil else { return nil }
         let (provider, reply) = (self.egress.tuner.provider, masked.whole)
         var judgement = self.owner.routing.providers.judge(
             masked, at: stage, provider: provider.name, role: self.contact.hostRole)
@@ -170,33 +170,20 @@ struct Reactions {
     }
 
     /// Lowers the address's limits for a pause. `apply` reads no charges, so a throttle record gets
-    /// a copy of the pause if mail must overflow, or if the cluster cannot store charges yet.
+    /// a copy of the pause if mail must overflow.
     private func follow(_ pause: Pause, _ reply: Reply, _ judgement: Judgement, of lease: Lease) {
         self.tell(reply, judgement)
         var refusal = ThrottleTuner.Refusal(reply, judgement, begunAt: self.contact.beginning)
         refusal.pause = pause
-        let hasCharges = self.owner.judge.hasCharges
         // The copy stops all mail, so one company or a message's late retries must not cause it.
-        if !hasCharges || self.egress.hasOverflow,
-            lease.earlierRefusal == nil || hasCharges && pause.charge.strikes < 4,
+        if self.egress.hasOverflow,
+            lease.earlierRefusal == nil || pause.charge.strikes < 4,
             self.owner.routing.providers.tenant(of: pause.charge) == nil
         {
             // Mail that has waited for the charge must still find the copy, in order to overflow.
-            refusal.stop = pause.charge.until + .seconds(hasCharges ? 15 : 0)
+            refusal.stop = pause.charge.until + .seconds(15)
         }
-        let subject = pause.charge.subject
-        if judgement.limitsSenderDomain {
-            guard !hasCharges else { return }
-            self.propose(
-                refusal, for: ThrottleKey(provider: subject.provider, sender: lease.delivery.sender)
-            )
-        } else if !hasCharges,
-            pause.charge.attributes[.family] != nil || lease.opinion.hasOtherAddress
-        {
-            self.propose(refusal, for: subject)
-        } else {
-            self.lowerLimits(after: refusal)
-        }
+        if !judgement.limitsSenderDomain { self.lowerLimits(after: refusal) }
     }
 
     /// - Returns: whether the record of this connection's address must change.
@@ -212,9 +199,8 @@ struct Reactions {
     }
 
     /// Changes a record without holding up this connection's egress. Returns whether it changes.
-    @discardableResult
     private func propose(_ refusal: ThrottleTuner.Refusal, for key: ThrottleKey?) -> Bool {
-        guard let key, let throttle = self.owner.activeThrottle,
+        guard let key, let throttle = self.owner.throttle,
             let record = self.owner.tuner(
                 self.egress.tuner.provider, key, throttle, now: throttle.now
             )

@@ -94,9 +94,7 @@ final class ConnectionRecord {
 
     /// Keeps a connection that has failed before it could carry mail.
     func transcribeOpening(_ failure: String, _ session: borrowing ClientSession) {
-        guard !self.isFailureKept, let recorder = self.contact.owner.transcripts,
-            recorder.hasLevel
-        else { return }
+        guard !self.isFailureKept, let recorder = self.contact.owner.transcripts else { return }
         self.isFailureKept = true
         if self.securedAt == nil, let note = self.certificateNote { self.note(note) }
         self.note(failure)
@@ -228,7 +226,6 @@ final class ConnectionRecord {
         if !self.contact.options.isRouted { facts[text: .atMX] = "" }
         facts[text: .tlsCheck] =
             self.host.tls?.label ?? (self.contact.options.tls == .verify ? "verify" : nil)
-        guard self.contact.owner.transcripts?.hasLevel == true else { return facts }
         if self.contact.egress.address == nil {
             facts[text: .localAddress] = self.sourceAddress?.description
         }

@@ -60,7 +60,6 @@ extension MailQueue {
             at: self.time)
         throttling.weight = sender.weight
         throttling.ruledProviders = self.ruledProviders(of: slot)
-        throttling.readsGroupMarks = self.core.readsGroupMarks
         let verdict = recipient.map { self.core.messages[row.message].verdict(Int($0)) } ?? 0
         if verdict != 0, let last = self.core.verdicts[verdict] {
             throttling.earlier = (self.bindingVerdict(of: slot) ?? last).facts

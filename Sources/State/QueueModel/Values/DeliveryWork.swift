@@ -84,8 +84,6 @@ package struct Throttling: Equatable, Sendable {
     package var unsoundNodes: [String] = []
     /// Mail for one of these providers returns untried; see ProviderRules.swift.
     package var ruledProviders: [String] = []
-    /// Whether the queue follows the marks of a `QueueGroup`.
-    package var readsGroupMarks = true
 
     package init() {}
 }

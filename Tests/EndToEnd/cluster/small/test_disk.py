@@ -8,7 +8,6 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from cluster.small.backlog_rig import LONG_ORCPT, BacklogRig
-from kit import releases
 from kit.node import Node
 from kit.rig import Rig
 from kit.smtp_client import Client
@@ -175,21 +174,3 @@ def test_a_node_without_its_reserve_waits_for_space(rig: BacklogRig) -> None:
     wait_for("all deliveries", is_delivered)
     rig.equal("duplicates", rig.host.duplicates, 0)
     rig.deliver(node.port)
-
-
-@pytest.mark.release("0.3.0")
-def test_the_last_release_reads_small_segments(rig: Rig) -> None:
-    node, old = rig.relay, releases.program("0.3.0")
-    node.settings["delivery"]["enabled"] = False
-    recipients = []
-    for node.program, megabytes in ((old, 1), (rig.program, 1), (rig.program, 12)):
-        node.start()
-        if node.program != old:
-            wait_for("space to be given back", lambda: disk_bytes(node) <= 32_000_000)
-        recipients.append(rig.recipient())
-        with Client(node.port) as client:
-            rig.accepted(client.submit(noise(megabytes), recipients[-1]))
-        node.kill()
-    node.program, node.settings["delivery"]["enabled"] = old, True
-    node.start()
-    rig.host.wait_for(recipients)

@@ -5,7 +5,6 @@ import subprocess
 import pytest
 
 from cluster.zones.zone_rig import ZoneRig, said, voters, wipe
-from kit import releases
 from kit.node import start_all, toml
 from kit.system import PATIENCE_SECONDS, wait_for
 
@@ -125,28 +124,3 @@ def test_bad_input(rig: ZoneRig) -> None:
             capture_output=True, timeout=PATIENCE_SECONDS, env={"POSTHOUSE_ZONE": variable})
         rig.check(f"{words or 'no fault'} for {settings}", ended.returncode == (78 if words else 0)
                   and (words or "") in ended.stdout + ended.stderr, ended)
-
-
-@pytest.mark.release("0.2.0")
-def test_upgrade(rig: ZoneRig) -> None:
-    """Zones count from the finalization on, and the mail of the old release is spread then."""
-    rig.form("a2 b c", has_zones=False)
-    for node in rig.relays:
-        node.program = releases.program("0.2.0")
-    rig.start()
-    backlog = rig.fill(rig.relays, 10)
-    for node in rig.relays:
-        node.program = rig.program
-        node.settings["node"]["zone"] = node.name[0]
-        node.restart()
-        node.send(recipient := rig.recipient())
-        backlog.append(recipient)
-        status = rig.until("the note", lambda status: said(status, "zones_inactive"), node)
-        rig.equal("voters", voters(status), ["a", "a2", "b"])
-    rig.until("all nodes", lambda status: "all nodes run" in said(status, "feature_level"))
-    rig.relay.ask("cluster finalize")
-    rig.until_safe()
-    for node in rig.zone("a"):
-        node.kill()
-    rig.is_open.set()
-    rig.host.wait_for(backlog)

@@ -5,9 +5,6 @@ MailQueueTests has the limits of held reports, and the races of rerouting.
 
 import contextlib
 
-import pytest
-
-from kit import releases
 from kit.messages import SENDER
 from kit.next_host import NextHost
 from kit.node import Node, Table, toml
@@ -110,26 +107,6 @@ def test_keeping(rig: Rig) -> None:
     rig.check("other held mail apart", other not in [one["id"] for one in held_reports(node, 5)])
     node.command("queue", "drop", "--id", other, "--yes")
     release_reports(rig, 5)
-
-
-@pytest.mark.release("0.3.0")
-def test_unfinalized(rig: Rig) -> None:
-    """The report is held at level 4 too, and the last release can take over again."""
-    node = rig.relay
-    refuse_everybody(rig)
-    node.program = releases.program("0.3.0")
-    rig.start()
-    node.stop()
-    node.program = rig.program
-    node.start()
-    node.send(GONE)
-    held_reports(node, 1)
-    node.program = releases.program("0.3.0")
-    node.restart()
-    rig.equal("held mail", node.held(), {"postmaster": UNKNOWN})
-    node.program = rig.program
-    node.restart()
-    release_reports(rig, 1)
 
 
 def use(rig: Rig, *routes: Table) -> None:

@@ -217,16 +217,21 @@ def test_smart_host_refuses_the_sender_of_incoming_mail(rig: PaceRig) -> None:
     wait_for("the deferral", lambda: node.last_replies("deferred").get("ann@own.test") == refusal)
 
 
-@pytest.mark.release("0.5.0")
+@pytest.mark.release("0.6.0")
 @pytest.mark.parametrize("is_upgrade", [True, False])
 def test_both_releases_obey_a_block(rig: PaceRig, is_upgrade: bool) -> None:
     provider = rig.provider("mx.big.test", "big.test",
                             script=lambda stage, _: LISTED if stage == "rcpt" else None)
     rig.add("site", name="big", domains=["big.test"])
     rig.rule("blocked using", "pause 1h")
-    programs = [releases.program("0.5.0"), rig.program]
-    rig.relay.program, second = programs if is_upgrade else programs[::-1]
+    programs = [releases.program("0.6.0"), rig.program]
+    first, second = programs if is_upgrade else programs[::-1]
+    # Only a cluster that the earlier release has created can go back to it.
+    rig.relay.program = programs[0]
     node = start(rig)
+    node.stop()
+    node.program = first
+    node.start()
     rig.send("big.test", 2)
     wait_for("the block", lambda: node.notes("source_blocked"))
     node.program = second

@@ -5,10 +5,7 @@ Retries are an hour apart, so mail that arrives has not waited for one. Throttle
 
 import threading
 
-import pytest
-
 from delivery.pace.pace_rig import PaceRig
-from kit import releases
 from kit.messages import SENDER
 from kit.next_host import NextHost, Session
 from kit.node import Node, Table, toml
@@ -197,19 +194,3 @@ def test_paused_pool(rig: PaceRig) -> None:
     provider.wait_for(waiting)
     rig.equal("the addresses that have connected:", {one.source for one in provider.sessions},
               {GOOD})
-
-
-@pytest.mark.release("0.4.0")
-def test_pause_needs_finalize(rig: PaceRig) -> None:
-    node = rig.relay
-    node.program = releases.program("0.4.0")
-    start(rig)
-    node.stop()
-    node.program = rig.program
-    node.start()
-    refused = node.run("source", "pause", node.name)
-    rig.check("a refusal", refused.returncode != 0 and "cluster finalize" in refused.stderr,
-              refused)
-    node.command("cluster", "finalize", "--yes")
-    node.command("source", "pause", node.name)
-    rig.equal("the node's state:", listed(node, f"node {node.name}")["state"], "paused")

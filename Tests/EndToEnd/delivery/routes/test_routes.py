@@ -14,7 +14,6 @@ from typing import Any
 import pytest
 
 from delivery.routes.servers import Mailboxes, smart_host
-from kit import releases
 from kit.dkim_key import Key
 from kit.messages import DOMAIN, MESSAGE, SENDER, STRANGER, long_text
 from kit.next_host import Mail, NextHost, Session
@@ -416,29 +415,6 @@ def test_restore(rig: Rig) -> None:
     node.start()
     node.command("queue", "release", "--all", "--yes")
     check_sign_ins(rig, smart, expected)
-
-
-@pytest.mark.release("0.2.0")
-def test_unfinalized(rig: Rig) -> None:
-    """The last release has queued the mail, and the log keeps its level."""
-    node, smart = rig.relay, host(rig)
-    node.program = releases.program("0.2.0")
-    use(rig, {"domains": ["shop.test", DOMAIN], **via(free_port()), "verify": "none"})
-    expected = {send(rig, SHOP): "shop:one", send(rig, SHOP, STRANGER): "", "own@shop.test": ""}
-    rig.host.replies["bad@other.test"] = UNKNOWN
-    send(rig, "own@shop.test", to="bad@other.test")
-    node.wait_for_event(event="report_sent")
-    node.stop()
-    node.program = rig.program
-    node.settings["route"] = [{"to": ["trash@*"], "via": "discard"},
-                              {"to": ["bad@*"], "via": "refuse"}, *by_sender(smart)]
-    node.start()
-    node.retry()
-    check_sign_ins(rig, smart, expected)
-    event = node.wait_for_event(event="delivered", to=send(rig, to="trash@other.test"))
-    rig.check("the reply", "discarded by a route" in str(event), event)
-    node.command("cluster", "finalize")
-    node.wait_for_event(event="dropped", to=send(rig, to="trash@later.test"))
 
 
 @pytest.mark.long

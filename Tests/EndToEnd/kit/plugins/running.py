@@ -149,9 +149,6 @@ def is_wanted(item: pytest.Item) -> bool:
 
 @pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    for item in items:
-        if any(marker.args[0] in releases.LONG_ONLY for marker in item.iter_markers("release")):
-            item.add_marker("long")
     config.hook.pytest_deselected(items=[item for item in items if not is_wanted(item)])
     items[:] = sorted(filter(is_wanted, items), key=lambda item: (
         not item.get_closest_marker("long"), not item.get_closest_marker("slow")))

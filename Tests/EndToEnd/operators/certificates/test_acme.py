@@ -10,7 +10,6 @@ import threading
 import pytest
 from cryptography import x509
 
-from kit import releases
 from kit.acme_ca import AcmeCA, Reply, problem
 from kit.http_client import request
 from kit.node import Node, toml
@@ -207,28 +206,3 @@ def check_rate_limit(rig: CertificateRig, ca: AcmeCA, first: x509.Certificate) -
     rig.check("a refusal to shorten the wait", "allows no attempt" in refused.stderr, refused)
     rig.equal("the refused orders", next(refusals), 1)
     ca.script = lambda _: None
-
-
-@pytest.mark.release("0.4.0")
-def test_before_the_finalization(rig: CertificateRig) -> None:
-    """Settings that release 0.4.0 would reject are not stored while a node may go back to it."""
-    node = rig.relay
-    port = rig.tls_ports[node.name]
-    del node.settings["acme"], node.settings["listener"][-1]
-    node.program = releases.program("0.4.0")
-    rig.start()
-    node.program = rig.program
-    node.restart()
-    acme = {"acme": {"names": [NAME], "directory": f"https://{LOOPBACK}:{free_port()}/"}}
-    api = {"api": {"listen": f"0.0.0.0:{port}"}}
-    for settings in acme, api:
-        ended = node.run("config", "apply", "-", "--yes", "--force", content=toml(settings))
-        rig.check("a refusal", "cluster finalize" in ended.stderr and ended.returncode, ended)
-    node.program = releases.program("0.4.0")
-    node.restart()
-    rig.deliver(node.port)
-    node.program = rig.program
-    node.restart()
-    wait_for("the raise", lambda: node.run("cluster", "finalize").returncode == 0)
-    node.command("config", "apply", "-", "--yes", content=toml(acme))
-    warning(node, "until you agree")

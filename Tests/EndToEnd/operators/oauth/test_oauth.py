@@ -11,7 +11,6 @@ from pathlib import Path
 
 import pytest
 
-from kit import releases
 from kit.certificates import PRIVATE_CA, PUBLIC_CA, Certificate
 from kit.next_host import NextHost
 from kit.node import TOKEN, Node, Table, toml
@@ -375,25 +374,6 @@ def test_routes(rig: OAuthRig) -> None:
     rig.equal("commands after the greeting", {event.stage for event in rig.host.events},
               {"connect"})
     rig.equal("the status", node.notes("host_unusable"), "")
-
-
-@pytest.mark.release("0.2.0")
-def test_level(rig: OAuthRig) -> None:
-    """Below feature level 4, client credentials work, and no refresh token is spent."""
-    node, route = rig.relay, rig.relay.settings.pop("route")
-    node.program = releases.program("0.2.0")
-    rig.start()
-    node.stop()
-    node.program, node.settings["route"] = rig.program, route
-    rig.start()
-    rig.sends()
-    rig.give(rig.provider.consent())
-    node.reload()
-    node.send(to := rig.recipient())
-    rig.says(node, "cannot keep refresh tokens")
-    rig.equal("requests", len(rig.provider.requests), 1)
-    node.command("cluster", "finalize")
-    rig.arrived(to)
 
 
 def test_secret_files(rig: OAuthRig) -> None:

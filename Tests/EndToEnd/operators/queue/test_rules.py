@@ -3,9 +3,6 @@
 import threading
 from datetime import datetime
 
-import pytest
-
-from kit import releases
 from kit.messages import SENDER, message
 from kit.node import Node, Table
 from kit.rig import Rig
@@ -146,28 +143,3 @@ def test_rules_restore(rig: Rig) -> None:
 def times(node: Node) -> list[datetime]:
     since = node.get("/v1/suppressions")["suppressions"][0]["since"]
     return [datetime.fromisoformat(text) for text in (since, rules(node)[0]["until"])]
-
-
-@pytest.mark.release("0.1.0")
-def test_rules_upgrade(rig: Rig) -> None:
-    """Release 0.1.0 could not read a rule, so there is none while it may come back."""
-    node, released = rig.relay, releases.program("0.1.0")
-    node.program = released
-    rig.start()
-    rig.arrived(send(rig, node))
-    node.program = rig.program
-    for options in ("--all --for 1h", "--account shop"):
-        rig.equal(f"the old node's refusal of {options}",
-                  node.call(f"queue drop {options} --yes").returncode, 65)
-    node.kill()
-    rig.start()
-    for option in ("--dry-run", "--yes"):
-        ended = node.call(f"queue drop --all --for 1h {option}")
-        rig.check("the remedy", ended.returncode == 75 and "cluster finalize" in ended.stderr, ended)
-    rig.arrived(send(rig, node))
-    rig.equal("the last reason of why", node.ask("why example.test")["reasons"][-1]["label"],
-              "feature_level")
-    node.command("cluster", "finalize")
-    node.ask("queue drop --all --for 1h --yes")
-    send(rig, node)
-    rig.equal("what the rule has caught", rules(node)[0]["messages"], 1)

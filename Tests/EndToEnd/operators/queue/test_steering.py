@@ -9,7 +9,6 @@ import pytest
 
 from console.browser import chromium
 from delivery.pace.pace_rig import PaceRig
-from kit import releases
 from kit.certificates import Certificate
 from kit.messages import STRANGER, message
 from kit.next_host import NextHost, Session
@@ -300,45 +299,6 @@ def test_the_recipe_for_a_listed_address(rig: SteeringRig, stage: str) -> None:
     wait_for("a deferral with the address and the list", lambda: any(
         f"from {USUAL}" in line and "spamhaus" in line
         for line in rig.relay.call("events --event deferred --since 1h").stdout.splitlines()))
-
-
-@pytest.mark.release("0.4.0")
-def test_during_an_upgrade(rig: SteeringRig) -> None:
-    rig.cluster()
-    hub = rig.tables["route"].pop()
-    for relay in rig.relays:
-        del relay.settings["route"]
-    node, *others = rig.relays
-    for relay in rig.relays:
-        relay.program = releases.program("0.4.0")
-    rig.start()
-    # The nodes can be ready before the first leader has raised the level.
-    wait_for("level 5", lambda: all(
-        relay.get("/v1/cluster")["feature_level"] == 5 for relay in rig.relays))
-    node.program = rig.program
-    node.restart()
-    node.ask("queue hold --domain big.test --for 1h --yes")
-    held = [rig.post(relay) for relay in rig.relays]
-    lines = ["queue move --provider big --to-pool spare --for 1h --yes",
-             "queue limit --all --rate 100/s --for 1h --yes", "queue transcribe --all --for 1h"]
-    for line in lines:
-        wait_for(f"the refusal of {line}", lambda line=line: "finalize" in node.call(line).stderr)
-    for keys in {"name": "hub"}, {"pool": "spare"}, {"providers": ["big"]}:
-        text = toml({"route": [{"domains": ["hub.test"], "via": hub["via"], **keys}]})
-        wait_for(f"the refusal of {keys}", lambda text=text: "finalize" in node.run(
-            "config", "add", "-", content=text).stderr)
-    rig.equal("the rules", [rule["action"] for rule in node.ask("queue rule list")["rules"]],
-              ["hold"])
-    rig.home.wait_for([rig.post(relay, "client.test") for relay in rig.relays])
-    for relay in others:
-        relay.program = rig.program
-        relay.restart()
-    wait_for("the new level", lambda: node.call("cluster finalize --yes").returncode == 0)
-    for line in lines:
-        node.ask(line)
-    node.ask("queue release --all --yes")
-    rig.equal("the source of the old mail", rig.sources(*held), {SPARE})
-    wait_for("a transcript", lambda: held[0] in node.request("/v1/transcripts").text)
 
 
 def test_moved_mail_keeps_its_provider(rig: SteeringRig) -> None:

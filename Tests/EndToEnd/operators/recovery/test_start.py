@@ -3,9 +3,6 @@
 import os
 import shutil
 
-import pytest
-
-from kit import releases
 from operators.recovery.damage_rig import DamageRig, batches, overwrite
 
 SHORT = "its end is missing"
@@ -49,21 +46,3 @@ def test_member(rig: DamageRig) -> None:
     shutil.rmtree(rig.relay.data)
     rig.start()
     rig.equal("the mail", rig.relay.ask("queue list")["total"], len(rig.waiting))
-
-
-@pytest.mark.release("0.3.0")
-def test_back_and_forth(rig: DamageRig) -> None:
-    """Release 0.3.0 ignores the file that notes the journal's end, even in a restore."""
-    node, current, earlier = rig.relay, rig.program, releases.program("0.3.0")
-    for number, program in enumerate((earlier, current, earlier, current)):
-        node.program = program
-        node.start()
-        rig.deliver(node.port)
-        (node.stop if number % 2 else node.kill)()
-    rig.equal("the backup", rig.save().code, 0)
-    rig.program = earlier
-    ended = rig.offline("backup", "restore", str(rig.backup), "--yes")
-    rig.check("a restore", ended.returncode == 0, ended.stderr)
-    rig.check("a stale file", (node.data / "journal.end").exists())
-    node.start()
-    rig.deliver(node.port)

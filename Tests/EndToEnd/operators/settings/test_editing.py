@@ -197,11 +197,11 @@ def test_several_operators(rig: Rig) -> None:
         rig.check("the colleague's table", "late" in value(node, "site"))
 
 
-@pytest.mark.release("0.4.0")
+@pytest.mark.release("0.6.0")
 def test_during_an_upgrade(rig: Rig) -> None:
     rig.cluster()
     for relay in rig.relays:
-        relay.program = releases.program("0.4.0")
+        relay.program = releases.program("0.6.0")
     rig.start()
     node, old, _ = rig.relays
     node.stop()
@@ -210,9 +210,7 @@ def test_during_an_upgrade(rig: Rig) -> None:
     wait_for("all nodes", lambda: all(
         one["state"] != "unreachable" for one in node.get("/v1/cluster")["nodes"]))
     ends(rig, node.run("config", "add", "-", content="# Why\ndelivery.expire = '3d'\n"), 0,
-         "b: applied", "comments are stored only after")
-    secret = write_secret(rig.folder / "sso.secret", b"0123456789abcdef")
-    ends(rig, node.call(f"config set sso.secret_file {secret} --force"), 78, "cluster finalize")
+         "b: applied")
     newer = subprocess.run(
         [rig.program, "config", "set", "relay.max_message", "9MB", "--server", old.url],
         capture_output=True, text=True, timeout=PATIENCE_SECONDS)

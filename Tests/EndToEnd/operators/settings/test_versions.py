@@ -5,15 +5,12 @@ import os
 import socket
 from concurrent.futures import ThreadPoolExecutor
 
-import pytest
-
-from kit import releases
 from kit.certificates import Certificate
 from kit.node import Table
 from kit.smtp_client import Client
 from kit.system import LOOPBACK, free_port, is_listening, wait_for
 from operators.settings.settings_rig import (
-    ADOPT, APPLY, ROLLBACK, SettingsRig, apply, change, insist, request, route, status, verdicts,
+    APPLY, ROLLBACK, SettingsRig, apply, change, insist, request, route, status, verdicts,
     version)
 
 PASSWORD = "the-password-of-a-smart-host"
@@ -118,17 +115,3 @@ def test_single(rig: SettingsRig) -> None:
         node.restart()
         rig.equal("notes", status(node), {})
         rig.refused(node.request("/v1/events"), 409, "keeps no history")
-
-
-@pytest.mark.release("0.2.0")
-def test_unfinalized(rig: SettingsRig) -> None:
-    node = rig.relay
-    node.program = releases.program("0.2.0")
-    rig.start()
-    node.program = rig.program
-    node.restart()
-    for path, body in ((APPLY, request(route(rig.host))), (ADOPT, {}), (ROLLBACK, {"version": 1})):
-        rig.refused(insist(node, path, body), 409, "cluster finalize")
-    node.command("cluster", "finalize")
-    apply(node, route(rig.host))
-    rig.goes_to(rig.host, node)

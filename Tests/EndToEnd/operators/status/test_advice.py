@@ -189,12 +189,11 @@ def test_error_hides_password(rig: Rig, via: str) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.release("0.5.0")
+@pytest.mark.release("0.6.0")
 def test_problems_cross_releases(rig: Rig) -> None:
-    """The last release sends a filter's failure and that of OAuth in formats of their own."""
     rig.cluster()
     new, _, old = rig.relays
-    old.program = releases.program("0.5.0")
+    old.program = releases.program("0.6.0")
     secret = rig.folder / "secret"
     secret.write_text("secret")
     ports = [node.add_listener() for node in (new, old)]

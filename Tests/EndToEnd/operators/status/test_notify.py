@@ -162,7 +162,7 @@ def test_without_quorum(rig: Rig) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.release("0.4.0")
+@pytest.mark.release("0.6.0")
 def test_beside_the_last_release(rig: Rig) -> None:
     """The leader has no `[notify]`, and still understands what the upgraded nodes report."""
     chat = Chat(rig)
@@ -172,7 +172,7 @@ def test_beside_the_last_release(rig: Rig) -> None:
     a, b, old = rig.relays
     host = f"{LOOPBACK}:{free_port()}"
     for node in rig.relays:
-        node.program = releases.program("0.4.0")
+        node.program = releases.program("0.6.0")
         node.settings["route"][0]["via"] = f"smtp://{host}"
     rig.start()
     for node in (a, b):
@@ -196,7 +196,7 @@ def test_beside_the_last_release(rig: Rig) -> None:
     # An election may have made b the leader, and a leader with `[notify]` is the sender.
     senders = ["a"] if b.get("/v1/cluster")["term"] == term else ["a", "b"]
     rig.check(f"a sender among {senders}", chat.messages[0]["node"] in senders, chat.messages)
-    rig.equal("the feature level", a.get("/v1/cluster")["feature_level"], 5)
+    rig.equal("the feature level", a.get("/v1/cluster")["feature_level"], 6)
 
 
 @pytest.mark.long

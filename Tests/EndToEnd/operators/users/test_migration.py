@@ -2,9 +2,6 @@
 
 import subprocess
 
-import pytest
-
-from kit import releases, sasl
 from kit.node import Node
 from kit.rig import Rig
 from kit.system import need, run, wait_for, write_secret
@@ -53,26 +50,3 @@ def test_hashes_of_other_programs(rig: Rig) -> None:
         wait_for("the adoption", lambda: len(node.get("/v1/users")["adopted"]) == len(listed))
         for name in unusable | usable:
             rig.equal(name, code(node, name, PASSWORD), 235 if name in usable else 535)
-
-
-@pytest.mark.release("0.4.0")
-def test_before_the_finalization(rig: Rig) -> None:
-    """The API refuses hashes that 0.4.0 cannot verify, and 0.4.0 can read all adopted users."""
-    node, bcrypt = rig.relay, dovecot_hash(rig, "BLF-CRYPT")
-    write_users(node, {"ann": bcrypt, "bob": dovecot_hash(rig, "SCRAM-SHA-256") + ":1:1::/::"})
-    node.program = releases.program("0.4.0")
-    start(rig, is_cluster=False)
-    node.program = rig.program
-    node.restart()
-    rig.refused(node.request("/v1/users/cy", {"hash": bcrypt}, method="PUT"), 409, "finalize")
-    adoption = node.command("config", "adopt", "--yes")
-    rig.check("a warning", "0.4.0 cannot verify" in adoption, adoption)
-    node.program = releases.program("0.4.0")
-    node.restart()
-    rig.equal("at 0.4.0", [code(node, name, PASSWORD) for name in ("ann", "bob")], [535, 235])
-    node.program = rig.program
-    node.restart()
-    wait_for("the raise", lambda: node.run("cluster", "finalize").returncode == 0)
-    rig.equal("the API", node.request("/v1/users/cy", {"hash": bcrypt}, method="PUT").status, 200)
-    for name in "ann", "cy":
-        rig.equal(name, code(node, name, PASSWORD, sasl.login), 235)

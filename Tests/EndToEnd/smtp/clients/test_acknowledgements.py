@@ -5,21 +5,14 @@ import http.client
 import json
 import os
 import ssl
-import statistics
 from collections.abc import Iterator
-from pathlib import Path
 
-import pytest
-
-from kit import releases
-from kit.messages import DOMAIN, MESSAGE, PASSWORD, SENDER, USER
+from kit.messages import MESSAGE, SENDER
 from kit.next_host import Session
 from kit.node import Node
 from kit.rig import Rig
 from kit.smtp_client import Client, stuffed, tls_context
-from kit.system import LOOPBACK, PATIENCE_SECONDS, ROOT, run, wait_for
-
-MESSAGES, ROUNDS, RATIO_MIN = 100, 3, 5
+from kit.system import PATIENCE_SECONDS, ROOT, run, wait_for
 
 
 class AckRig(Rig):
@@ -111,33 +104,3 @@ def test_next_hop(rig: AckRig) -> None:
     rig.host.extensions, rig.host.script = ["PIPELINING"], script
     rig.start()
     rig.has_content(rig.deliver(rig.relay.port))
-
-
-class PHPRig(Rig):
-    programs = {"php": "php-cli"}
-    leaves_mail_queued = True
-
-
-def phpmailer_rate(port: int, *login: str) -> float:
-    script = Path(__file__).with_name("phpmailer.php")
-    arguments = LOOPBACK, str(port), str(MESSAGES), SENDER, f"reader@{DOMAIN}", *login
-    return MESSAGES / float(run(ROOT, "php", str(script), *arguments))
-
-
-@pytest.mark.measurement
-@pytest.mark.release("0.4.0")
-def test_phpmailer(rig: PHPRig) -> None:
-    """Small messages on one connection. The two programs take turns, and deliver nothing."""
-    new, old = rig.relay, rig.add_relay("b")
-    old.program = releases.program("0.4.0")
-    for node in new, old:
-        node.settings["delivery"]["enabled"] = False
-    plain = [(node.port,) for node in (new, old)]
-    secure = [(node.add_submission(), USER, PASSWORD) for node in (new, old)]
-    rig.start()
-    for name, targets in ("plain text", plain), ("STARTTLS", secure):
-        rounds = [[phpmailer_rate(*target) for target in targets] for _ in range(ROUNDS)]
-        today, released = map(statistics.median, zip(*rounds, strict=True))
-        rig.figures.append(f"PHPMailer, {name}: {today:.0f} messages a second, release 0.4.0 "
-                           f"{released:.0f}; ratio {today / released:.1f}")
-        rig.check(f"a ratio of {RATIO_MIN} with {name}", today >= RATIO_MIN * released, rounds)

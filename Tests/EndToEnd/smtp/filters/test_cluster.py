@@ -1,8 +1,5 @@
 """Three nodes: the status note, and changes that outlive the node that accepted the message."""
 
-import pytest
-
-from kit import releases
 from kit.messages import FIELDS, OURS, TEXT, long_text, message
 from kit.milter_protocol import (
     CONTINUE, END, add_field, change_field, change_sender, insert_field, quarantine, replace_body)
@@ -69,42 +66,3 @@ def test_cluster_crash(rig: Rig) -> None:
     rig.check("the reason of the hold", "editor" in reason and "Looks odd" in reason, reason)
     rig.relay.command("queue", "release", "--all", "--yes")
     rig.equal("the released header", rig.arrived(held).fields, EDITED)
-
-
-@pytest.mark.release("0.1.0")
-def test_upgrade(rig: Rig) -> None:
-    """Release 0.1.0 would deliver quarantined mail, so there is none while it may come back."""
-    released = releases.program("0.1.0")
-    rig.relay.program = released
-    rig.start()
-    rig.deliver(rig.relay.port)
-    rig.relay.kill()
-    rig.relay.program = rig.program
-    milter = rig.milter("scanner")
-    milter.script = {END: quarantine("Looks odd") + CONTINUE}
-    rig.add_filter(milter)
-    rig.start()
-    rig.begins(rig.attempt(rig.relay.port), ".: 451")
-    wait_for("the log line", lambda: rig.relay.daemon.find("cluster finalize"))
-    rig.equal("held mail before", rig.relay.held(), {})
-    rig.relay.command("cluster", "finalize")
-    held = queue(rig, message())
-    rig.equal("held mail afterwards", list(rig.relay.held()), [held])
-    rig.relay.command("queue", "drop", "--all", "--yes")
-
-
-@pytest.mark.release("0.2.0")
-def test_level_three(rig: Rig) -> None:
-    """Beside release 0.2.0, mail is still quarantined, and every node can read that."""
-    rig.cluster()
-    milter = rig.milter("scanner")
-    milter.script = {END: quarantine("Looks odd") + CONTINUE}
-    rig.add_filter(milter)
-    for relay in rig.relays[1:]:
-        relay.program = releases.program("0.2.0")
-    rig.start()
-    held = queue(rig, message())
-    for relay in rig.relays:
-        wait_for(f"the held mail at {relay.name}", lambda: "Looks odd" in relay.held().get(held, ""))
-    rig.relays[1].command("queue", "release", "--all", "--yes")
-    rig.arrived(held)

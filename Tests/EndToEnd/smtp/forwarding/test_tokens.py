@@ -2,10 +2,8 @@
 
 import pytest
 
-from kit import releases
 from kit.messages import DOMAIN
 from kit.node import toml
-from kit.rig import Rig
 from kit.system import run, wait_for
 from smtp.forwarding.forwarding_rig import MAILBOX, OWN, RETURN, ForwardingRig, letter
 from tenants.reports.report_rig import bounce, complaint
@@ -92,24 +90,6 @@ def test_restore(rig: ForwardingRig) -> None:
     # The backup may have been made after the target's deferral.
     node.retry()
     rig.equal("the sender's domain", rig.arrived(TARGET).sender.rpartition("@")[2], RETURN)
-
-
-@pytest.mark.release("0.4.0")
-def test_before_the_finalization(rig: Rig) -> None:
-    """Release 0.4.0 would handle no mail with these keys, so they are not stored."""
-    node, fragment = rig.relay, rig.folder / "forwarding.toml"
-    node.program = releases.program("0.4.0")
-    rig.start()
-    node.program = rig.program
-    node.restart()
-    fragment.write_text(toml({"feedback": {"forwarding_domain": RETURN}, "alias": [
-        {"match": ALIAS, "to": [TARGET], "allow_outside": True, "rewrite_from": True}]}))
-    refused = node.run("config", "add", str(fragment), "--yes")
-    rig.check("a refusal", "would reject alias.rewrite_from, feedback.forwarding_domain"
-              in " ".join(refused.stderr.split()), refused)
-    fragment.write_text(toml({"alias": [{"match": ALIAS, "to": [TARGET], "rewrite_from": False}]}))
-    refused = node.run("config", "add", str(fragment), "--yes")
-    rig.check("a refusal of the default value", "would reject" in refused.stderr, refused)
 
 
 def test_results_of_a_dead_node(rig: ForwardingRig) -> None:

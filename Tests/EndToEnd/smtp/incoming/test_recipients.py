@@ -10,7 +10,6 @@ from pathlib import Path
 import pytest
 
 from delivery.routes.servers import Mailboxes
-from kit import releases
 from kit.clock import shifted_clock
 from kit.messages import DOMAIN, STRANGER, message
 from kit.milter_protocol import END, RCPT, reply
@@ -395,26 +394,3 @@ def test_refusals_are_traced(rig: RecipientRig) -> None:
     trace = node.command("trace", ANN)
     for words in "Blocked", "Greylisted", "Spam":
         rig.check(f"{words} in the trace", words in trace, trace)
-
-
-@pytest.mark.release("0.4.0")
-def test_upgrade(rig: RecipientRig) -> None:
-    """Before the upgrade is finalized, nothing is stored that the release could not read."""
-    node = rig.relay
-    node.program = releases.program("0.4.0")
-    rig.start()
-    wait_for("level 5", lambda: node.get("/v1/cluster")["feature_level"] == 5)
-    node.program = rig.program
-    node.restart()
-    comes_to(550, node, NEMO)
-    rig.is_down = True
-    comes_to(250, node, NEW)
-    for program in releases.program("0.4.0"), rig.program:
-        node.stop()
-        node.program = program
-        node.start()
-    node.command("cluster", "finalize", "--yes")
-    rig.is_down = False
-    comes_to(250, node, ANN)
-    rig.is_down = True
-    comes_to(450, node, NEW)

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from kit import many_keys, releases, sasl
+from kit import many_keys, sasl
 from kit.certificates import Certificate
 from kit.http_client import Answer, request
 from kit.messages import MESSAGE, PASSWORD, SENDER
@@ -287,19 +287,6 @@ def test_restore(rig: AccountRig) -> None:
     rig.check("the pause", "Unpaid" in node.held()[to])
     node.ask("account resume shop")
     rig.arrived(to)
-
-
-@pytest.mark.release("0.2.0")
-def test_unfinalized(rig: AccountRig) -> None:
-    node = rig.relay
-    node.program, api = releases.program("0.2.0"), node.settings.pop("api")
-    rig.start()
-    node.stop()
-    node.program, node.settings["api"] = rig.program, api
-    node.start()
-    rig.check("the next step", "cluster finalize" in node.call("account create shop").stderr)
-    node.command("cluster", "finalize")
-    rig.equal("an account", node.ask("account create shop")["state"], "active")
 
 
 @pytest.mark.measurement

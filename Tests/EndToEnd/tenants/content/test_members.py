@@ -1,10 +1,7 @@
 """No node's default deletes the kept content of the cluster."""
 
-import subprocess
-
 import pytest
 
-from kit import releases
 from kit.node import Node, start_all, stop_all
 from kit.system import wait_for
 from tenants.content.content_rig import DISCARDED, ContentRig, listed
@@ -83,51 +80,3 @@ def test_time_outlives_the_member_that_states_it(rig: ContentRig) -> None:
     c.settings["history"]["keep_content"] = "0s"
     c.reload()
     b.wait_for_metric("kept_messages", 0)
-
-
-@pytest.mark.release("0.4.0")
-def test_upgrade_deletes_nothing_until_it_is_finalized(rig: ContentRig) -> None:
-    node = rig.relay
-    node.program = releases.program("0.4.0")
-    rig.start()
-    node.command("config", "apply", "-", "--yes", content='[history]\nkeep_content = "1s"\n')
-    shop = rig.customer()
-    node.ask("account update shop --keep-content 1d")
-    kept = [node.send(DISCARDED)]
-    mail = {"from": "app@shop.test", "to": [DISCARDED], "text": "Hi."}
-    rig.wait_until_kept(*kept, shop.request("/v1/messages", mail).id)
-    node.stop()
-    node.program = rig.program
-    node.start()
-    check_sweep(rig, node, kept)
-    wait_for("the note", lambda: "will delete" in node.notes("retention_differs"))
-    checked = subprocess.run([rig.program, "check", "config", "--config", str(node.path)],
-                             capture_output=True, text=True, timeout=60, check=False)
-    rig.check("the warning", "older than 1s is deleted" in checked.stdout + checked.stderr, checked)
-    node.command("cluster", "finalize")
-    node.wait_for_metric("kept_messages", 0)
-
-
-@pytest.mark.slow
-@pytest.mark.release("0.4.0")
-def test_member_of_an_earlier_release(rig: ContentRig) -> None:
-    rig.cluster()
-    a, b, _ = rig.relays
-    a.program = releases.program("0.4.0")
-    kept = start(rig)
-    wait_for("the content on b", lambda: set(kept) <= set(listed(b)))
-    b.stop()
-    b.start()
-    lead(rig, b)
-    check_sweep(rig, b, kept)
-    rig.check("the note", "the settings of a are unknown" in b.notes("retention_unknown"))
-    with rig.case("upgraded, but not finalized"):
-        a.stop()
-        a.program = rig.program
-        a.start()
-        wait_for("the difference", lambda: "7d on a" in b.notes("retention_differs"))
-        rig.equal("the level", b.get("/v1/cluster")["feature_level"], 5)
-        rig.equal("the kept messages", sorted(listed(b)), sorted(kept))
-        a.settings["history"]["keep_content"] = "1s"
-        a.reload()
-        wait_for("the new time", lambda: not listed(b))

@@ -6,12 +6,10 @@ import shutil
 import threading
 import time
 
-import pytest
-
-from kit import releases
 from kit.next_host import Session
 from kit.node import Node, Table
 from kit.system import LOOPBACK, PATIENCE_SECONDS, ROOT, in_background, run, wait_for
+from releases.archives import unpack
 from tenants.erasure.test_erasure import DANA, OTHER, ErasureRig
 from tenants.webhooks.webhook_rig import Endpoint, send, status
 
@@ -289,43 +287,20 @@ def test_an_erased_sender_gets_no_report(rig: ErasureRig) -> None:
               (False, []))
 
 
-@pytest.mark.release("0.4.0")
 def test_mail_without_a_recorded_reply_to(rig: ErasureRig) -> None:
+    """The archive has a delivered form of each visitor, and a held one of Dana."""
     node, slow = rig.relay, "slow@far.test"
-    rig.expect_mail(HELP, slow)
-    node.program = releases.program("0.4.0")
+    rig.expect_mail(slow)
+    facts = unpack(rig, "0.4.0-reply-to")
+    form, stays, waits = facts["form"], facts["stays"], facts["waits"]
     rig.start()
-    node.command("queue", "hold", "--to", slow, "--for", "1h", "--yes")
-    form, stays = submit_form(node, DANA), submit_form(node, OTHER)
-    waits = submit_form(node, DANA, slow)
-    wait_for("kept mail", lambda: kept(node) >= {form, stays})
-    node.stop()
-    node.program = rig.program
-    node.start()
-
-    with rig.case("before the upgrade is finalized"):
-        later = submit_form(node, DANA)
-        wait_for("kept mail", lambda: later in kept(node))
-        answer = node.ask(f"address erase {DANA} {HELP.replace('help', 'none')} --yes")
-        rig.equal("what is left", (answer["reply_to_left"], answer["needs_finalize"]), (3, True))
-        rig.refused(node.request("/v1/address/erase", {"address": DANA, "confirm_reply_to": True}),
-                    409, "finalize")
-        node.stop()
-        node.program = releases.program("0.4.0")
-        node.start()
-        rig.check("the mail, back in 0.4.0", kept(node) >= {form, later})
-        node.stop()
-        node.program = rig.program
-        node.start()
-
-    node.command("cluster", "finalize")
-    rig.equal("what is shown", set(node.ask(f"address show {DANA}")["kept"]), {form, later})
+    rig.equal("what is shown", node.ask(f"address show {DANA}")["kept"], [form])
     answer = node.ask(f"address erase {DANA} --yes")
     until = datetime.datetime.fromisoformat(answer["unchecked"].pop("old_events_until"))
     rig.equal("what was not checked", (answer["finished"], answer["complete"], answer["unchecked"]),
               (True, False, {"messages": 0, "old_events": True, "nodes": []}))
     rig.check("that the old events expire in about a week",
-              (until - datetime.datetime.now(datetime.UTC)).days in (6, 7), until)
+              (until.timestamp() - facts["time"]) // 86_400 in (6, 7), until)
     node.ask(f"queue release --to {slow} --yes")
     node.wait_for_event(id=waits, event="delivered")
     rig.wait_until_empty()

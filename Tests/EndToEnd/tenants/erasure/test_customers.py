@@ -2,7 +2,6 @@
 
 import pytest
 
-from kit import releases
 from kit.node import Node, Table
 from kit.system import wait_for
 from tenants.api.test_confinement import LATER, deferred, send
@@ -144,7 +143,7 @@ def test_null_account(rig: RoleRig) -> None:
                        ("/v1/webhooks", null | {"url": "https://a.test/", "enabled": False})):
         rig.refused(mall.call("POST", path, body), 400, "account is null")
     answer = Key(rig.relay, "boss", "admin").call("POST", ERASE, null | {"address": DANA})
-    rig.equal("an operator's null, as in 0.4.0", answer.status, 200)
+    rig.equal("an operator's null", answer.status, 200)
 
 
 def test_removal_beyond_one_batch(rig: RoleRig) -> None:
@@ -182,21 +181,3 @@ def test_limit(rig: RoleRig) -> None:
         erase(shop)
     rig.refused(shop.call("POST", ERASE, {"address": DANA}), 429, "120 erasures in an hour")
     erase(rival)
-
-
-@pytest.mark.release("0.4.0")
-def test_before_finalize(rig: RoleRig) -> None:
-    node = rig.relay
-    node.program = releases.program("0.4.0")
-    rig.start()
-    shop = rig.customer()
-    Key(node, "mall", "platform")
-    node.stop()
-    node.program = rig.program
-    node.start()
-    for line in ("account update shop", "platform update mall"):
-        rig.check(line, "cluster finalize" in node.call(f"{line} --personal-data").stderr)
-    mail = {"from": "app@shop.test", "to": DANA, "text": "Hi."}
-    for wish in ({"keep": False}, {"headers": {"Posthouse-Keep": "no"}}):
-        answer = shop.request("/v1/messages", mail | wish)
-        rig.check(f"a refusal of {wish}", "cluster finalize" in answer.text, answer.text)

@@ -8,7 +8,6 @@ from pathlib import Path
 
 import pytest
 
-from kit import releases
 from kit.application import Application
 from kit.messages import STRANGER
 from kit.next_host import Session
@@ -17,6 +16,7 @@ from kit.rig import Rig
 from kit.smtp_client import Client
 from kit.system import PATIENCE_SECONDS, in_background, run, wait_for
 from operators.seal.search import contents
+from releases.archives import unpack
 
 DANA, OTHER = "dana.quixley@far.test", "other@far.test"
 LISTS = ("queued", "kept", "events", "suppressions", "reports", "audit")
@@ -408,28 +408,14 @@ def test_audit_and_lookup(rig: ErasureRig) -> None:
               node.call(f"address erase {DANA} --account none --yes").returncode, 66)
 
 
-@pytest.mark.release("0.3.0")
 def test_data_of_an_earlier_release(rig: Rig) -> None:
-    node, line = rig.relay, "address erase jörg.quixley@far.test --yes"
-    node.settings["suppression"] = {"enabled": True}
-    node.program = releases.program("0.3.0")
+    """The archive has the address in the suppression list, and unhashed in the audit log."""
+    node = rig.relay
+    node.settings |= {"suppression": {"enabled": True}, "history": {"scrub_within": "2s"}}
+    unpack(rig, "0.3.0-audit")
     rig.start()
-    node.command("suppress", "add", "JÖRG.Quixley@far.test")
-    node.stop()
-    node.program = rig.program
-    node.settings["history"] = {"scrub_within": "2s"}
-    node.start()
-    rig.check("the next step", "cluster finalize" in node.call(line).stderr)
-    wait_for_scrub(node)
-    node.stop()
-    node.program, history = releases.program("0.3.0"), node.settings.pop("history")
-    node.start()
-    rig.check("the audit entry, back in 0.3.0", "Quixley" in node.command("audit"))
-    node.stop()
-    node.program, node.settings["history"] = rig.program, history
-    node.start()
-    node.command("cluster", "finalize")
-    node.ask(line)
+    rig.check("the old audit entry", "Quixley" in node.command("audit"))
+    node.ask("address erase jörg.quixley@far.test --yes")
     wait_for("a clean disk", lambda: not places(node))
     rig.refused(node.inject("JÖRG.Quixley@far.test"), 400, "suppression list")
     rig.equal("the old entry", node.ask("audit jörg.quixley@far.test")["entries"][-1]["action"],

@@ -3,9 +3,6 @@
 import itertools
 import threading
 
-import pytest
-
-from kit import releases
 from kit.certificates import Certificate
 from kit.messages import DOMAIN, MESSAGE, STRANGER, long_text
 from kit.next_host import Mail, Session
@@ -257,20 +254,3 @@ def test_killed(rig: MarksRig) -> None:
     twice = [mail for mail in rig.host.arrivals if rig.host.copies[mail.recipients[0]] > 1]
     rig.equal("duplicates", rig.host.duplicates, 1)
     rig.equal("their forms", len({(mail.sender, mail.content) for mail in twice}), 1)
-
-
-@pytest.mark.release("0.2.0")
-def test_unfinalized(rig: MarksRig) -> None:
-    """The first mail after `finalize` comes before the secret, and must wait for it."""
-    node, settings = rig.relay, rig.relay.settings
-    node.program = releases.program("0.2.0")
-    node.settings = {name: settings[name] for name in settings if name not in ("api", "feedback")}
-    rig.start()
-    node.stop()
-    node.program, node.settings = rig.program, settings
-    node.start()
-    mail = rig.submit(ALIGNED, "app@client.test")
-    rig.equal("before", (mail.sender, values(mail, "Posthouse-Token")), ("app@client.test", []))
-    node.command("cluster", "finalize")
-    rig.equal("after", return_domain(rig.submit(ALIGNED, "app@client.test")), RETURN_DOMAIN)
-    rig.equal("deferrals", rig.told("deferred", "to"), [])

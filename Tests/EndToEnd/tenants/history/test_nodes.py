@@ -1,11 +1,8 @@
-"""Histories that are lost, too old, from before a recovery, or beside release 0.1.0."""
+"""Histories that are lost, too old, or from before a recovery."""
 
 import os
 import shutil
 
-import pytest
-
-from kit import releases
 from kit.system import run, wait_for
 from tenants.history.history_rig import HistoryRig
 
@@ -106,28 +103,3 @@ def test_hanging_disk(rig: HistoryRig) -> None:
     node.reload()
     node.stop()
     rig.equal("the exit code", node.daemon.process.returncode, 0)
-
-
-@pytest.mark.release("0.1.0")
-def test_released(rig: HistoryRig) -> None:
-    rig.expect_mail(*(f"m{number}@x.test" for number in range(5)))
-    node, old = rig.relay, releases.program("0.1.0")
-    for number, program in enumerate([old, rig.program] * 2):
-        node.program = program
-        node.start()
-        node.send(f"m{number}@x.test")
-        rig.wait_until_empty()
-        node.stop()
-    endpoint = rig.add_webhook()
-    node.start()
-    page = node.page()[1]
-    rig.equal("this release's events", [event["to"][:2] for event in page["events"]],
-              ["m1", "m1", "m3", "m3"])
-    rig.equal("the gaps", [gap["reason"] for gap in page["gaps"]], ["lost"])
-    found = node.get("/v1/search?q=@x.test")
-    rig.equal("a search", ([row["event"]["to"][:2] for row in found["rows"]], found["gaps"]),
-              (["m3", "m1"], page["gaps"]))
-    node.daemon.wait_for_line("webhooks wait")
-    node.send("m4@x.test")
-    node.run("cluster", "finalize")
-    wait_for("the webhook", lambda: len(endpoint.events) == 2)

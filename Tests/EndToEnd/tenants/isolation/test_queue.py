@@ -26,7 +26,6 @@ def expect_alarm(rig: IsolationRig, label: str) -> None:
 
 
 def test_the_only_sender_raises_the_alarm(rig: IsolationRig) -> None:
-    """Release 0.4.0 gives the same signals, at 100 % of the limit."""
     node = rig.relay
     node.settings["relay"]["max_queued_messages"] = 50
     node.settings["delivery"]["enabled"] = False

@@ -10,7 +10,6 @@ from typing import Any
 
 import pytest
 
-from kit import releases
 from kit.http_client import Answer, request
 from kit.messages import SENDER
 from kit.node import Node, Table
@@ -201,24 +200,6 @@ def test_leaderless(rig: KeyRig) -> None:
     rig.equal("the senders' answers",
               [use(key, node, "/v1/messages", mail("y@far.test")).status for key in (new, UNKNOWN)],
               [503, 503])
-
-
-@pytest.mark.release("0.2.0")
-def test_unfinalized(rig: KeyRig) -> None:
-    rig.relay.program = releases.program("0.2.0")
-    rig.start()
-    node = rig.relay
-    node.stop()
-    node.program = rig.program
-    node.start()
-    for line in ("key create anna --role read", "audit"):
-        rig.check(f"the next step for {line}", "cluster finalize" in node.call(line).stderr)
-    node.command("queue", "hold", "--all", "--for", "1h", "--yes")
-    wait_for("the log's line", lambda: node.logged("queue changed by an operator"))
-    node.command("cluster", "finalize")
-    rig.equal("a key", use(create(node, "anna", "read"), node, "/v1/queue").status, 200)
-    rig.equal("the entries", [one["action"] for one in node.ask("audit")["entries"]],
-              ["createKey", "finalizeUpgrade"])
 
 
 @pytest.mark.measurement

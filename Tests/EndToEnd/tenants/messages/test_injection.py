@@ -8,9 +8,6 @@ import socket
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
-import pytest
-
-from kit import releases
 from kit.dkim_key import Key
 from kit.messages import DOMAIN, SENDER, message
 from kit.system import PATIENCE_SECONDS, wait_for
@@ -207,26 +204,3 @@ def test_browsers(rig: AdminRig) -> None:
         rig.refused(rig.relay.request(path, body, {"Authorization": "Bearer x"}), 401, "token")
     rig.equal("with the token", rig.relay.request("/v1/messages", mail).status, 202)
     rig.expect_mail(*mail["to"])
-
-
-@pytest.mark.release("0.1.0")
-def test_upgrade(rig: AdminRig) -> None:
-    released = releases.program("0.1.0")
-    rig.relay.program = released
-    rig.start()
-    rig.relay.program = rig.program
-    rig.relay.settings["suppression"] = {"enabled": True}
-    rig.relay.restart()
-    to = rig.recipient()
-    rig.refused(rig.relay.inject(to, "key"), 400, "cluster finalize")
-    rig.refused(rig.relay.inject(to, meta={}), 400, "cluster finalize")
-    rig.check("the remedy", "cluster finalize" in rig.command("suppress", "add", to)[1])
-    rig.equal("without a key", rig.relay.inject(to).status, 202)
-    rig.arrived(to)
-    rig.relay.program = released
-    del rig.relay.settings["suppression"]
-    rig.relay.restart()
-    rig.relay.program = rig.program
-    rig.relay.restart()
-    rig.command("cluster", "finalize")
-    rig.equal("afterwards", rig.relay.inject(to, "key").status, 202)

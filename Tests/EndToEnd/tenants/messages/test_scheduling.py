@@ -11,7 +11,6 @@ from typing import Any
 
 import pytest
 
-from kit import releases
 from kit.http_client import Answer, request
 from kit.messages import FIELDS, SENDER, STRANGER, message
 from kit.next_host import Session
@@ -250,23 +249,6 @@ def test_restore(rig: Rig) -> None:
     expires(rig, node, "code@far.test")
     rig.equal("the far one", state(node, far), "scheduled")
     rig.equal("its cancel", cancel(node, far).status, 200)
-
-
-@pytest.mark.release("0.2.0")
-def test_unfinalized(rig: Rig) -> None:
-    node = rig.relay
-    node.program = releases.program("0.2.0")
-    rig.start()
-    node.stop()
-    node.program = rig.program
-    node.start()
-    content = message([FIELD + b"1h", *FIELDS])
-    rig.check("the next step", "cluster finalize" in str(rig.attempt(node.port, content)))
-    rig.refused(post(node, "x@far.test", send_at=rfc3339(soon(9))), 409, "cluster finalize")
-    rig.refused(node.request("/v1/messages?from=a@near.test&to=x@far.test", content), 409,
-                "cluster finalize")
-    node.command("cluster", "finalize")
-    rig.has_content(rig.deliver(node.port, content))
 
 
 @pytest.mark.measurement

@@ -1,14 +1,8 @@
 """What support staff do in a day, and when keys were last used."""
 
-import smtplib
-
-import pytest
-
-from kit import releases
-from kit.application import Application
 from kit.http_client import request
-from kit.node import Node
 from kit.system import LOOPBACK, wait_for
+from releases.archives import unpack
 from tenants.api.test_confinement import send
 from tenants.roles.role_rig import Key, RoleRig
 
@@ -93,8 +87,9 @@ def test_subjects_are_audited(rig: RoleRig) -> None:
     node.command("queue", "drop", "--id", sent, "--yes")
 
 
-def check_ended_mail(rig: RoleRig) -> None:
+def test_ended_mail_without_events(rig: RoleRig) -> None:
     """Support may resend what a host has refused, but nothing that an operator has ended."""
+    rig.relay.settings["history"]["enabled"] = False
     rig.start()
     node, shop = rig.relay, rig.customer("shop")
     ended = {}
@@ -110,10 +105,12 @@ def check_ended_mail(rig: RoleRig) -> None:
     refused = send(shop, to)
     rig.expect_mail("app@shop.test")
     rig.wait_until_empty()
-    if rig.program != node.program:
-        node.stop()
-        node.program = rig.program
     node.restart()
+    check_resends(rig, ended, refused)
+
+
+def check_resends(rig: RoleRig, ended: dict[str, str], refused: str) -> None:
+    node = rig.relay
     anna, ada = Key(node, "anna", "support"), Key(node, "ada", "admin")
     for way, sent in ended.items():
         with rig.case(way):
@@ -125,51 +122,10 @@ def check_ended_mail(rig: RoleRig) -> None:
     node.command("queue", "drop", "--state", "held", "--yes")
 
 
-def test_ended_mail_without_events(rig: RoleRig) -> None:
-    rig.relay.settings["history"]["enabled"] = False
-    check_ended_mail(rig)
-
-
-@pytest.mark.release("0.4.0")
 def test_mail_that_an_earlier_release_has_ended(rig: RoleRig) -> None:
-    rig.relay.program = releases.program("0.4.0")
-    check_ended_mail(rig)
-
-
-def test_who_decides_what_is_kept(rig: RoleRig) -> None:
+    """Its kept messages do not say who has ended them. Only the events do."""
+    facts = unpack(rig, "0.4.0-ended")
+    rig.host.replies[facts["unknown"]] = "550 5.1.1 No such user"
+    rig.expect_mail("app@shop.test")
     rig.start()
-    rig.customer("shop")
-    keys = [Key(rig.relay, role, role) for role in ("operate", "admin")]
-    for change in ({"keep_content": "400d"}, {"keep_content_bytes": 10**6}, {"subjects": True},
-                   {"default_history": True}, {"priority": "low"}):
-        rig.equal(f"the answers to {change}",
-                  [key.call("PATCH", "/v1/accounts/shop", change).status for key in keys],
-                  [200 if "priority" in change else 403, 200])
-    new = {"name": "new", "keep_content": "400d"}
-    rig.equal("a new account", keys[0].call("POST", "/v1/accounts", new).status, 403)
-
-
-def test_last_use(rig: RoleRig) -> None:
-    rig.cluster()
-    port = rig.relay.add_submission()
-    rig.start()
-    by_http, by_smtp, guessed = (Application(rig.relay, "shop", "send") for _ in range(3))
-    staff = Application(rig.relay, "shop", "support")
-
-    def sign_in(app: Application, secret: str) -> None:
-        with smtplib.SMTP(LOOPBACK, port, "client.test") as client:
-            client.starttls()
-            client.login(app.id, secret)
-
-    def used(node: Node) -> set[str]:
-        return {key["id"] for key in node.ask("key list")["keys"] if key["last_used"]}
-
-    for app, secret in ((guessed, "wrong"), (staff, staff.secret)):
-        with pytest.raises(smtplib.SMTPAuthenticationError):
-            sign_in(app, secret)
-    guessed.request("/v1/whoami", None,
-                    {"Authorization": f"Bearer phk_{guessed.id}_{staff.secret}"})
-    by_http.get("/v1/whoami")
-    sign_in(by_smtp, by_smtp.secret)
-    for node in rig.relays:
-        wait_for("the two uses", lambda node=node: used(node) == {by_http.id, by_smtp.id})
+    check_resends(rig, facts["ended"], facts["refused"])

@@ -3,9 +3,6 @@
 import json
 import shutil
 
-import pytest
-
-from kit import releases
 from kit.application import Application
 from kit.http_client import request
 from kit.node import Node
@@ -94,20 +91,3 @@ def test_restored_without_history(rig: IDRig) -> None:
     rig.relay.start()
     rig.equal("the history", rig.relay.events(id=sent), [])
     rig.check_notifications(to, sent)
-
-
-@pytest.mark.release("0.4.0")
-def test_upgrade(rig: IDRig) -> None:
-    node, readers = rig.relay, [rig.reader() for _ in range(3)]
-    node.program = releases.program("0.4.0")
-    app = rig.open_shop()
-    ids = [rig.send_by_ses(app, readers[0])]
-    node.program = rig.program
-    node.restart()
-    ids.append(rig.send_by_ses(app, readers[1]))
-    wait_for("the finalization", lambda: node.run("cluster", "finalize").returncode == 0)
-    ids.append(rig.send_by_ses(app, readers[2]))
-    rig.equal("the parts of the ids", [len(one.split("-")) for one in ids], [2, 2, 3])
-    for to, sent in zip(readers, ids, strict=True):
-        rig.equal("the id of a repeated request", rig.send_by_ses(app, to), sent)
-        rig.check_notifications(to, sent)

@@ -14,13 +14,12 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from kit import releases
 from kit.application import Application
 from kit.http_client import request
 from kit.messages import SENDER
 from kit.node import Table, form_cluster, start_all
 from kit.system import PATIENCE_SECONDS, Failure, wait_for
-from tenants.statistics.stats_rig import NAMES, SOURCE, STEPS, StatsRig, counted, stats, summed
+from tenants.statistics.stats_rig import NAMES, SOURCE, STEPS, StatsRig, counted, stats
 
 
 def test_kills(rig: StatsRig, count: int = 3) -> None:
@@ -218,21 +217,6 @@ def test_queries(rig: StatsRig) -> None:
                   ["3", ""])
         rig.equal("the command's", node.command("stats", "--by", "account", "-o", "csv").split(),
                   answer.text.split())
-
-
-@pytest.mark.release("0.2.0")
-def test_unfinalized(rig: StatsRig) -> None:
-    node = rig.relay
-    node.program, api = releases.program("0.2.0"), node.settings.pop("api")
-    rig.start()
-    node.stop()
-    node.program, node.settings["api"] = rig.program, api
-    node.start()
-    rig.check("the next step", "cluster finalize" in node.call("stats").stderr)
-    node.command("cluster", "finalize")
-    node.send(*rig.addresses("ok"))
-    rig.wait_until_empty()
-    rig.equal("the numbers", counted(node), summed(node.events()))
 
 
 @pytest.mark.measurement

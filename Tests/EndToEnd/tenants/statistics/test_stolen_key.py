@@ -6,9 +6,7 @@ import http.server
 import subprocess
 import threading
 
-import pytest
-
-from kit import releases, sasl
+from kit import sasl
 from kit.application import Application
 from kit.http_client import request
 from kit.next_host import Session
@@ -239,16 +237,3 @@ def test_change_of_networks(rig: StatsRig) -> None:
     node.command("key", "revoke", shop.id)
     rig.refused(node.request(f"/v1/keys/{shop.id}", {"all_networks": True}, method="PATCH"), 409,
                 "has ended")
-
-
-@pytest.mark.release("0.4.0")
-def test_networks_need_finalize(rig: StatsRig) -> None:
-    node = rig.relay
-    node.program = releases.program("0.4.0")
-    rig.start()
-    node.stop()
-    node.program = rig.program
-    node.start()
-    refused = node.run("key", "create", "anna", "--role", "read", "--network", "192.0.2.0/24")
-    rig.check("the refusal", refused.returncode != 0 and "finalize" in refused.stderr, refused)
-    rig.equal("the keys", node.ask("key list")["keys"], [])

@@ -4,9 +4,6 @@ import datetime
 import subprocess
 from urllib.parse import urlencode
 
-import pytest
-
-from kit import releases
 from kit.application import Application
 from kit.http_client import Answer, request
 from kit.milter_protocol import CONTINUE, END, add_recipient
@@ -250,21 +247,3 @@ def test_later(rig: AccountRig) -> None:
     rig.equal("the ends that the account sees", sorted(ends), [
         ("jo@far.test", "suppressed"), ("never@far.test", "delivered"),
         ("ok@far.test", "delivered")])
-
-
-@pytest.mark.release("0.2.0")
-def test_unfinalized(rig: AccountRig) -> None:
-    node = rig.relay
-    settings = {name: node.settings.pop(name) for name in ("api", "suppression")}
-    node.program = releases.program("0.2.0")
-    rig.start()
-    node.stop()
-    node.program = rig.program
-    node.settings |= settings
-    node.start()
-    ended = node.call("suppress add jo@far.test --list news")
-    rig.check("the next step", "cluster finalize" in ended.stderr, ended.stderr)
-    node.command("cluster", "finalize")
-    node.command("suppress", "add", "jo@far.test", "--list", "news")
-    node.send("jo@far.test", header="Posthouse-List: news")
-    rig.equal("the reason", node.wait_for_event(event="suppressed")["reason"], "manual")

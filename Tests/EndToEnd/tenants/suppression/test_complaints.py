@@ -3,9 +3,6 @@
 import email
 import shutil
 
-import pytest
-
-from kit import releases
 from kit.certificates import Certificate
 from kit.http_client import request
 from kit.next_host import Mail
@@ -224,25 +221,3 @@ def test_streams_of_users_and_accounts(rig: MarksRig) -> None:
     rig.check("a mistyped stream",
               ":1: write stream=" in node.run("user", "list", "--file", str(users)).stderr)
     rig.wait_until_empty()
-
-
-@pytest.mark.release("0.4.0")
-def test_upgrade(rig: MarksRig) -> None:
-    """Until the upgrade is finalized, a complaint makes the entry that 0.4.0 makes and can read."""
-    node, before, after = rig.relay, rig.reader(), rig.reader()
-    node.program = releases.program("0.4.0")
-    rig.start()
-    early = rig.submit(by("news"), SENDER, after)
-    node.program = rig.program
-    node.restart()
-    complain(rig, before, post("talk.shop.test"))
-    rig.check("that a List-Id must wait",
-              "finalize" in node.run("suppress", "add", after, "--list", "<a.test>").stderr)
-    for program in (releases.program("0.4.0"), rig.program):
-        node.program = program
-        node.restart()
-        rig.equal("the wide entry", stopped(rig, before, by("wiki")), [True])
-    node.command("cluster", "finalize")
-    rig.accepted(rig.complain(early))
-    rig.equal("the old entry", stopped(rig, before, by("wiki")), [True])
-    rig.equal("the new entry", stopped(rig, after, by("news"), by("wiki")), [True, False])

@@ -4,10 +4,10 @@ import threading
 
 import pytest
 
-from kit import releases
 from kit.application import Application
 from kit.smtp_client import Client
 from kit.system import PATIENCE_SECONDS, wait_for
+from releases.archives import unpack
 from tenants.feedback.marks_rig import MarksRig, link
 
 ADD, REMOVE = "/v1/suppressions/add", "/v1/suppressions/remove"
@@ -206,18 +206,12 @@ def test_alias_with_orcpt(rig: MarksRig) -> None:
     rig.equal("who got mail", sorted(rig.host.mails), ["a1@far.test", "a2@far.test"])
 
 
-@pytest.mark.release("0.3.0")
-def test_spellings_of_the_last_release(rig: MarksRig) -> None:
-    node = rig.relay
-    node.program = releases.program("0.3.0")
-    node.settings["suppression"] = {"enabled": True}
+def test_spellings_of_an_earlier_release(rig: MarksRig) -> None:
+    """The archive has two spellings of Jörg in the shop's list, and ÄNNE in the operator's."""
+    rig.relay.settings["suppression"] = {"enabled": True}
+    unpack(rig, "0.3.0-spellings")
     rig.start()
-    shop = rig.customer()
-    shop.request(ADD, {"addresses": ["JÖRG@far.test", "jo\u0308rg@far.test"]})
-    node.command("suppress", "add", "ÄNNE@far.test")
-    node.program = rig.program
-    node.restart()
-    node.command("cluster", "finalize")
+    shop = Application(rig.relay, "shop")
     wait_for("the new name", lambda: [one[0] for one in rig.entries(shop)] == ["jörg@far.test"])
     for to in ("jörg@far.test", "JÖRG@far.test", "a\u0308nne@far.test"):
         rig.check(f"that {to} is stopped", rig.is_stopped(shop, to))

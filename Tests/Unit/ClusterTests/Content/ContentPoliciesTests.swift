@@ -90,20 +90,6 @@ import Testing
         #expect(ContentPolicies(members, version: 0, isComplete: true).bytesMax == 20 << 30)
     }
 
-    @Test func `a file's longer time applies until the upgrade is finalized`() {
-        var a = self.member("a", usual: 2, version: 1)
-        a.values[.keepContent] = .init(2000, .milliseconds, from: .cluster, displaced: 9000)
-        let before = ContentPolicies([a], version: 1, isComplete: true, isFinalized: false)
-        #expect(before.policy(of: Self.shop, row: nil).time == .seconds(9))
-        #expect(self.seconds([a], version: 1) == [2, 2])
-        #expect(
-            before.cuts(by: ContentPolicies([a], version: 1, isComplete: true)) == [
-                RetentionCut(setting: "history.keep_content", now: "9s", finalized: "2s")
-            ])
-        let mixed = ContentPolicies([a], version: 1, isComplete: false, isFinalized: false)
-        #expect(mixed.policy(of: Self.shop, row: nil).time > .seconds(3650 * 86_400))
-    }
-
     @Test func `every setting by which data is deleted is compared`() {
         var odd = Settings()
         odd.history.keep = .seconds(60)

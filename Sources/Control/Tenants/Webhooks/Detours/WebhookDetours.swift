@@ -106,8 +106,7 @@ final class WebhookDetours: Sendable {
         _ request: WebhookRequest, to target: WebhookTarget, _ path: inout WebhookCarrier,
         _ erasures: Int?
     ) async -> (attempt: WebhookAttempt, mayRepeat: Bool)? {
-        let level = await self.node.peekLevel()
-        let peers = level >= FeatureLevel.webhookDetours ? await self.node.linkedPeers() : []
+        let peers = await self.node.linkedPeers()
         var writer = ByteWriter()
         if !peers.isEmpty {
             target.encode(into: &writer)

@@ -11,7 +11,6 @@
 //           and the unsigned `WebhookRequest`. The answer is empty if the node declines. Otherwise
 //           it has the reach, the status, the failure, the start of the body and `Retry-After`.
 //           A reader ignores further bytes.
-// Since     `FeatureLevel.webhookDetours`.
 
 import OpenSSL
 import Primitives

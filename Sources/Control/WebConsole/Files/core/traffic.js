@@ -91,12 +91,10 @@ export function trafficCard(view, options = {}) {
     const [stats, noted] = await Promise.all([
       view.get("/v1/stats", { ...filter, incoming, step, since, until }).catch(refusal => {
         if (drawn !== since + until) chart.set({ times: [], step: MINUTE, series: [], empty: "No statistics" });
-        if (refusal.code !== "not_finalized") throw refusal;
-        update(hint, "Counting begins when the upgrade is finalized.");
+        throw refusal;
       }),
       // The chart is of use without its marks.
       may("read_cluster") && view.get("/v1/annotations", { since, until }).catch(() => null)]);
-    if (!stats) return;
     drawn = since + until;
     // A relay that only sends has no use for this choice.
     update(direction, Boolean(incoming || stats.incoming) && choice("Mail", DIRECTIONS, incoming ?? "", chosen => {

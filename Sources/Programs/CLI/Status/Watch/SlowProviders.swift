@@ -59,7 +59,7 @@ struct SlowProviders {
             do throws(CommandFailure) {
                 stats = try client.stats(query)
             } catch {
-                // Before an upgrade is finalized there are no statistics, and so no delays.
+                // The providers are of use without their delays.
                 if error.status != .tryAgain { throw error }
             }
             self.init(providers, stats.rows)

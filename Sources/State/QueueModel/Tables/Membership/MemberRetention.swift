@@ -4,7 +4,7 @@
 //           For the same reason, the row has the node's host name; see `ResultsField`.
 // Format    key: the node's name. Value: varint version and the host name; then for each setting
 //           its name, its account, u8 source (255 for an inherited limit) and varint amount. Unless
-//           the limit is inherited, u8 unit and varint displaced amount follow.
+//           the limit is inherited, u8 unit and an unused varint follow.
 // Never     read by `apply`.
 // See       Cluster's NodeRetention; Docs/Internals/Storage.md#whose-settings-delete.
 
@@ -42,14 +42,11 @@ package struct MemberRetention: TableRow {
         package let amount: Int
         package let unit: Unit
         package let source: Source
-        /// The amount in the node's files that the cluster's value has displaced, or else 0.
-        package let displaced: Int
 
-        package init(_ amount: Int, _ unit: Unit, from source: Source, displaced: Int = 0) {
+        package init(_ amount: Int, _ unit: Unit, from source: Source) {
             self.amount = amount
             self.unit = unit
             self.source = source
-            self.displaced = displaced
         }
 
         package var isClusters: Bool { self.source == .cluster }
@@ -80,7 +77,7 @@ package struct MemberRetention: TableRow {
             writer.u8(value.source.rawValue)
             writer.varint(value.amount)
             writer.u8(value.unit.rawValue)
-            writer.varint(value.displaced)
+            writer.varint(0)
         }
         for (setting, amount) in self.inherited.sorted(by: { $0.key < $1.key }) {
             writer.string(setting.name)
@@ -104,8 +101,8 @@ package struct MemberRetention: TableRow {
             }
             guard let source = Value.Source(rawValue: mark) else { throw .unknown("source") }
             let unit: Value.Unit = try reader.tag("unit")
-            let displaced = try reader.count(atMost: 1 << 60)
-            self.values[setting] = Value(amount, unit, from: source, displaced: displaced)
+            _ = try reader.count(atMost: 1 << 60)
+            self.values[setting] = Value(amount, unit, from: source)
         }
     }
 }
