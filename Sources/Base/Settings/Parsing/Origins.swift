@@ -15,11 +15,6 @@ package struct Origins: Hashable, Sendable {
     /// Those of the cluster's settings; see `EmptyCondition`.
     package var emptyConditions: [SettingsFault] = []
 
-    /// What the node's files state where the cluster's settings state another value. Release 0.4.0
-    /// has applied the files' values, so they protect content until the upgrade is finalized.
-    package var displacedKeepContent: Duration?
-    package var displacedContentBytes: Int?
-
     init() {}
 
     init(_ places: Places) {

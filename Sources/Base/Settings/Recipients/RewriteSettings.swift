@@ -70,7 +70,7 @@ extension Catalogue {
                 "clients", .ranges(limit: listLimit),
                 \.clients,
                 "Restricts the rule to these clients. The address of sendmail is 127.0.0.1."
-            ).since(.v4).shown(as: "[\"10.0.0.0/8\"]"),
+            ).shown(as: "[\"10.0.0.0/8\"]"),
             Key(
                 "reply_to", .flagOrAuto, \.statedReplyTo,
                 "Copies the original From address to Reply-To, unless the message already has "

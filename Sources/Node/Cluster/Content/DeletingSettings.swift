@@ -24,14 +24,6 @@ package struct RetentionDifference: Equatable, Sendable {
     package let groups: [Group]
 }
 
-/// A limit of kept content that is larger until the upgrade is finalized.
-package struct RetentionCut: Equatable, Sendable {
-    package let setting: String
-    /// Both values are written as in a settings file.
-    package let now: String
-    package let finalized: String
-}
-
 extension MemberRetention.Setting {
     static let keepContent = Self("history.keep_content")
     static let contentSize = Self("history.content_size")

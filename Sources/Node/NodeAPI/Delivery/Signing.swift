@@ -11,8 +11,6 @@ package enum MailOrigin: Equatable, Sendable {
     /// A managed account. Only its own keys sign, and `dkim.own`.
     case account(String)
     case stranger
-    /// The log's feature level has no room for it yet.
-    case unrecorded
 
     package init(_ envelope: Envelope) {
         if envelope.facts.has(.managedAccount), let name = envelope.facts[text: .account] {

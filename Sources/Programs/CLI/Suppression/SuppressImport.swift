@@ -56,10 +56,7 @@ struct SuppressImport: APICommand {
         var rules = try ColumnRules(
             addresses: self.column, stopIf: self.stopIf, ignoring: self.ignore)
         let source = try ExportSource(self.file, api.terminal)
-        let upload = self.dryRun ? nil : try self.upload(to: api.client)
-        if let scope = self.unsubscribesStop, scope != .all, upload?.keepsScopes == false {
-            throw CommandFailure(.badData, "--unsubscribes-stop needs `posthouse cluster finalize`")
-        }
+        let upload = self.dryRun ? nil : self.upload(to: try api.client)
         var run = ImportRun(
             file: self.file, reason: self.reason, list: self.owner.list,
             unsubscribeScope: self.unsubscribesStop, takesAllRows: self.allRows, upload: upload,
@@ -103,27 +100,9 @@ struct SuppressImport: APICommand {
                 + "without an account, or `--unsubscribes-stop all` for all mail of all senders")
     }
 
-    private func upload(to client: AdminClient) throws(CommandFailure) -> ImportUpload {
-        ImportUpload(self.owner.request, detail: try self.detail(client)) {
+    private func upload(to client: AdminClient) -> ImportUpload {
+        ImportUpload(self.owner.request) {
             request throws(CommandFailure) in try request.post(.add, client)
         }
-    }
-
-    private func detail(_ client: AdminClient) throws(CommandFailure) -> ImportUpload.Detail {
-        do {
-            let level = try client.call(API.clusterStatus).value.featureLevel ?? .max
-            if level >= FeatureLevel.narrowComplaints { return .narrowComplaints }
-            if level >= FeatureLevel.wishes { return .imports }
-            if level < FeatureLevel.tables { return .reasons }
-            return self.owner.account == nil && self.owner.list == nil ? .times : .causes
-        } catch {
-            // An account's key may not ask. It exists only at a level that takes causes.
-            guard error.status == .notPermitted || error.isUnknownEndpoint else { throw error }
-        }
-        var query = SuppressionQuery()
-        (query.account, query.limit) = (self.owner.account, 1)
-        let list = try client.call(API.listSuppressions, query: query).value
-        if list.keepsNarrowComplaints { return .narrowComplaints }
-        return list.keepsImports ? .imports : .causes
     }
 }
