@@ -4,7 +4,6 @@
 # mypy: disable-error-code="import-not-found, import-untyped"
 
 import html
-import json
 import os
 import re
 import subprocess
@@ -24,7 +23,7 @@ DOCS = ROOT / "Docs"
 # The search multiplies a page's score by the first matching weight, so that guides come first.
 SEARCH_WEIGHTS = {
     r"Internals/|Contributing|Reference/Changelog/": 0.3,
-    r"README|Reference/(HTTP|Problems\.|Commands\.|Moved|Glossary|RFC|Changelog)": 0.5,
+    r"README|Reference/(HTTP|Problems\.|Commands\.|Glossary|RFC|Changelog)": 0.5,
     r"Reference/(Commands/|Problems/|Metrics|Alerts)": 0.6,
     r"Reference/": 0.8,
     r"": 1.0,
@@ -53,43 +52,18 @@ def with_parts(path: str) -> str | list[str]:
     return [path, *(str(part.relative_to(DOCS)) for part in parts)] if parts else path
 
 
-def moved_pages() -> dict[str, dict[str, str]]:
-    """Returns the new addresses of each former page, by anchor. "" stands for any anchor."""
-    table = (DOCS / "Reference/Moved.md").read_text()
-    moves: dict[str, dict[str, str]] = {}
-    for names, link in re.findall(r"(?m)^\| (`.*`) \| .*\]\((.*)\) \|$", table):
-        for page, anchor in re.findall(r"`([\w/]+\.md)(#[\w-]+|)`", names):
-            target = os.path.relpath(DOCS / "Reference" / link, (DOCS / page).parent)
-            moves.setdefault(page, {})[anchor] = target.replace(".md", ".html")
-    return moves
-
-
-def redirection(targets: dict[str, str]) -> str:
-    return f"""<script>{{
-        const targets = {json.dumps(targets)};
-        const target = targets[location.hash] ?? targets[""];
-        if (target) location.replace(target.includes("#") ? target : target + location.hash);
-    }}</script>"""
-
-
 def on_files(files: Any, config: Any) -> None:
-    """Adds the library of the search, and a redirection for each page that no longer exists."""
+    """Adds the library of the search."""
     lunr = Path(mkdocs.__file__).parent / "contrib/search/templates/search/lunr.js"
     files.append(File.generated(config, "lunr.js", abs_src_path=str(lunr)))
-    for page, targets in moved_pages().items():
-        if not (DOCS / page).exists():
-            table = os.path.relpath(DOCS / "Reference/Moved.html", (DOCS / page).parent)
-            content = "<!doctype html>" + redirection({"": table} | targets)
-            files.append(File.generated(config, page.replace(".md", ".html"), content=content))
 
 
 def on_post_page(output: str, page: Any, config: Any) -> str:
-    """Replaces the theme's search worker with theme/search.js, and redirects moved sections."""
+    """Replaces the theme's search worker with theme/search.js."""
     output, count = re.subn(r"assets/javascripts/workers/search\.\w+\.min\.js", "search.js", output)
     if count != 1:
         raise ValueError("the theme no longer names its search worker as expected")
-    targets = moved_pages().get(page.file.src_uri)
-    return output.replace("</head>", redirection(targets) + "</head>") if targets else output
+    return output
 
 
 class GitHubMarkdown(Extension):  # type: ignore[misc]

@@ -55,15 +55,6 @@ package enum SettingsPrinter {
                     "| `\(key.name)` | \(Self.cell(key.kind)) | \(Self.cell(preset)) | "
                         + "\(key.effect) | \(owner.rawValue) | \(Self.cell(key.text)) |")
             }
-            if FormerNames.former(section.name) == section.name {
-                lines += Self.formerKeys(of: section)
-            }
-        }
-        for var section in Catalogue.all where FormerNames.former(section.name) != section.name {
-            let note = "This former name of `\(section.header)` is still accepted."
-            let keys = Self.formerKeys(of: section)
-            section.name = FormerNames.former(section.name)
-            lines += ["", "## `\(section.header)`", "", note] + keys
         }
         return lines.joined(separator: "\n") + "\n"
     }
@@ -92,17 +83,6 @@ package enum SettingsPrinter {
         settings. With `cluster`, the cluster's settings take precedence. With `node`, the value \
         can only be set in the node's files.
         """
-
-    /// Lists the keys whose full name has changed, so that readers of an older file can find them.
-    private static func formerKeys(of section: SectionText) -> [String] {
-        let rows = section.keys.compactMap { key -> String? in
-            let path = "\(section.name).\(key.name)"
-            guard FormerNames.former(path) != path else { return nil }
-            let former = FormerNames.former(key: key.name, of: section.name)
-            return "| `\(former)` | The same as `\(path)`. |"
-        }
-        return rows.isEmpty ? [] : ["", "| former key | meaning |", "|---|---|"] + rows
-    }
 
     private static func cell(_ text: String) -> String {
         text.split(separator: "|", omittingEmptySubsequences: false).joined(separator: "\\|")

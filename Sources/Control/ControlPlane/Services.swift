@@ -162,8 +162,6 @@ extension Services: AdminNode {
 
     package func waitForListeners() async { await self.node.waitForListeners() }
 
-    package var hasKeys: Bool { self.keyDirectory.hasKeys }
-
     package var hasOperatorKeys: Bool { self.keyDirectory.hasOperatorKeys }
 
     package func account(_ name: String) -> ManagedAccount? { self.accountDirectory.row(name) }

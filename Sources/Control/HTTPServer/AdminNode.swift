@@ -15,7 +15,6 @@ package protocol AdminNode: AnyObject, Sendable {
         facts: [String: String]
     ) async -> AuditRow
     func record(_ row: AuditRow) async
-    var hasKeys: Bool { get }
     var hasOperatorKeys: Bool { get }
     /// Nil unless it is active.
     func account(_ name: String) -> ManagedAccount?

@@ -47,8 +47,6 @@ package struct CommandFailure: Error, Equatable {
     package var message: String
     /// The node may be starting or slow, so a retry may succeed soon.
     package var isBrief: Bool
-    /// The node does not have the endpoint, on this port or in its release.
-    package var isUnknownEndpoint = false
 
     package init(_ status: ExitStatus, _ message: String = "", isBrief: Bool = false) {
         self.status = status

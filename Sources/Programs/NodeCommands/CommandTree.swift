@@ -36,7 +36,6 @@ package enum CommandTree {
                 name: "Delivery",
                 subcommands: [
                     EventsCommand.self, StatsCommand.self, ProviderCommand.self,
-                    FormerProviderCommand.self,
                     SourceCommand.self, SuppressCommand.self, BounceCommand.self,
                     WebhookCommand.self,
                 ]),

@@ -27,8 +27,6 @@ package struct ImportRun {
     private var firstUndated = ""
     /// Rows of another program that are kept to the list which they name.
     private var listed = 0
-    /// Rows whose `from_hash` the cluster cannot store yet.
-    private var widened = 0
     /// Stands for the rows and the options, so that a repeated command continues the same import.
     private var digest: UInt64 = 0xCBF2_9CE4_8422_2325
 
@@ -163,14 +161,9 @@ package struct ImportRun {
         guard !row.address.isEmpty else { return self.skip(row, "the row has no address") }
         var entry = self.entry(of: row)
         if let list = entry.list {
-            guard let scope = SuppressionScope(text: list) else {
+            guard SuppressionScope(text: list) != nil else {
                 return self.skip(
                     row, "\(list.prefix(80)) is no name of a list; give --list or --ignore list")
-            }
-            if scope.level >= FeatureLevel.narrowComplaints,
-                self.upload?.keepsNarrowComplaints == false
-            {
-                return self.skip(row, "an entry for a List-Id needs `posthouse cluster finalize`")
             }
             if !row.isOwn { self.listed += 1 }
         }
@@ -179,21 +172,11 @@ package struct ImportRun {
             guard AuthorHash(text: row.fromHash) != nil else {
                 return self.skip(row, "from_hash is damaged; empty it to stop all bulk mail")
             }
-            if self.upload?.keepsNarrowComplaints == false {
-                self.widened += 1
-            } else {
-                entry.fromHash = row.fromHash
-            }
+            entry.fromHash = row.fromHash
         }
         if row.isOwn, !row.expires.isEmpty {
             guard let expiry = ExportTime.read(row.expires, now: ExportTime.latest) else {
                 return self.skip(row, "write the expiry like 2026-03-02 22:00")
-            }
-            guard self.upload?.keepsExpiry != false else {
-                return self.skip(
-                    row,
-                    "the entry would never expire, because the cluster has the feature level of "
-                        + "an earlier release; upgrade it, and run `posthouse cluster finalize`")
             }
             entry.expires = expiry.rfc3339
         }
@@ -261,26 +244,11 @@ package struct ImportRun {
                 "stopped only for the list in their row: \(Human.count(self.listed)) "
                     + "(your mail must name that list; --list '*' stops all bulk mail)")
         }
-        if self.widened > 0 {
-            self.notes.append(
-                "stopped for all bulk mail, because from_hash is not stored before "
-                    + "`posthouse cluster finalize`: \(Human.count(self.widened))")
-        }
         if counts.undated > 0 {
             self.notes.append(
                 "dated today, since the time is unreadable or in the future: "
                     + "\(Human.count(counts.undated)) (line \(Human.safe(self.firstUndated)); "
                     + "write it like 2026-03-02 22:00)")
-        }
-        if self.upload?.hasDroppedTimes == true {
-            self.notes.append(
-                "all are dated today, since the list keeps no other times before "
-                    + "`posthouse cluster finalize`")
-        }
-        if self.upload?.hasDroppedAutomatic == true {
-            self.notes.append(
-                "automatic entries are stored as manual ones, because the cluster has the feature "
-                    + "level of an earlier release")
         }
         if let signOfMore {
             self.notes.append("the export seems incomplete: \(signOfMore); import all its pages")

@@ -45,14 +45,15 @@ struct HelpEntry {
             !Posthouse.configuration.subcommands.contains(where: { $0._commandName == arguments[1] }
             )
         else { return nil }
-        let name = FormerNames.current(arguments[1])
+        let name = arguments[1]
         let settings = Catalogue.all.flatMap { table in table.keys.map { Self($0, of: table) } }
         let all = settings + ProblemKind.all.map(Self.init)
         let found = all.filter { $0.names.contains(name) }.map { "\($0.names[0])\n\n\($0.text)\n" }
         if !found.isEmpty { return found.joined(separator: "\n") }
         // A plain word is more likely a mistyped command, for which CommandHints has the advice.
         guard name.contains(where: "._[".contains) else { return nil }
-        let hint = nearest(name, among: all.flatMap(\.names)).map { "Did you mean '\($0)'?" }
+        let meant = nearest(StoredNames.current(name), among: all.flatMap(\.names))
+        let hint = meant.map { "Did you mean '\($0)'?" }
         throw OptionCheck.refusal(
             "'\(Human.safe(name))' is not a command, a setting or a problem. "
                 + (hint ?? "See Docs/Reference/Settings.md and Docs/Reference/Problems.md."))

@@ -33,7 +33,7 @@ class PoolRig(Rig):
 
     def configure(self, relay: Node) -> None:
         relay.settings["pool"] = [{"name": "default", "addresses": [NOBODYS_ADDRESS]}]
-        relay.settings["site"] = [{"name": "big", "domains": ["big.test"], "connections": 1}]
+        relay.settings["provider"] = [{"name": "big", "domains": ["big.test"], "connections": 1}]
         relay.settings["delivery"] |= {"source": [address(relay)], "source_pool": "default"}
 
 

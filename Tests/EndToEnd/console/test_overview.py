@@ -68,7 +68,7 @@ def blocked_address(rig: ConsoleRig) -> None:
     for relay in rig.relays:
         relay.settings["route"].insert(0, {"domains": ["grumpy.test"], "tls": "none",
                                            "verify": "none", "via": f"smtp://{HOST}:{host.port}"})
-        relay.settings.setdefault("site", []).append(
+        relay.settings.setdefault("provider", []).append(
             {"name": "grumpy", "domains": ["grumpy.test"],
              "on": [{"reply": "blocked using", "do": "pause 1h"}]})
         relay.reload()

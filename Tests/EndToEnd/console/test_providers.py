@@ -46,7 +46,7 @@ def test_providers(rig: ConsoleRig) -> None:
         for relay in rig.relays:
             relay.settings["route"].insert(0, relay.settings["route"][0] | {
                 "domains": ["bigmail.test", "grey.test"], "via": f"smtp://{LOOPBACK}:{host.port}"})
-            relay.settings["site"] = [
+            relay.settings["provider"] = [
                 {"name": "bigmail", "domains": ["bigmail.test"], "rate": "600/m"},
                 {"name": "grey", "domains": ["grey.test"]}]
             relay.settings["pool"] = [{
@@ -124,7 +124,7 @@ def blocked(rig: ConsoleRig) -> None:
             one for one in relay.get("/v1/annotations")["annotations"]
             if (one["kind"], one["subject"], one["ongoing"]) == ("pause", "bigmail", True)])
     wait_for("the block in the list", lambda: site(rig, "bigmail")["state"] == "blocked")
-    listing = rig.relay.command("site", "list").splitlines()
+    listing = rig.relay.command("provider", "list").splitlines()
     rig.equal("the command's first site:", listing[1].split()[:2], ["bigmail", "blocked"])
     page = rig.open("providers", "read")
     page.shows("#sites tbody tr:first-child", "bigmail", "blocked", "1 of 2 addresses")

@@ -38,7 +38,7 @@ def account_views(rig: ConsoleRig) -> Views:
 
 def operator_views(rig: ConsoleRig) -> Views:
     rig.relay.command("config", "apply", "-", "--yes",
-                      content='[[site]]\nname = "stored"\ndomains = ["stored.test"]\n')
+                      content='[[provider]]\nname = "stored"\ndomains = ["stored.test"]\n')
     return {
         "overview": "Accepted", "providers": LOOPBACK, "providers/roles-far.test": HOSTILE_SHOWN,
         f"senders?q={NAME}": NAME, "senders/domains": "Domains", "senders/webhooks": MARKUP,

@@ -23,13 +23,11 @@ def test_the_generated_pages_are_fresh(program: str) -> None:
     ("relay", ["relay.allow\n", "relay.domains\n"]),
     ("[cluster]", ["cluster.copies\n"]),
     ("route.fallback.via", ["route.fallback.via\n"]),
-    ("site.rate", ["provider.rate\n"]),
     ("no_quorum", ["critical", "start the voters", "(Docs/Guides/Backup.md#without-a-quorum)"]),
     ("source_blocked", ["(Docs/Reference/Status.md#problems-that-a-sender-can-cause)"]),
     ("cluster", ["USAGE: posthouse cluster"]),
     ("user", ["USAGE: posthouse user"]),
     ("status", ["USAGE: posthouse cluster status"]),
-    ("site", ["USAGE: posthouse"]),
 ])
 def test_help_prints_the_entry(program: str, name: str, texts: list[str]) -> None:
     ended = ask_for_help(program, name)
@@ -39,6 +37,8 @@ def test_help_prints_the_entry(program: str, name: str, texts: list[str]) -> Non
 
 @pytest.mark.parametrize(("name", "hint"), [
     ("relay.alow", "Did you mean 'relay.allow'?"),
+    ("site.rate", "Did you mean 'provider.rate'?"),
+    ("site", "Did you mean 'posthouse provider'?"),
     ("no_qourum", "Did you mean 'no_quorum'?"),
     ("qeue", "Did you mean 'posthouse queue'?"),
     ("something.quite_different", "Docs/Reference/Settings.md"),

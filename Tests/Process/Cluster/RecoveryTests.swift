@@ -211,7 +211,7 @@ extension ProcessTests {
             try new.start()
             try new.expectHeld(sent.count)
             for (id, text) in sent {
-                #expect(try new.command("queue", "cat", id).outputText.hasSuffix(text))
+                #expect(try new.command("message", "cat", id).outputText.hasSuffix(text))
             }
         }
     }

@@ -22,7 +22,7 @@ extension ProcessTests {
         @Test func `a new key belongs to the relay, and its record is checked`() throws {
             try run("install", ["-d", "-o", "nobody", self.rig.folder.path + "/data"])
             try run("chmod", ["755", self.rig.folder.path])
-            try self.expect("dkim check", 66, "dkim new")
+            try self.expect("domain check", 66, "dkim new")
             let record = try self.rig.make("Bücher.example.")
             #expect(record.hasPrefix("s1._domainkey.xn--bcher-kva.example. TXT \"v=DKIM1; k=rsa;"))
             #expect(record.components(separatedBy: "\"").map(\.count).max() == 255)
@@ -31,15 +31,15 @@ extension ProcessTests {
             try self.expect("dkim new bücher.example --selector S1", 65, "exists")
             try self.expect("dkim new a.example --selector ../x", 64)
             try self.expect("dkim new ../a.example", 64)
-            try self.expect("dkim check", 65, "no record", record)
+            try self.expect("domain check", 65, "no record", record)
             self.rig.names.set("s1._domainkey.xn--bcher-kva.example", [.fails])
-            try self.expect("dkim check", 75, "SERVFAIL")
+            try self.expect("domain check", 75, "SERVFAIL")
             self.rig.publish(record.replacing("k=rsa", with: "t=y"))
-            try self.expect("dkim check", 65, "test mode")
+            try self.expect("domain check", 65, "test mode")
             self.rig.publish(record)
-            try self.expect("dkim check news.bücher.example", 0, "2048 bits", "signed with")
+            try self.expect("domain check news.bücher.example", 0, "2048 bits", "signed with")
             try run("chown", ["root", file])
-            try self.expect("dkim check", 65, "chown nobody")
+            try self.expect("domain check", 65, "chown nobody")
         }
 
         @Test func `each unfit key is named with its fault`() throws {
@@ -52,7 +52,7 @@ extension ProcessTests {
                 head -c 300 weak.pem > half.pem; touch empty.pem
                 """
             #expect(try run("sh", ["-ec", script, self.rig.keys]).status == 0)
-            for (words, status) in [("dkim check", 65), ("check config", 0)] {
+            for (words, status) in [("domain check", 65), ("check config", 0)] {
                 try self.expect(
                     words, status, "short.pem has 512 bits", "weak.pem has 1024 bits",
                     "weak.pem is open to every user", "locked.pem is encrypted",
@@ -81,19 +81,19 @@ extension ProcessTests {
                 "a a.example:m:\(old)/a.example.m.key\nb %:m:\(inline)\nunused c.example:m:/none\n")
             try self.rig.folder.write("uses", "*@a.example a\n*@*.b.example b\n")
             let file = try self.rig.folder.write("conf", configuration.replacing("OLD", with: old))
-            try self.expect("dkim import \(file)", 0, "a.example/m copied", "b.example/m copied")
-            try self.expect("dkim import \(file)", 0, "is already at")
-            try self.expect("dkim check", 0, "a.example/m: the", "b.example/m: the")
+            try self.expect("domain import \(file)", 0, "a.example/m copied", "b.example/m copied")
+            try self.expect("domain import \(file)", 0, "is already at")
+            try self.expect("domain check", 0, "a.example/m: the", "b.example/m: the")
             // What an import that was killed leaves behind.
             try self.rig.folder.write("keys/a.example/m.pem", "")
-            try self.expect("dkim import \(file)", 65, "m.pem exists, and holds no complete")
+            try self.expect("domain import \(file)", 65, "m.pem exists, and holds no complete")
         }
 
         @Test func `an import says what it leaves out`() throws {
             let file = try self.rig.folder.write(
                 "conf", "KeyTable csl:k=a.example:m:/none\nSigningTable csl:*=k\n")
             try self.expect(
-                "dkim import \(file)", 65, "/none does not exist", "own = \"a.example\"")
+                "domain import \(file)", 65, "/none does not exist", "own = \"a.example\"")
         }
 
         @Test func `check sender names each record until all are published`() throws {

@@ -171,7 +171,7 @@ extension ProcessTests {
             #expect(list.status == 0 && list.outputText.contains(first), "\(list.errorText)")
             let shown = try relay.command("queue", "show", first)
             #expect(shown.outputText.contains("later@dest.example"), "\(shown.errorText)")
-            let body = try relay.command("queue", "cat", first)
+            let body = try relay.command("message", "cat", first)
             #expect(body.outputText.contains("X-Marker: m1"), "\(body.errorText)")
             #expect(try relay.command("queue", "show", "nothing-like-this").status == 66)
             #expect(try relay.command("queue", "drop", "--all").status == 77)

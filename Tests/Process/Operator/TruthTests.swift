@@ -28,8 +28,8 @@ extension ProcessTests {
             #expect(try says("deferred", "trace", "@dest.example"))
 
             sink.use { _, _ in nil }
-            #expect(try relay.command("site", "resume", "smtp:127.0.0.1:1").status == 66)
-            try relay.command("site", "resume", "smtp:127.0.0.1:\(sink.port)").ends(0)
+            #expect(try relay.command("provider", "resume", "smtp:127.0.0.1:1").status == 66)
+            try relay.command("provider", "resume", "smtp:127.0.0.1:\(sink.port)").ends(0)
             #expect(try sink.wait(for: 2, seconds: 60).count >= 2)
         }
 

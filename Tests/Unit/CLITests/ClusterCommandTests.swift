@@ -6,6 +6,7 @@ struct ClusterCommandTests {
     static func status(_ health: String, queue: Bool = true) -> String {
         """
         {"schema":"posthouse.cluster/1","status":"\(health)","can_lose":0,"leader":"a","term":"4",\
+        "flow":{"state":"flowing","sentence":"9/s"},\
         "name":"","nodes":[{"name":"a","role":"voter","state":"ready","leader":true,"lag":0,\
         "applied":9182734,"leases":3,"sessions":{"in":2,"out":1},"disk_free_ratio":0.714,"seen_ms":0,"address":"10.0.0.1:7650"}],\
         "queue":\(queue ? "{\"messages\":18204,\"recipients\":18300,\"due\":212,\"leased\":3,\"deferred\":17000,\"held\":9,\"stored_bytes\":1130000000,\"original_bytes\":3800000000,\"oldest_seconds\":2460}" : "null"),\
@@ -18,6 +19,7 @@ struct ClusterCommandTests {
         #expect(
             run("cluster", "status", "--server", node.url).out == """
                 Node     a   HEALTHY
+                Mail     flowing: 9/s
                 Queue    18,204 messages to 18,300 recipients   1.1 GB stored   oldest 41m
                          due 212   sending 3   deferred 17,000   held 9   (deliveries)
                 Traffic  accepted 238/s   delivered 9.0/s   deferred 0/s   failed 0.4/s   \
@@ -37,6 +39,7 @@ struct ClusterCommandTests {
             outcome.out == """
                 Cluster  of one   HEALTHY   can lose 0 more
                 Leader   a   term 4
+                Mail     flowing: 9/s
                 Queue    18,204 messages to 18,300 recipients   1.1 GB stored   oldest 41m
                          due 212   sending 3   deferred 17,000   held 9   (deliveries)
                 Traffic  accepted 238/s   delivered 9.0/s   deferred 0/s   \
@@ -60,7 +63,7 @@ struct ClusterCommandTests {
         let node = FakeNode { _ in .init(status: 200, body: body) }
         let page = run("cluster", "status", "--server", node.url)
         #expect(page.status == 0 && !page.out.contains("Note:"))
-        #expect(page.out.contains("HEALTHY   1 warning\nWarning  x\nNext     do x\nQueue"))
+        #expect(page.out.contains("HEALTHY   1 warning\nWarning  x\nNext     do x\nMail"))
         let line = run("cluster", "health", "--server", node.url)
         #expect(line.status == 0)
         #expect(line.out == "healthy, can lose 0 more; 1 warning: x (next: do x)\n")
@@ -174,7 +177,8 @@ struct ClusterCommandTests {
         let json = run("cluster", "health", "-o", "json", "--server", node.url)
         #expect(
             json.out
-                == "{\"schema\":\"posthouse.health/1\",\"status\":\"\(health)\",\"can_lose\":0,"
+                == "{\"schema\":\"posthouse.health/1\",\"status\":\"\(health)\","
+                + #""flow":{"state":"flowing","sentence":"9/s"},"can_lose":0,"#
                 + "\"quorum\":\(health != "no_quorum"),\"leader\":\"a\","
                 + "\"reasons\":[],\"notes\":[]}\n")
     }
@@ -297,7 +301,8 @@ struct ClusterChangeTests {
                 + "1 more node.\n")
         #expect(node.requests.map(\.line).allSatisfy { $0 == "POST /v1/cluster/drain HTTP/1.1" })
         #expect(
-            node.requests.first?.body == "{\"node\":\"c\",\"force_dead\":false,\"dry_run\":false}")
+            node.requests.first?.body
+                == "{\"node\":\"c\",\"force_dead\":false,\"dry_run\":false,\"force\":false}")
     }
 
     @Test func `who is chosen to lead stays the one that is asked for`() {
@@ -349,7 +354,8 @@ struct ClusterChangeTests {
         #expect(refused.status == 77 && refused.out == "lost 1-0\nlost 1-1\n")
         #expect(node.requests.count == 1)
         #expect(
-            node.request(0).body == "{\"node\":\"c\",\"force_dead\":true,\"dry_run\":true}")
+            node.request(0).body
+                == "{\"node\":\"c\",\"force_dead\":true,\"dry_run\":true,\"force\":false}")
         let no = run("cluster", "remove", "c", "--force-dead", "--server", node.url, typed: ["n"])
         #expect(no.status == 77)
         let yes = run("cluster", "remove", "c", "--force-dead", "--yes", "--server", node.url)
@@ -357,7 +363,7 @@ struct ClusterChangeTests {
             yes.status == 0 && yes.out.hasSuffix("c: removed. The cluster can lose 1 more node.\n"))
         #expect(
             node.requests.last?.body
-                == "{\"node\":\"c\",\"force_dead\":true,\"dry_run\":false}")
+                == "{\"node\":\"c\",\"force_dead\":true,\"dry_run\":false,\"force\":false}")
     }
 
     @Test func `finalize says the level of the log, or who keeps it back`() {

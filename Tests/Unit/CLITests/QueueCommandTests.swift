@@ -50,7 +50,7 @@ struct QueueCommandTests {
 
     @Test func `show and cat ask for one message`() {
         let node = FakeNode { request in
-            request.line.contains("/body")
+            request.line.contains("/raw")
                 ? .init(status: 200, body: "A: b\r\n\r\nx\r\n")
                 : .init(
                     status: 200,
@@ -59,14 +59,46 @@ struct QueueCommandTests {
                         + "\"accepted_at\":\"2026-09-04T05:33:30.000Z\",\"deliveries\":[{\"domain\":\"b.org\","
                         + "\"recipients\":[\"x@b.org\"],\"state\":\"held\",\"attempts\":1}]}")
         }
-        #expect(run("queue", "cat", "1-2", "--server", node.url).out == "A: b\r\n\r\nx\r\n")
+        #expect(run("message", "cat", "1-2", "--server", node.url).out == "A: b\r\n\r\nx\r\n")
         let shown = run("queue", "show", "1-2", "--server", node.url).out
         #expect(shown.hasPrefix("ID        1-2\nFrom      <>\nSize      1.5 KB\n"))
         #expect(shown.contains("  To         x@b.org\n  State      held\n"))
         #expect(
             node.requests.map { $0.line.split(separator: " ")[1] } == [
-                "/v1/queue/1-2/body", "/v1/queue/1-2",
+                "/v1/messages/1-2/raw", "/v1/queue/1-2",
             ])
+    }
+
+    @Test func `a node before the oldest supported release is named, and a read is refused`() {
+        for (release, status) in [("0.5.9", Int32(69)), ("0.6.0", 0), ("0.10.0", 0)] {
+            let node = FakeNode { _ in .init(status: 200, body: "{}", release: release) }
+            defer { node.stop() }
+            let read = run("queue", "show", "1-2", "--server", node.url)
+            #expect(read.status == status)
+            let change = run("queue", "retry", "--all", "--yes", "--server", node.url)
+            for outcome in [read, change] {
+                let said = outcome.messages.joined()
+                #expect(said.contains("needs a node of 0.6.0 or later") == (status != 0))
+            }
+        }
+    }
+
+    @Test func `an old node gets no request that it could apply to all accounts`() {
+        let node = FakeNode { _ in .init(status: 200, body: "{}", release: "0.3.0") }
+        defer { node.stop() }
+        let outcome = run(
+            "queue", "drop", "--all", "--yes", "--server", node.url,
+            environment: ["POSTHOUSE_ACCOUNT": "shop"])
+        #expect(outcome.status == 69 && outcome.messages.joined().contains("release 0.3.0"))
+        #expect(node.requests.map(\.line) == ["GET /livez HTTP/1.1"])
+    }
+
+    @Test func `an endpoint that another release lacks is not a missing message`() {
+        let body = #"{"error":"no_such_path","reason":"no such path"}"#
+        let node = FakeNode { _ in .init(status: 404, body: body, release: "0.6.0") }
+        defer { node.stop() }
+        let outcome = run("queue", "show", "1-2", "--server", node.url)
+        #expect(outcome.status == 69 && outcome.messages.joined().contains("release 0.6.0"))
     }
 
     @Test(arguments: ["retry", "hold", "release", "bounce", "drop"])
@@ -145,11 +177,10 @@ struct QueueCommandTests {
         #expect(node.request(0).line.contains("state=queued"))
     }
 
-    @Test(arguments: ["show", "cat"])
-    func `mail that has left the queue is a matter for trace`(verb: String) {
+    @Test func `mail that has left the queue is a matter for trace`() {
         let body = #"{"schema":"posthouse.error/1","error":"no_such_message","reason":"not here"}"#
         let node = FakeNode { _ in .init(status: 404, body: body) }
-        let outcome = run("queue", verb, "1-2", "--server", node.url)
+        let outcome = run("queue", "show", "1-2", "--server", node.url)
         #expect(outcome.status == 66 && outcome.messages.joined().contains("posthouse trace 1-2"))
     }
 

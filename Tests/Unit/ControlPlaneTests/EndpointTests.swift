@@ -114,15 +114,19 @@ extension AdminServerTests {
         }
     }
 
-    @Test func `a released endpoint still ignores a query that it ignored`() async throws {
+    @Test func `only health checks, metrics and pages ignore a query`() async throws {
         try await self.serve { client async throws in
-            for path in [
-                "/livez", "/readyz", "/metrics", "/", "/v1/cluster", "/v1/rules",
-                "/v1/queue/summary", "/v1/queue/1-12", "/v1/queue/1-12/body",
-            ] {
+            for path in ["/livez", "/readyz", "/metrics", "/"] {
                 #expect(try await client.get(path + "?local=true&id=x&id").status == 200, "\(path)")
             }
-            #expect(try await client.post("/v1/rules/cancel?x=1", #"{"id":"7"}"#).status == 200)
+            for path in [
+                "/v1/cluster", "/v1/rules", "/v1/queue/summary", "/v1/queue/1-12",
+                "/v1/queue/1-12/body", "/v1/openapi.json",
+            ] {
+                let answer = try await client.get(path + "?bogus=1")
+                #expect(answer.status == 400 && answer.body.contains("bogus"), "\(path)")
+            }
+            #expect(try await client.post("/v1/rules/cancel?x=1", #"{"id":"7"}"#).status == 400)
         }
     }
 

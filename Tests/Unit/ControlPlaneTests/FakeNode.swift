@@ -195,9 +195,7 @@ final class FakeNode: AdminNode, StatusServing, MessageServing, QueueServing, Pr
 
     func record(_ row: AuditRow) async { self.state.withLock { $0.audit.append(row) } }
 
-    var hasKeys: Bool { self.state.withLock { !$0.keys.isEmpty } }
-
-    var hasOperatorKeys: Bool { self.hasKeys }
+    var hasOperatorKeys: Bool { self.state.withLock { !$0.keys.isEmpty } }
 
     func account(_ name: String) -> ManagedAccount? {
         var account = ManagedAccount(name: name, createdAt: WallTime(milliseconds: 1))

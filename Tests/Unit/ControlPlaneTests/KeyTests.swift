@@ -135,13 +135,13 @@ extension AdminServerTests {
         }
     }
 
-    @Test func `an unknown token loses root's rights once there are keys`() async throws {
-        let (node, field) = (FakeNode(), "Authorization: Bearer anything")
-        try await self.serve(node, routes: Self.probes) { client async throws in
-            #expect(try await client.get("/v1/queue", [field]).status == 200)
-            _ = node.addKey("metrics")
+    @Test func `an unknown token is refused where no token is needed`() async throws {
+        let field = "Authorization: Bearer anything"
+        try await self.serve(FakeNode(), routes: Self.probes) { client async throws in
             #expect(try await client.get("/v1/queue", [field]).status == 401)
-            #expect(try await client.call(API.sendMessage.declaration, [field]).status == 200)
+            #expect(try await client.get("/metrics", [field]).status == 401)
+            #expect(try await client.call(API.sendMessage.declaration, [field]).status == 401)
+            #expect(try await client.get("/livez", [field]).status == 200)
             #expect(try await client.get("/v1/queue").status == 200)
         }
     }

@@ -18,7 +18,7 @@ struct BundleTests {
         [[webhook]]
         url = 'https://app.example/token-in-path'
         secret_file = '/hook'
-        [[site]]
+        [[provider]]
         name = 'Yahoo'
         rate = '600/m'
         on = [{ reply = '[TSS04] "x"', do = 'pause 2h' }, { reply = 'later', do = 'defer' }]

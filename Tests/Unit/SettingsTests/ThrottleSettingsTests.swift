@@ -4,18 +4,18 @@ import Testing
 
 @Suite("Settings of sites, pools and accounts")
 struct ThrottleSettingsTests {
-    private static let yahoo = "[[site]]\nname = \"yahoo\"\n"
+    private static let yahoo = "[[provider]]\nname = \"yahoo\"\n"
     private static let pool = "[[pool]]\nname = \"main\"\naddresses = [\"192.0.2.1\"]\n"
 
-    @Test func `nodes compare providers under the name that earlier releases use`() {
+    @Test func `nodes compare providers under their stored name`() {
         var settings = Settings()
         settings.providers = [Settings.Provider()]
         settings.providers[0].name = "yahoo"
-        #expect(settings.routeSummary == "\n" + Self.yahoo)
+        #expect(settings.routeSummary == "\n[[site]]\nname = \"yahoo\"\n")
     }
 
     private static func rule(_ reply: String, _ reaction: String = "slower") -> String {
-        "[[site.on]]\nreply = '\(reply)'\ndo = '\(reaction)'\n"
+        "[[provider.on]]\nreply = '\(reply)'\ndo = '\(reaction)'\n"
     }
 
     private func parse(_ more: String) throws -> Settings {
@@ -47,10 +47,10 @@ struct ThrottleSettingsTests {
         (yahoo + rule("a") + "scope = 'recipient'", "f:11: \"slower\" contradicts the scope"),
         (yahoo + rule("a") + rule("A", "nothing"), "f:12: the rule on line 8 says \"slower\""),
         (yahoo + yahoo, "f:9: the provider yahoo is also on line 7"),
-        ("[[site]]\nname = 'yaho'", "f:7: the provider yaho is not built in"),
-        ("[[site]]\nname = '*'\nconnections = 1", "f:7: the provider \"*\" takes only"),
+        ("[[provider]]\nname = 'yaho'", "f:7: the provider yaho is not built in"),
+        ("[[provider]]\nname = '*'\nconnections = 1", "f:7: the provider \"*\" takes only"),
         (
-            yahoo + "mx = ['a.example']\n[[site]]\nname = 'b'\nmx = ['A.example']",
+            yahoo + "mx = ['a.example']\n[[provider]]\nname = 'b'\nmx = ['A.example']",
             "f:11: a.example also belongs to the provider yahoo on line 8"
         ),
         (pool + "warm_up = '2027-02-29'", "f:9: there is no day 2027-02-29"),
@@ -97,7 +97,7 @@ struct ThrottleSettingsTests {
         let first = try self.parse(
             Self.yahoo + "rate = '5/m'\n" + Self.rule("a \"b\"", "pause 2h") + Self.pool
                 + "warm_up = 2028-02-29\n[[account]]\nname = 'a'\nnetworks = ['10.0.0.0/8']")
-        let second = try self.parse(try #require(first.portableRoutes))
+        let second = try self.parse(StoredNames.current(toml: try #require(first.portableRoutes)))
         #expect(withoutWarnings(first) == withoutWarnings(second))
         #expect(first.pools[0].warmUp?.rfc3339 == "2028-02-29T00:00:00.000Z")
         #expect(first.routeSummary.contains("5/m"))

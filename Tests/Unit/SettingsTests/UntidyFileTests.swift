@@ -44,20 +44,25 @@ struct UntidyFileTests {
         #expect(lines == warned)
     }
 
-    @Test func `a loop that only a repair reveals is a warning`() throws {
-        let loop = "root: ops@x.org\n%ops: root@x.org\n"
-        let (settings, _) = try self.load(Self.aliases, loop.replacing("%", with: " "))
-        #expect(settings.warnings.contains { $0.what.hasPrefix("aliases loop") })
-        let found = faults(good(Self.aliases), files: ["/file": loop.replacing("%", with: "")])
+    @Test func `a loop that only a repair reveals is refused`() {
+        let found = faults(
+            good(Self.aliases), files: ["/file": "root: ops@x.org\n ops: root@x.org"])
         #expect(found.first?.contains("aliases loop") == true)
     }
 
+    @Test(arguments: ["\u{200B}no alias", "root: a@y.org\n ops: /var/file"])
+    func `a repaired alias with a fault is refused`(file: String) {
+        #expect(faults(good(Self.aliases), files: ["/file": file]).count == 1)
+    }
+
     @Test func `an entry of a list works, or its line is named`() throws {
-        let file = "\u{FEFF}a@y.org\n\u{A0}!b@y.org\u{200E}\nc\u{200B}c@y.org\n\u{200B}@y.org\n"
+        let file = "\u{FEFF}a@y.org\n\u{A0}!b@y.org\u{200E}\nc\u{200B}c@y.org\n"
         let (settings, lines) = try self.load(Self.list, file)
         let entries = settings.access.flatMap(\.to.entries).map(\.description)
         #expect(entries == ["a@y.org", "!b@y.org", "c\u{200B}c@y.org"])
-        #expect(lines == [3, 4])
+        #expect(lines == [3])
+        let found = faults(good(Self.list), files: ["/file": file + "\u{200B}@y.org\n"])
+        #expect(found.first?.hasPrefix("/file:4:") == true)
     }
 
     @Test func `an invisible character in a setting is named`() throws {

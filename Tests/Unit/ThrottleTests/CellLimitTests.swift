@@ -16,7 +16,7 @@ struct CellLimitTests {
         let provider =
             "name = \"p\"\ndomains = [\"p.example\"]\nconnections = 7\nrate = \"900/m\"\n"
         let directory = ProviderDirectory(
-            try settings("[delivery]\ncells = 3\n[[site]]\n" + provider))
+            try settings("[delivery]\ncells = 3\n[[provider]]\n" + provider))
         #expect(directory.provider(named: "p").connections == Provider.Limit(start: 2, most: 2))
         #expect(directory.provider(named: "p").rate?.start.description == "300/m")
         #expect(
@@ -28,8 +28,8 @@ struct CellLimitTests {
     }
 
     @Test(arguments: [
-        "connections_per_destination = N\n", "[[site]]\nname = \"google\"\nconnections = N\n",
-        "[[site]]\nname = \"google\"\nrate = \"N/h\"\n",
+        "connections_per_destination = N\n", "[[provider]]\nname = \"google\"\nconnections = N\n",
+        "[[provider]]\nname = \"google\"\nrate = \"N/h\"\n",
     ])
     func `a stated limit must leave something for each cell`(limit: String) throws {
         let text = "[delivery]\ncells = 3\n" + limit

@@ -38,10 +38,10 @@ struct ProviderDirectoryTests {
         let directory = ProviderDirectory(
             try settings(
                 """
-                [[site]]
+                [[provider]]
                 name = "partner"
                 domains = ["*.corp.example"]
-                [[site]]
+                [[provider]]
                 name = "alt"
                 mx = ["*.l.google.com"]
                 """))
@@ -56,7 +56,7 @@ struct ProviderDirectoryTests {
 
     @Test func `a table changes only the facts that it states`() throws {
         let directory = ProviderDirectory(
-            try settings("[[site]]\nname = \"Gmail\"\nconnections = 30"))
+            try settings("[[provider]]\nname = \"Gmail\"\nconnections = 30"))
         var expected = self.usual.provider(named: "google")
         #expect(expected.connections == Provider.Limit(start: 5, most: 100))
         #expect(expected.rate?.isCeiling == false)
@@ -85,14 +85,14 @@ struct ProviderDirectoryTests {
         let directory = ProviderDirectory(
             try settings(
                 """
-                [[site]]
+                [[provider]]
                 name = "*"
                 on = [
                   { reply = "messages FROM * deferred", do = "defer 15m" },
                   { reply = "spamhaus", do = "nothing" }, { reply = "unknown", do = "alert" },
                   { reply = "budget", do = "pause 1h", scope = "sender_domain", class = "loop" },
                 ]
-                [[site]]
+                [[provider]]
                 name = "yahoo"
                 on = [{ reply = "[TSS04]", do = "slower" }, { reply = "nobody", do = "pause 1m" }]
                 """))

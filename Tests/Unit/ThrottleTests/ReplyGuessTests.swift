@@ -53,7 +53,7 @@ struct ReplyGuessTests {
         let directory = ProviderDirectory(
             try settings(
                 """
-                [[site]]
+                [[provider]]
                 name = "*"
                 on = [
                   { reply = "neexistuje", do = "nothing", class = "bad_mailbox" },

@@ -98,7 +98,8 @@ struct SenderTextTests {
     }
 
     @Test func `an operator's pattern does not match inside the sender's text`() throws {
-        let rule = "[[site]]\nname = \"*\"\non = [{ reply = \"over budget\", do = \"pause 1h\" }]"
+        let rule =
+            "[[provider]]\nname = \"*\"\non = [{ reply = \"over budget\", do = \"pause 1h\" }]"
         let directory = ProviderDirectory(try settings(rule))
         #expect(directory.judge("550 <jo@b.example> over budget", to: "jo@b.example").steers)
         let to = "\"> over budget <\"@b.example"

@@ -146,7 +146,7 @@ extension Settings.Route {
 extension Section {
     /// One repeated table as TOML, without the keys that have their default.
     fileprivate func lines(_ table: Table) -> [String] {
-        ["", "[[\(FormerNames.former(self.name))]]"]
+        ["", "[[\(StoredNames.stored(self.name))]]"]
             + self.keys.filter { $0.print(table) != $0.preset }.map {
                 "\($0.name) = \($0.print(table))"
             }

@@ -94,7 +94,7 @@ extension Check {
         guard self.faulty.isDisjoint(with: [path, "\(path).reply", "\(path).do"]) else { return }
         if let scopes = rule.reaction.scopes {
             if let scope = rule.scope, !scopes.contains(scope) {
-                let choices = scopes.map(FormerNames.current).joined(separator: " or ")
+                let choices = scopes.map { StoredNames.current($0) }.joined(separator: " or ")
                 self.fault(
                     "\(path).scope", "\"\(rule.reaction)\" contradicts the scope \(scope)",
                     "choose the scope \(choices), or do = \"defer\"")

@@ -23,12 +23,6 @@ extension Warnings {
     mutating func names() {
         let node = self.settings.node.hostname
         self.name(node, "node.hostname")
-        // `setup` and `join` wrote this file up to release 0.5.0.
-        if self.places["node.hostname"].file?.hasSuffix("/hostname.toml") == true {
-            self.warn(
-                "node.hostname", "hostname.toml hides node.hostname in \(self.places.mainFile)",
-                "set the name there, and delete hostname.toml")
-        }
         let helo = self.settings.delivery.helo
         if !helo.isEmpty && helo != node { self.name(helo, "delivery.helo") }
         // Without a smart host, `name` has warned of the domain already.

@@ -119,6 +119,10 @@ package struct Reading {
                         name, place, "\(name) is outside any table", "move it below \(home.header)")
                     continue
                 }
+                if let remedy = StoredNames.remedy(for: name) {
+                    self.fault(name, place, "unknown table \(name)", remedy)
+                    continue
+                }
                 let guess = nearest(name, among: names)
                 self.fault(
                     name, place, "unknown table \(name)",
@@ -270,6 +274,7 @@ package struct Reading {
         if section.name == "delivery", name == "rate" {
             return "for a rate at each provider, move it to a [[provider]] with name = \"*\""
         }
+        if let remedy = StoredNames.remedy(for: "\(section.name).\(name)") { return remedy }
         let names = section.keys.map(\.name)
         if let guess = section.synonyms[name] ?? nearest(name, among: names) {
             return "did you mean \(guess)?"

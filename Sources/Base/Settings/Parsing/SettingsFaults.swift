@@ -8,6 +8,8 @@ package struct SettingsFault: Error, Hashable, Sendable, CustomStringConvertible
     package var line: Int
     package var what: String
     package var remedy: String
+    /// Set in a warning that would be a fault, if the cluster did not store this file already.
+    package var storedFile: String?
 
     package init(file: String? = nil, line: Int, what: String, remedy: String) {
         self.file = file
@@ -15,6 +17,14 @@ package struct SettingsFault: Error, Hashable, Sendable, CustomStringConvertible
         self.what = what.split(separator: " ", omittingEmptySubsequences: false).map(String.init)
             .map { $0.contains("://") ? hidingPassword(in: $0) : $0 }.joined(separator: " ")
         self.remedy = remedy
+    }
+
+    /// Returns the fault as a warning. A version that a release has stored must load in all later
+    /// ones, even if they read its files more strictly.
+    func tolerated(in storedFile: String?) -> Self {
+        var warning = self
+        warning.storedFile = storedFile
+        return warning
     }
 
     /// `what; remedy`.

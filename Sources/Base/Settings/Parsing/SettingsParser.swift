@@ -139,7 +139,6 @@ package enum SettingsParser {
     package static func document(
         _ text: String, file: String?
     ) throws(SettingsFault) -> SettingsDocument {
-        let text = FormerNames.updating(toml: text)
         do {
             return SettingsDocument(
                 file: file, entries: try RawNode.document(text), lines: LineIndex(text))

@@ -5,7 +5,7 @@ package struct ShownValue: Sendable {
     package var setting: String
     /// `route["*"]`; "" in a single table.
     package var table: String
-    /// `route["*"].via`, `relay.allow`. A renamed setting has its former name, as in JSON.
+    /// `route["*"].via`, `relay.allow`. It has the names of `StoredNames`, as in JSON.
     package var key: String
     /// As TOML, but no secret.
     package var text: String
@@ -30,7 +30,7 @@ extension WrittenSetting {
             if self.isRepeated {
                 let first = texts.first?.drop { $0 == "[" }.split(separator: ", ").first ?? ""
                 let name = first.last == "]" ? first.dropLast() : first
-                let section = FormerNames.former(table.section).drop { table.isNested && $0 != "." }
+                let section = StoredNames.stored(table.section).drop { table.isNested && $0 != "." }
                 label = "\(table.isNested ? parent : "")\(section)[\(name)]"
                 counts[label, default: 0] += 1
                 if let count = counts[label], count > 1 { label += "#\(count)" }
@@ -40,7 +40,7 @@ extension WrittenSetting {
                 ShownValue(
                     setting: self.name, table: label,
                     key: self.isRepeated
-                        ? "\(label).\(value.key.name)" : FormerNames.former(self.name),
+                        ? "\(label).\(value.key.name)" : StoredNames.stored(self.name),
                     text: texts[index], content: contents[index],
                     isSecret: value.key.content == .secret,
                     needsRestart: value.key.effect == "restart", place: value.place)

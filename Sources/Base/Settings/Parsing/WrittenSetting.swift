@@ -128,12 +128,12 @@ package struct WrittenSetting: Sendable {
     /// The lowest bit marks a hash of a secret; see `SettingsBundle.plainAdoptedHashes`.
     private func hash(isSecret: Bool, _ describe: (WrittenValue) -> (String, String)) -> UInt64 {
         var hash = StableHash()
-        hash.add(FormerNames.former(self.name))
+        hash.add(StoredNames.stored(self.name))
         for table in self.tables {
-            hash.add(FormerNames.former(table.section))
+            hash.add(StoredNames.stored(table.section))
             let stated = table.values.filter { !self.isRepeated || $0.toml != $0.key.preset }
             for (name, value) in stated.map(describe).sorted(by: <) {
-                hash.add(FormerNames.former(key: name, of: table.section))
+                hash.add(StoredNames.stored(key: name, of: table.section))
                 hash.add(value)
             }
         }

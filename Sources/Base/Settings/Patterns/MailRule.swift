@@ -44,11 +44,13 @@ package final class MailRule: Sendable {
     package let to: PatternSet<AddressPattern>
     let domains: PatternSet<AddressPattern>
     let selector: MailSelector
+    /// Set only for a route whose `users` has patterns.
+    private let routeUsers: RouteUsers?
 
     package init(
         _ settings: Settings.Access, number: Int = 0,
         domains: PatternList<AddressPattern> = .init(),
-        selector: MailSelector = MailSelector()
+        selector: MailSelector = MailSelector(), routeUsers: RouteUsers? = nil
     ) {
         self.settings = settings
         self.number = number
@@ -59,6 +61,7 @@ package final class MailRule: Sendable {
         self.to = PatternSet(settings.to)
         self.domains = PatternSet(domains)
         self.selector = selector
+        self.routeUsers = routeUsers
     }
 
     convenience init(_ route: Settings.Route, number: Int) {
@@ -72,10 +75,14 @@ package final class MailRule: Sendable {
         if !route.domains.contains("*") { domains.entries = route.domainEntries }
         var selector = MailSelector()
         selector.require(.account, anyOf: route.accounts)
+        let users = RouteUsers(route)
         for condition in MailCondition.allCases {
-            selector.require(condition, anyOf: route.selection[condition])
+            let values = condition == .user ? users.names : route.selection[condition]
+            selector.require(condition, anyOf: values)
         }
-        self.init(rule, number: number, domains: domains, selector: selector)
+        self.init(
+            rule, number: number, domains: domains, selector: selector,
+            routeUsers: users.hasPatterns ? users : nil)
     }
 
     func matches(_ subject: RuleSubject) -> Bool {
@@ -88,9 +95,12 @@ package final class MailRule: Sendable {
             self.clients.contains(subject.client), self.users.contains(subject.user),
             self.from.contains(subject.from), self.to.contains(subject.to),
             self.domains.contains(subject.to),
-            self.selector.matches(subject.mail, ignoring: subject.ignored)
+            self.selector.matches(subject.mail, ignoring: subject.ignored),
+            self.routeUsers?.admits(subject.mail) ?? true
         else { return false }
-        if self.selector.conditions.isSubset(of: ConditionSet(.account)) { return true }
+        if self.routeUsers == nil, self.selector.conditions.isSubset(of: ConditionSet(.account)) {
+            return true
+        }
         guard subject.isSelectable else { return false }
         // A refusal gives a sender nothing, so it need not name the sender's account.
         return self.settings.action == .refuse && !subject.mail.isIncoming

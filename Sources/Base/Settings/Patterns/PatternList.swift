@@ -198,8 +198,8 @@ extension Check {
                 if let flaw { doubts.append(flaw) }
             } catch {
                 let fault = flaw ?? Place(of: line, in: list.file).fault(error.what, error.remedy)
-                if Self.wasAccepted(line, as: Pattern.self) {
-                    doubts.append(fault)
+                if MemoryFile.named(list.file) != nil, Self.mayBeStored(line, as: Pattern.self) {
+                    doubts.append(fault.tolerated(in: fault.file))
                 } else {
                     faults.append(fault)
                 }
@@ -213,9 +213,9 @@ extension Check {
             "shorten \(MemoryFile.path(of: list.file))")
     }
 
-    /// Release 0.4.0 took an invisible character before `@example.org` for the local part. That
-    /// entry never matched, but it must not keep a node from starting after an upgrade.
-    private static func wasAccepted<Pattern: RulePattern>(
+    /// A stored list may have an invisible character before `@example.org`. That entry never
+    /// matches, but the version must still load.
+    private static func mayBeStored<Pattern: RulePattern>(
         _ line: SavedText.Line, as _: Pattern.Type
     ) -> Bool {
         guard let margin = line.margin, !margin.isASCII else { return false }

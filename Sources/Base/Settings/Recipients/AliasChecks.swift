@@ -99,12 +99,15 @@ extension Check {
             let file = try AliasFile(
                 alias.file, domains: alias.domains.isEmpty ? usual : alias.domains,
                 files: self.files)
-            let faults = file.faults + file.rules.filter { !$0.isRepaired }.flatMap(\.faults)
+            let faults = file.faults + file.rules.filter { !$0.toleratesFaults }.flatMap(\.faults)
             self.faults += faults.prefix(Self.findingsMax)
             warnings += file.warnings.prefix(Self.findingsMax)
-            warnings += file.rules.filter(\.isRepaired).flatMap(\.faults).prefix(Self.findingsMax)
+            warnings += file.rules.filter(\.toleratesFaults).flatMap(\.faults).prefix(
+                Self.findingsMax
+            )
+            .map { $0.tolerated(in: $0.file) }
             // An alias without a target would swallow the mail for its name.
-            return file.rules.filter { !$0.isRepaired || !$0.targets.isEmpty }
+            return file.rules.filter { !$0.toleratesFaults || !$0.targets.isEmpty }
         } catch {
             self.fault(
                 "\(path).file", "\(alias.file) \(error.text)",
@@ -147,10 +150,11 @@ extension Check {
             }
             let result = table.expand(sample, by: entry)
             if let fault = Self.fault(in: result, of: entry, table) {
-                if !result.applied.contains(where: { table.rules[$0].isRepaired }) {
+                if let stored = result.applied.first(where: { table.rules[$0].toleratesFaults }) {
+                    let warning = fault.tolerated(in: table.rules[stored].origin.file)
+                    if doubts.count < Self.findingsMax { doubts.append(warning) }
+                } else {
                     faults.append(fault)
-                } else if doubts.count < Self.findingsMax {
-                    doubts.append(fault)
                 }
                 told.formUnion(result.fault == .tooMany ? [entry.rule] : result.applied)
             } else if let doubt = Self.doubt(about: result, of: entry, table)

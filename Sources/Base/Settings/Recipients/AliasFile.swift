@@ -18,7 +18,8 @@ package struct AliasFile {
     package private(set) var isComplete = true
 
     private let files: FileAccess
-    private let mayInclude: Bool
+    /// Whether the cluster stores the file.
+    private let isStored: Bool
     private var included: [String: Result<[AliasLine], FileAccess.Failure>] = [:]
 
     /// - Parameters:
@@ -27,8 +28,8 @@ package struct AliasFile {
     package init(
         _ path: String, domains: [String], hasOnlyNames: Bool = false, files: FileAccess
     ) throws(FileAccess.Failure) {
-        // Whoever may change the cluster's settings must not thereby read the nodes' files.
-        (self.files, self.mayInclude) = (files, MemoryFile.named(path) == nil)
+        self.files = files
+        self.isStored = MemoryFile.named(path) != nil
         var places: [String: Place] = [:]
         var wide: [AliasRule] = []
         for line in try AliasLine.aliases(in: path, files) {
@@ -44,8 +45,8 @@ package struct AliasFile {
                 let fault = line.place.fault(
                     "the line \(SavedText.flaw(in: line.text)?.what ?? "is no alias")",
                     "write it like \(example): ann@example.org")
-                if line.isRepaired {
-                    self.warnings.append(fault)
+                if self.isStored, line.isRepaired {
+                    self.warnings.append(fault.tolerated(in: fault.file))
                 } else {
                     self.faults.append(fault)
                 }
@@ -60,7 +61,7 @@ package struct AliasFile {
             if hasOnlyNames, name.contains("@") { continue }
             var rule = AliasRule(at: line.place, mainFile: "")
             rule.patterns = patterns
-            rule.isRepaired = line.isRepaired
+            rule.toleratesFaults = self.isStored && line.isRepaired
             var walk = (open: [String](), done: Set<String>())
             self.add([AliasLine(place: line.place, text: parts[1])], of: name, to: &rule, &walk)
             if rule.targets.isEmpty, rule.faults.isEmpty {
@@ -89,7 +90,7 @@ package struct AliasFile {
     ) {
         for line in lines {
             let closesGroup = line.text.utf8.contains(UInt8(ascii: ";"))
-            if AliasLine.hasInvisibleCharacters(line.text) { rule.isRepaired = true }
+            if AliasLine.hasInvisibleCharacters(line.text) { rule.toleratesFaults = self.isStored }
             for target in AliasSyntax.split(line.text, at: ",") where !target.isEmpty {
                 let bare = AliasSyntax.unquoted(target)
                 do throws(ValueFault) {
@@ -97,7 +98,7 @@ package struct AliasFile {
                         let read = try AliasTargets(target, closesGroup: closesGroup)
                         rule.targets += read.targets
                         self.warnings += read.doubts.map { line.place.fault($0.what, $0.remedy) }
-                        if !read.doubts.isEmpty { rule.isRepaired = true }
+                        if !read.doubts.isEmpty { rule.toleratesFaults = self.isStored }
                         continue
                     }
                     let file = SavedText.trimmed(bare.dropFirst(AliasSyntax.includePrefix.count))
@@ -112,7 +113,8 @@ package struct AliasFile {
     private mutating func include(
         _ file: String, of name: String, in rule: inout AliasRule, _ includes: inout Includes
     ) throws(ValueFault) {
-        guard self.mayInclude else {
+        // Whoever may change the cluster's settings must not thereby read the nodes' files.
+        guard !self.isStored else {
             throw ValueFault(
                 what: "a file that the cluster keeps cannot include \(file)",
                 remedy: "write its addresses here")

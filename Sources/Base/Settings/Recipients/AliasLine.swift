@@ -19,7 +19,7 @@ struct AliasLine {
     let place: Place
     var text: String
     var warnings: [SettingsFault] = []
-    /// See `AliasRule.isRepaired`.
+    /// The reader has corrected a slip, such as a missing comma.
     var isRepaired = false
 
     /// Reads a file that an alias includes. Each of its lines is a list of targets.

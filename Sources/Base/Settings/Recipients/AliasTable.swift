@@ -22,9 +22,9 @@ package struct AliasRule: Hashable, Sendable {
     var table: String?
     var allowsOutside = false
     var rewritesFrom = false
-    /// The reader has corrected a slip in this alias, such as a missing comma. Release 0.4.0 read
-    /// the alias differently and started, so a fault that shows only now is a warning.
-    var isRepaired = false
+    /// The alias is in a file that the cluster stores, and the reader has corrected a slip in it,
+    /// such as a missing comma. Stored versions may have faults in such aliases, and must load.
+    var toleratesFaults = false
     var origin: Place
     /// "/etc/aliases:12".
     package let place: String

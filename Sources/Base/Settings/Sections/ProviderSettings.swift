@@ -191,15 +191,26 @@ extension Kind where Value == String {
             { Syntax.isName($0) || allowAll && $0 == "*" ? $0.lowercased() : nil })
     }
 
-    /// The scope "provider" is stored under its former name, like the table.
+    /// The scope "provider" is stored as "site"; see `StoredNames`.
     fileprivate static func label(_ name: String, _ labels: [String]) -> Kind {
-        Kind.text(
+        let choices: String = labels.map { StoredNames.current($0) }.joined(separator: ", ")
+        let listed = Kind<String>.text(
             name, like: "\"\(labels[1])\"", rule: "a \(name)",
             { text in
                 let label = text.lowercased().replacing("organization", with: "organisation")
                     .split { " -_".contains($0) }.joined(separator: "_")
-                return labels.first { $0 == FormerNames.former(label) }
+                return labels.first { StoredNames.current($0) == label }
             }
-        ).advising("choose from \(labels.map(FormerNames.current).joined(separator: ", "))")
+        ).advising("choose from \(choices)")
+        var kind = listed
+        kind.parse = { node throws(ValueFault) in
+            if case .text(let text) = node, labels.contains(text),
+                let remedy = StoredNames.remedy(for: text)
+            {
+                throw ValueFault(what: "\"\(text)\" is not a \(name)", remedy: remedy)
+            }
+            return try listed.parse(node)
+        }
+        return kind
     }
 }

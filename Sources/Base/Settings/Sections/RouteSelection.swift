@@ -47,7 +47,8 @@ extension Catalogue {
     private static func selectionKey(of condition: MailCondition) -> Key<Settings.Route>? {
         let declared = condition.declaration
         guard let example = declared.routeExample else { return nil }
-        let text = "\(declared.help); see Docs/Guides/Routes.md#choose-the-mail."
+        let patterns = condition == .user ? ". `*` is every user, and `!NAME` an exception" : ""
+        let text = "\(declared.help)\(patterns); see Docs/Guides/Routes.md#choose-the-mail."
         func single<Value: LosslessStringConvertible & Sendable>(_ kind: Kind<Value?>) -> Key<
             Settings.Route
         > {
@@ -106,20 +107,20 @@ extension Check {
 }
 
 extension Warnings {
-    /// Such an entry cannot become a pattern, because an upgrade would then redirect mail.
+    /// Warns of an entry such as "shop-*". It is no fault, because a stored version may have one.
     mutating func userPatterns(of route: Settings.Route, _ path: String) {
-        for name in route.selection[.user] where name.contains("*") || name.hasPrefix("!") {
+        let users = RouteUsers(route)
+        for name in users.names + users.exceptions where name != "*" && name.contains("*") {
             self.warn(
                 "\(path).users", "a route takes \"\(name)\" for a user's name, not for a pattern",
-                "list the users, or write incoming = false for all clients that may relay; "
-                    + "to except a user, give that user an earlier route")
+                "write the whole name, or * alone for every user")
         }
     }
 
     /// Warns of a sign-in that every client can get by writing a header field.
     mutating func openCredentials(of route: Settings.Route, _ path: String) {
         let selection = route.selection
-        guard route.accounts.isEmpty, selection[.user].isEmpty, selection[.client].isEmpty,
+        guard route.accounts.isEmpty, RouteUsers(route).names.isEmpty, selection[.client].isEmpty,
             let chosen = selection.conditions.last(where: ConditionSet.chosenBySender.has),
             ([route] + route.fallbacks).contains(where: {
                 !$0.user.isEmpty || !$0.certificate.isEmpty

@@ -95,7 +95,7 @@ package struct SettingKey {
         var parts = [Part()]
         var depth = 0
         var isQuoted = false
-        for character in FormerNames.current(typed) {
+        for character in typed {
             let last = parts.count - 1
             if character == "\"" { isQuoted.toggle() }
             if character == "]", !isQuoted { depth -= 1 }
@@ -118,10 +118,11 @@ package struct SettingKey {
         let elsewhere = catalogue.keys.keys.filter { $0.hasSuffix(".\(name)") }.sorted()
         var guesses = nearest(name, among: own).map { [self.child($0)] } ?? []
         if !elsewhere.isEmpty { guesses = elsewhere }
-        let remedy =
+        let advice =
             guesses.isEmpty
             ? "choose from \(own.joined(separator: ", "))"
             : "did you mean \(guesses.joined(separator: " or "))?"
+        let remedy = StoredNames.remedy(for: self.typed) ?? advice
         return Fault(kind: .unknownKey, message: "there is no setting \(self.typed); \(remedy)")
     }
 
@@ -181,7 +182,7 @@ package struct SettingKey {
     /// - Returns: the positions of the keys that this name stands for. The result is empty for a
     ///   key that a repeated table does not state.
     package func select(from keys: [String]) throws(Fault) -> [Int] {
-        let all = keys.map(Self.parts)
+        let all = keys.map { Self.parts(of: StoredNames.current($0)) }
         var chosen = Array(keys.indices)
         for (depth, table) in self.tables.enumerated() {
             // The second table with one label has "#2" after its brackets.

@@ -2,7 +2,7 @@
 //
 // The line is `# Version 4, stored 2026-03-01 09:30:00 UTC by anna.` Its time tells a version of
 // this cluster from the version with the same number in another cluster. A further sentence
-// asks the node to check the file's age. Release 0.4.0 printed none, and an export has none.
+// asks the node to check the file's age. An export has none.
 
 package struct SettingsHeading: Equatable, Sendable {
     /// The sentences that may end the line.

@@ -15,7 +15,7 @@
 // - `config set`, `unset` and `add` edit the newest stored text, in the command.
 // - A node that stores an operator's file replaces the file's secrets with references.
 // - A node that receives values without a layout writes them into the newest stored text. This
-//   applies to `setup`, `config refresh`, `config adopt` and the commands of release 0.4.0.
+//   applies to `setup`, `config refresh` and `config adopt`.
 //
 // The text must have LF line ends, as `SavedText` returns it. SettingsFragment has `config add`.
 
@@ -38,7 +38,7 @@ package struct SettingsText {
 
     /// - Parameter name: the file's name, for error messages.
     package init(_ text: String, name: String = "cluster settings") throws(SettingsFaults) {
-        self.text = FormerNames.updating(toml: text)
+        self.text = text
         do {
             self.values = .table(try SettingsParser.document(text, file: nil).entries)
         } catch {
@@ -177,12 +177,22 @@ package struct SettingsText {
         self.hasMovedComments = true
     }
 
+    /// Returns a stored version as people read and edit it.
+    ///
+    /// - Parameter written: the version's text with comments. Up to release 0.6.0, nodes have
+    ///   stored it with `scope = "site"`.
+    package static func editable(_ text: String, written: String?) -> String {
+        guard let written else { return StoredNames.current(toml: text) }
+        return written.contains("\"site\"") ? Self.layout(of: written, for: text) : written
+    }
+
     /// Returns the values of `target`, with the comments and the layout of `source`.
     static func layout(of source: String, for target: String) -> String {
-        let target = FormerNames.updating(toml: target)
+        let target = StoredNames.current(toml: target)
         let plain = SettingsHeading.removed(from: SavedText.readLeniently(Array(source.utf8)))
+        let current = StoredNames.current(toml: String(plain.drop { $0 == "\n" }))
         // A source that is not TOML has no layout to keep.
-        guard var result = try? Self(String(plain.drop { $0 == "\n" })) else { return target }
+        guard var result = try? Self(current) else { return target }
         // The reader of the settings reports a target that is not TOML.
         guard let values = try? RawNode.document(target) else { return target }
         result.change(to: .table(values))

@@ -157,10 +157,10 @@ private struct BundleBuilder {
 
     private mutating func add(_ table: WrittenTable, isRepeated: Bool) {
         if !self.bundle.text.isEmpty { self.line("", table.place) }
-        let section = FormerNames.former(table.section)
+        let section = StoredNames.stored(table.section)
         self.line(isRepeated ? "[[\(section)]]" : "[\(section)]", table.place)
         for value in table.values {
-            let key = FormerNames.former(key: value.key.name, of: table.section)
+            let key = StoredNames.stored(key: value.key.name, of: table.section)
             guard let held = value.held else {
                 self.line("\(key) = \(value.toml)", value.place)
                 continue

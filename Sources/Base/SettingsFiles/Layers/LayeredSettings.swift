@@ -67,7 +67,7 @@ package struct LayeredSettings: Sendable {
             return section.keys.flatMap { key in
                 let name = "\(section.name).\(key.name)"
                 return stated[name] ?? [
-                    Value(key: FormerNames.former(name), value: key.preset ?? "", origin: "default")
+                    Value(key: StoredNames.stored(name), value: key.preset ?? "", origin: "default")
                 ]
             }
         }

@@ -35,7 +35,8 @@ package struct SettingsBundle: Hashable, Sendable {
         "certificate", "ca", "key", "password_file", "secret_file", "token_file", "url_file",
     ]
 
-    /// The settings as canonical TOML. A value "cluster:NAME" refers to an element of `files`.
+    /// The settings as canonical TOML, with the names of `StoredNames`. A value "cluster:NAME"
+    /// refers to an element of `files`.
     package var text = ""
     /// The settings with the operator's comments and layout, or nil if they equal `text`.
     /// A comment may hold anything, so this text is sealed with the files.
@@ -60,7 +61,7 @@ package struct SettingsBundle: Hashable, Sendable {
     }
 
     private static let format: UInt8 = 1
-    /// `written` is encoded as a file that no setting can name, which earlier releases ignore.
+    /// `written` is encoded as a file that no setting can name.
     private static let writtenName = "\0written"
 
     package var encoded: [UInt8] {
@@ -169,7 +170,8 @@ package struct SettingsBundle: Hashable, Sendable {
     func document(version: UInt64?) throws(SettingsFaults) -> SettingsDocument {
         let name = Self.name(ofVersion: version)
         do {
-            var document = try SettingsParser.document(self.text, file: name)
+            var document = try SettingsParser.document(
+                StoredNames.current(toml: self.text), file: name)
             document.storedSources = version == nil ? self.sources : []
             return document
         } catch {

@@ -23,7 +23,7 @@ extension SettingsBundle {
             lines[value.place.line - 1] = Settings.line(
                 value.key.name, names[path] ?? String(decoding: bytes, as: UTF8.self))
         }
-        let text = FormerNames.updating(toml: lines.joined(separator: "\n"))
+        let text = StoredNames.current(toml: lines.joined(separator: "\n"))
         return (self.written.map { SettingsText.layout(of: $0, for: text) } ?? text, files)
     }
 }

@@ -39,7 +39,8 @@ extension HTTPReference {
     static let conventions = """
         Requests with a JSON body need `Content-Type: application/json`. A compressed body is \
         refused. An unknown or repeated \
-        member or parameter is an error; only a parameter that is a list may be repeated. Answers \
+        member or parameter is an error; only a parameter that is a list may be repeated. Only \
+        `/livez`, `/readyz` and `/metrics` ignore their query. Answers \
         name their form in `schema`, and may gain members in later versions. Ids are strings, \
         times are RFC 3339 in UTC, sizes are bytes, and members that end in `_ms` are \
         milliseconds. [Limits](APILimits.md) has the greatest sizes and counts.

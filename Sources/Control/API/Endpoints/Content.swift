@@ -34,7 +34,8 @@ package struct Nothing: Document {
     package mutating func visitMembers(_ visitor: inout MemberVisitor) {}
 }
 
-/// The query of an endpoint that was released ignoring it. New endpoints refuse what they ignore.
+/// The query of a health check, the metrics or a page. Load balancers, Prometheus and mail
+/// scanners add parameters of their own to these.
 package struct IgnoredQuery: Document {
     package static var queryStyle: QueryStyle { .ignored }
 

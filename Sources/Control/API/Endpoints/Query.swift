@@ -7,8 +7,8 @@
 // For example, the typo `?acount=shop` is an error. If a script sends `?account=$NAME` while the
 // variable is unset, the handler receives an empty name instead of no filter.
 //
-// An endpoint can declare one of two exceptions, which preserve the behavior of earlier releases:
-// `IgnoredQuery` ignores the whole query, and `QueryStyle.form` treats an empty value as absent.
+// An endpoint can declare one of two exceptions. Outside `/v1`, `IgnoredQuery` ignores the whole
+// query. `QueryStyle.form` treats an empty value as absent.
 //
 // The reader expects names and values that are already percent-decoded (RFC 3986 §2.1). A list is
 // written by repeating its name.

@@ -85,7 +85,7 @@ package struct JoinAnswer: Document {
     package var issuer = ""
     /// A node that has no cluster yet lists itself here, and the empty nodes that have asked it.
     package var waiting: [String] = []
-    /// These two answer a `sender`. Release 0.4.0 sends neither.
+    /// These two answer a `sender`.
     package var plan: DNSPlanDocument?
     package var deliversDirectly: Bool?
 

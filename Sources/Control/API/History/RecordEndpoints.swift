@@ -7,7 +7,7 @@ extension API {
         .get, "/v1/messages/{id}", name: "getMessage", topic: "History", permission: .readAccount,
         isForAccounts: true, spansAccounts: true, testKeys: .ownMail,
         summary: "Shows one message, with each recipient's status and events.",
-        parameters: MessagePath.self, query: IgnoredQuery.self, answer: RecordDocument.self,
+        parameters: MessagePath.self, answer: RecordDocument.self,
         errors: [.noSuchMessage, .noQuorum, .disk] + .ofReading,
         details: """
             The message may be queued, may have left the queue, or may have been refused. Any node \

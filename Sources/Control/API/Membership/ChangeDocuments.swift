@@ -7,8 +7,8 @@ package struct ChangeRequest: Document {
     package var forceDead = false
     package var isDryRun = false
     /// `drain`: allow draining the last active node. `remove`: give up keys and addresses that only
-    /// this node has. The first release lacks this member.
-    package var force: Bool?
+    /// this node has.
+    package var force = false
 
     package init() {}
 
@@ -21,8 +21,7 @@ package struct ChangeRequest: Document {
             "Wait this long for the end, and then answer 409 `not_done`. Left out: do not wait.")
         visitor.visit("force_dead", &self.forceDead, "For `remove`: the node is gone for good.")
         visitor.visit("dry_run", &self.isDryRun, "Change nothing, and say what it would cost.")
-        visitor.visitIfPresent(
-            "force", &self.force, "For `drain` and `remove`, like the option `--force`.")
+        visitor.visit("force", &self.force, "For `drain` and `remove`, like the option `--force`.")
     }
 }
 

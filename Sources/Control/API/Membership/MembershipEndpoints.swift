@@ -5,7 +5,7 @@ package import Primitives
 extension API {
     package static func changeCluster(
         _ verb: ClusterVerb
-    ) -> HTTPEndpoint<Nothing, IgnoredQuery, ChangeRequest, ChangeDocument> {
+    ) -> HTTPEndpoint<Nothing, Nothing, ChangeRequest, ChangeDocument> {
         let (name, permission, summary): (String, Permission, String) =
             switch verb {
             case .drain: ("drainNode", .operateCluster, "Takes all work away from a node.")
@@ -20,7 +20,7 @@ extension API {
             }
         return HTTPEndpoint(
             .post, "/v1/cluster/\(verb.rawValue)", name: name, topic: "Cluster",
-            permission: permission, summary: summary, query: IgnoredQuery.self,
+            permission: permission, summary: summary,
             request: ChangeRequest.self, answer: ChangeDocument.self,
             errors: [.noSuchNode, .notDone] + .ofChanging,
             details: """

@@ -99,7 +99,6 @@ extension API {
         .post, "/v1/send", name: "sendFromCommand", topic: "Sending", permission: .send,
         isForAccounts: true, testKeys: .allowed,
         summary: "Queues one message, for `posthouse send`.",
-        query: IgnoredQuery.self,
         headers: Self.messageHeaders, request: SendUpload.self, answer: SendDocument.self,
         errors: Self.messageErrors,
         details: """

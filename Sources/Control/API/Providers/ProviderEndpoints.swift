@@ -19,7 +19,6 @@ extension API {
     package static let resumeProvider = HTTPEndpoint(
         .post, "/v1/sites/resume", name: "resumeSite", topic: "Sites", permission: .operateCluster,
         summary: "Ends a provider's pauses and alerts, and resets its lowered limits.",
-        query: IgnoredQuery.self,
         request: ResumeRequest.self, answer: ResumeDocument.self,
         errors: [.noSuchProvider] + .ofChanging)
 }

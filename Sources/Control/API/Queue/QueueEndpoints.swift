@@ -17,7 +17,7 @@ extension API {
         .get, "/v1/queue/{id}", name: "showMessage", topic: "Queue", permission: .readAccount,
         isForAccounts: true, testKeys: .ownMail,
         summary: "Shows one queued message.", parameters: MessagePath.self,
-        query: IgnoredQuery.self, answer: MessageDocument.self,
+        answer: MessageDocument.self,
         errors: [.noSuchMessage] + .ofReading,
         details: """
             A message that has left the queue gets 404; [its record](#get-v1messagesid) remains.
@@ -29,18 +29,18 @@ extension API {
         testKeys: .testDataOnly(
             APIError(.forbidden, "a test key reads the content of test mail only")),
         summary: "Returns one queued message as it would be sent.",
-        parameters: MessagePath.self, query: IgnoredQuery.self, answer: MessageContent.self,
+        parameters: MessagePath.self, answer: MessageContent.self,
         errors: [.noSuchMessage, .bodyUnavailable] + .ofReading)
 
     package static let queueSummary = HTTPEndpoint(
         .get, "/v1/queue/summary", name: "summarizeQueue", topic: "Queue",
         permission: .readAccount, isForAccounts: true, testKeys: .ownMail,
         summary: "Counts waiting recipients by provider and age.",
-        query: IgnoredQuery.self, answer: SummaryDocument.self, errors: .ofReading)
+        answer: SummaryDocument.self, errors: .ofReading)
 
     package static func changeQueue(
         _ verb: QueueVerb
-    ) -> HTTPEndpoint<Nothing, IgnoredQuery, ActionRequest, ActionDocument> {
+    ) -> HTTPEndpoint<Nothing, Nothing, ActionRequest, ActionDocument> {
         let summary =
             switch verb {
             case .retry: "Attempts deferred mail now."
@@ -56,7 +56,7 @@ extension API {
             let needs = verb == .move ? "either `to_pool` or `to_route`" : "`rate` and `for_ms`"
             return HTTPEndpoint(
                 .post, "/v1/queue/\(verb.rawValue)", name: "\(verb.rawValue)Mail", topic: "Queue",
-                permission: .operateCluster, summary: summary, query: IgnoredQuery.self,
+                permission: .operateCluster, summary: summary,
                 request: ActionRequest.self, answer: ActionDocument.self,
                 errors: [.noSuchAccount] + .ofChanging,
                 details: verb == .rewrite
@@ -70,7 +70,6 @@ extension API {
             .post, "/v1/queue/\(verb.rawValue)", name: "\(verb.rawValue)Mail", topic: "Queue",
             permission: .operateAccount, isForAccounts: true,
             testKeys: .dryRunOnly("a test key changes no queued mail"), summary: summary,
-            query: IgnoredQuery.self,
             request: ActionRequest.self, answer: ActionDocument.self,
             errors: [.noSuchAccount] + .ofChanging,
             details: """
@@ -86,13 +85,13 @@ extension API {
 
     package static let listRules = HTTPEndpoint(
         .get, "/v1/rules", name: "listRules", topic: "Standing rules", permission: .readCluster,
-        summary: "Lists the standing rules in force.", query: IgnoredQuery.self,
+        summary: "Lists the standing rules in force.",
         answer: RulesDocument.self, errors: .ofReading)
 
     package static let cancelRule = HTTPEndpoint(
         .post, "/v1/rules/cancel", name: "cancelRule", topic: "Standing rules",
         permission: .operateCluster, summary: "Ends a standing rule, and returns it.",
-        query: IgnoredQuery.self, request: CancelRuleRequest.self, answer: RulesDocument.self,
+        request: CancelRuleRequest.self, answer: RulesDocument.self,
         errors: [.noSuchRule] + .ofChanging)
 }
 

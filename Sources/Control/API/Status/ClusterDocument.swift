@@ -10,8 +10,7 @@ package enum ClusterHealth: String, Sendable {
 /// `posthouse.cluster/1`.
 package struct ClusterDocument: Document {
     package var status = "unknown"
-    /// Nil from a node of release 0.3.0 or earlier.
-    package var flow: ProblemsDocument.Answer?
+    package var flow = ProblemsDocument.Answer()
     package var canLose = 0
     package var leader: String?
     package var term = "-"
@@ -45,7 +44,7 @@ package struct ClusterDocument: Document {
     package mutating func visitMembers(_ visitor: inout MemberVisitor) {
         visitor.visitSchema("posthouse.cluster/1")
         visitor.visit("status", &self.status, "`healthy`, `degraded` or `no_quorum`.")
-        visitor.visitIfPresent("flow", &self.flow, "[Whether mail flows](MailFlow.md).")
+        visitor.visit("flow", &self.flow, "[Whether mail flows](MailFlow.md).")
         visitor.visit("can_lose", &self.canLose, "How many lost nodes the cluster tolerates now.")
         visitor.visitIfPresent(
             "can_lose_zone", &self.canLoseZone,
@@ -316,8 +315,7 @@ package struct ReasonDocument: Document {
 /// `posthouse.health/1`, which `posthouse cluster health -o json` prints.
 package struct HealthDocument: Document {
     package var status = "unknown"
-    /// Nil from a node of release 0.3.0 or earlier.
-    package var flow: ProblemsDocument.Answer?
+    package var flow = ProblemsDocument.Answer()
     package var canLose = 0
     package var canLoseZone: Bool?
     package var hasQuorum = false
@@ -344,7 +342,7 @@ package struct HealthDocument: Document {
     package mutating func visitMembers(_ visitor: inout MemberVisitor) {
         visitor.visitSchema("posthouse.health/1")
         visitor.visit("status", &self.status)
-        visitor.visitIfPresent("flow", &self.flow)
+        visitor.visit("flow", &self.flow)
         visitor.visit("can_lose", &self.canLose)
         visitor.visitIfPresent("can_lose_zone", &self.canLoseZone)
         visitor.visitIfPresent("without", &self.without)

@@ -33,7 +33,7 @@ extension API {
     package static let openAPI = HTTPEndpoint(
         .get, "/v1/openapi.json", name: "getOpenAPI", topic: "Description", permission: .open,
         isForAccounts: true,
-        summary: "Describes the endpoints of this port, in OpenAPI 3.1.", query: IgnoredQuery.self,
+        summary: "Describes the endpoints of this port, in OpenAPI 3.1.",
         answer: OpenAPIContent.self, errors: [],
         details: """
             Use it to [generate a client](../Guides/Sending.md#generate-a-client). It omits only \

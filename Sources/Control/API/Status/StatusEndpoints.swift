@@ -3,7 +3,7 @@
 extension API {
     package static let clusterStatus = HTTPEndpoint(
         .get, "/v1/cluster", name: "getCluster", topic: "Cluster", permission: .readCluster,
-        summary: "Returns the status, as the answering node sees it.", query: IgnoredQuery.self,
+        summary: "Returns the status, as the answering node sees it.",
         answer: ClusterDocument.self, errors: [],
         details: """
             It needs no quorum. `reasons` is empty exactly when the cluster is \

@@ -14,7 +14,6 @@ extension API {
         .post, "/v1/suppressions/add", name: "addSuppressions", topic: "Suppression list",
         permission: .operateAccount, isForAccounts: true,
         summary: "Stops mail to addresses.",
-        query: IgnoredQuery.self,
         request: SuppressionRequest.self, answer: SuppressedDocument.self,
         errors: [.noSuchAccount] + .ofChanging)
 
@@ -22,7 +21,7 @@ extension API {
         .post, "/v1/suppressions/remove", name: "removeSuppressions", topic: "Suppression list",
         permission: .liftBounces, isForAccounts: true,
         summary: "Allows mail to addresses again.",
-        query: IgnoredQuery.self, request: SuppressionRequest.self,
+        request: SuppressionRequest.self,
         answer: SuppressedDocument.self, errors: [.noSuchAccount] + .ofChanging,
         details: "It takes one of `addresses`, `since_ms` and `import`.")
 }

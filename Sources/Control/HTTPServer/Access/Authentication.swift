@@ -15,11 +15,8 @@
 // once operators have API keys or single sign-on, which suggests that the port may be published,
 // only root and the relay's user may send without a key.
 //
-// Applications may send a dummy bearer token to such a loopback port. An unknown token is therefore
-// ignored for sending mail and reading metrics, but the request has an operator's rights only while
-// the cluster has no API key. A token that contains `phk_` is always treated as an API key. For
-// example, if root pastes only half of a read-only key, the request gets 401 instead of falling
-// back to root's rights.
+// A request with an unknown token gets 401, even if its user would be trusted without one. For
+// example, if root pastes only half of a read-only key, the request does not get root's rights.
 //
 // The check normally reads only the request's header. If the route imitates another product's
 // signed API (a `Dialect`), the check also reads the body and verifies the signature before the
@@ -129,7 +126,6 @@ struct Authentication {
             self.node.noteUse(ofKey: key.id)
             return .key(key)
         }
-        // A key that was pasted badly must not leave its user with root's rights.
         guard field?.contains(KeyToken.prefix) != true else {
             throw APIError(.unauthorized, "the key's token is incomplete, or has other text in it")
         }
@@ -144,19 +140,15 @@ struct Authentication {
         guard !caller.isTunneled, !request.showsProxy else {
             throw APIError(.unauthorized, "\(fault); a request through a proxy always needs one")
         }
-        guard self.trustsUser(of: caller, bringsToken: field != nil, hasAdminToken: token != nil)
-        else { throw APIError(.unauthorized, fault) }
+        guard token == nil && self.port.isOnLoopback || caller.socketUser != nil else {
+            throw APIError(.unauthorized, fault)
+        }
+        guard field == nil else {
+            throw APIError(.unauthorized, "\(fault); send a valid one, or no Authorization field")
+        }
         try Self.refuseBrowser(request)
         try self.refuseForeignHost(request)
         return .localUser
-    }
-
-    /// - Parameter bringsToken: the request has a token that this node does not know.
-    private func trustsUser(of caller: Caller, bringsToken: Bool, hasAdminToken: Bool) -> Bool {
-        let isOpenToUsers = !hasAdminToken && self.port.isOnLoopback
-        guard bringsToken else { return isOpenToUsers || caller.socketUser != nil }
-        let isForAllUsers = self.permission == .send || self.permission == .metrics
-        return isOpenToUsers && (isForAllUsers || !self.node.hasKeys)
     }
 
     private static var wrongKey: APIError {

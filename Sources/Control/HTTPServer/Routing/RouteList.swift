@@ -58,7 +58,6 @@ package struct RouteList<Service: Sendable>: Sendable {
         self.append(endpoint.declaration) { call -> Input<Parameters, Query, Body> in
             let parameters = try endpoint.parameters(call.pathParameters)
             let query = try Query(query: call.queryParameters)
-            if Query.queryStyle == .ignored { try call.refuseInQuery(membersOf: Body.schema) }
             var body = Body()
             if !call.endpoint.request.isEmpty {
                 let json = try await call.json(mayBeLeftOut: Body.mayBeLeftOut)
@@ -155,21 +154,6 @@ package struct RouteList<Service: Sendable>: Sendable {
 
     package func served(by service: Service) -> [HTTPRoute] {
         self.entries.map { $0.route(service) }
-    }
-}
-
-extension Call {
-    /// An ignored query may hold anything but a part of the request, such as `dry_run` or a filter.
-    fileprivate func refuseInQuery(membersOf body: Schema) throws(APIError) {
-        let names = self.queryParameters.map(\.name)
-        for member in body.members.flatMap({ [$0] + $0.schema.members })
-        where names.contains(member.name) {
-            throw .invalid("\(member.name) belongs in the body, not in the query")
-        }
-        // A misspelt `dry_run` must not let the action happen.
-        if let name = names.first, body.members.contains(where: { $0.name == "dry_run" }) {
-            throw .invalid("unknown parameter \(name); this endpoint takes none")
-        }
     }
 }
 

@@ -140,8 +140,13 @@ package final class DoctorService: Sendable {
     }
 
     static func health(_ cluster: ClusterDocument) -> [DoctorDocument.Check] {
-        let faults = ReasonDocument.folded(cluster.reasons).map {
+        var faults = ReasonDocument.folded(cluster.reasons).map {
             Check(.error, "status", $0.sentence, remedy: $0.remedy)
+        }
+        if cluster.flow.isOutage {
+            let sentence = "mail is \(cluster.flow.state): \(cluster.flow.sentence)"
+            faults.append(
+                Check(.error, "status", sentence, remedy: "see posthouse cluster problems"))
         }
         let warnings = ReasonDocument.folded(cluster.notes).filter {
             $0.isWarning == true || ProblemKind(rawValue: $0.label)?.has(.warnsInDoctor) == true

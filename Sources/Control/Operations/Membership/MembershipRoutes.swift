@@ -66,16 +66,16 @@ extension ClusterChange {
         guard !request.forceDead || verb.traits.forces.contains(.forceDead) else {
             throw .invalid("force_dead is valid only with remove")
         }
-        guard request.force != true || verb.traits.forces.contains(.force) else {
+        guard !request.force || verb.traits.forces.contains(.force) else {
             throw .invalid("force is valid only with drain and remove")
         }
         guard request.node?.isEmpty != true else { throw .invalid("\"node\" is empty") }
         guard request.node != nil || verb.traits.node != .named else {
             throw .invalid("\"node\" is missing")
         }
-        let isForced = verb == .remove ? request.forceDead : request.force == true
+        let isForced = verb == .remove ? request.forceDead : request.force
         self.init(verb, node: request.node, isForced: isForced, isDryRun: request.isDryRun)
-        self.givesUpAssets = verb == .remove && request.force == true
+        self.givesUpAssets = verb == .remove && request.force
     }
 }
 

@@ -100,7 +100,7 @@ extension Explanation {
         guard count > 0, !self.hasDelivered else { return nil }
         let advice: Advice = self.isRoute ? .connection : .port25
         return ReasonDocument(
-            "flowing", "attempts are in progress, but have no result yet (deliveries: \(count))",
+            "no_result", "attempts are in progress, but have no result yet (deliveries: \(count))",
             "wait; if this lasts: \(advice.repair)")
     }
 

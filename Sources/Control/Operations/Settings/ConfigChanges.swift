@@ -89,6 +89,7 @@ extension ConfigService {
         }
         // This node's warnings represent all nodes. The check below reports a failure to load.
         let own = try? SettingsParser.load(self.reloader.path, over: bundle, version: nil).settings
+        if let own { try self.checkNewFiles(in: bundle, own.warnings, plan.earlier) }
         let settings = await self.settings
         var inUse = (present?.bundle ?? SettingsBundle()).features(on: settings)
         if case .adopt = change { inUse = [] }
@@ -314,7 +315,7 @@ extension ConfigService {
             case .rollBack(let number): "rollback to \(number)"
             case .adopt: "adopt"
             }
-        let keys = found.changes.map { FormerNames.current($0.key) }
+        let keys = found.changes.map { StoredNames.current($0.key) }
         let items = found.adopted.map { "\($0.count) × \($0.kind)" } + keys
         return verb + (items.isEmpty ? "" : ": \(SettingsStatus.list(items))")
             + (found.opensRelaying.isEmpty ? "" : "; opens relaying")

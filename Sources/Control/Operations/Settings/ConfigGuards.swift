@@ -44,6 +44,24 @@ extension ConfigService {
                 + "run `posthouse cluster finalize` first. Nothing was stored.")
     }
 
+    /// Refuses the faults that nodes tolerate in a stored file, unless a version has that file.
+    func checkNewFiles(
+        in bundle: SettingsBundle, _ warnings: [SettingsFault], _ versions: [SettingsVersion]
+    ) throws(APIError) {
+        var names = Set(warnings.compactMap(\.storedFile))
+        for row in versions.reversed() where !names.isEmpty {
+            // A version whose secrets are lost has no files to compare.
+            guard let old = try? self.bundle(of: row) else { continue }
+            names = names.filter { name in
+                !old.files.values.contains { $0 == bundle.files[name] }
+            }
+        }
+        let faults = warnings.filter { names.contains($0.storedFile ?? "") }
+        guard !faults.isEmpty else { return }
+        let lines = faults.map { $0.text(in: self.reloader.path) } + ["Nothing was stored."]
+        throw APIError(.badSettings, lines.joined(separator: "\n"))
+    }
+
     /// Refuses a file that began as an earlier version, unless it has all changes made since.
     ///
     /// Versions that were stored from the same file do not count. The author of a version makes no
@@ -145,10 +163,10 @@ extension ConfigService {
     }
 
     private static func lines(of change: SettingsDifference.Change) -> [String] {
-        let key = FormerNames.current(change.key)
+        let key = StoredNames.current(change.key)
         guard change.old != change.new else { return ["~ \(key): \(change.note)"] }
         return [("-", change.old), ("+", change.new)].compactMap { sign, value in
-            value.map { "\(sign) \(FormerNames.assignment(key, Self.shortened(value: $0)))" }
+            value.map { "\(sign) \(StoredNames.assignment(key, Self.shortened(value: $0)))" }
         }
     }
 

@@ -44,10 +44,8 @@ package final class ConfigService: Sendable {
         if !seesSecrets { document.text = AddedHeaderMask.text(row.text) }
         // Without the seal key, the plain text can still be shown.
         if seesSecrets { document.written = try? self.bundle(of: row).written }
-        if document.written == nil {
-            let updated = FormerNames.updating(toml: document.text)
-            if updated != document.text { document.written = updated }
-        }
+        let editable = SettingsText.editable(document.text, written: document.written)
+        if editable != document.text { document.written = editable }
         return document
     }
 

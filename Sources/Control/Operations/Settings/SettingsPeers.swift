@@ -115,8 +115,8 @@ extension SettingsReloader {
         case .success(let layered)?:
             var verdict = NodeVerdict(.accepts)
             verdict.restart = layered.settings.keysNeedingRestart(since: self.started)
-            verdict.overrides = layered.overrides.map { FormerNames.former($0.text) }
-            verdict.differing = layered.differing.map { FormerNames.former($0.text) }
+            verdict.overrides = layered.overrides.map { StoredNames.stored($0.text) }
+            verdict.differing = layered.differing.map { StoredNames.stored($0.text) }
             verdict.opensRelaying =
                 SettingsDifference(relayingFrom: self.current.settings, to: layered.settings)
                 .opensRelaying
@@ -148,8 +148,8 @@ extension SettingsReloader {
             standing.isOutdated ? .refuses : .applied,
             faults: ignored + (standing.refusal?.faults ?? []))
         verdict.restart = standing.restart
-        verdict.overrides = standing.overrides.map { FormerNames.former($0) }
-        verdict.differing = standing.differing.map { FormerNames.former($0) }
+        verdict.overrides = standing.overrides.map { StoredNames.stored($0) }
+        verdict.differing = standing.differing.map { StoredNames.stored($0) }
         return verdict
     }
 }

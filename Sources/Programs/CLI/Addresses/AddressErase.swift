@@ -50,9 +50,7 @@ struct AddressErase: APICommand {
         client.work = CountedWork(activity: "erasing", unit: "records", isStoppable: false)
         for start in stride(from: 0, to: addresses.count, by: ErasureStep.addressesMax) {
             let some = Array(addresses[start...].prefix(ErasureStep.addressesMax))
-            // A node of release 0.4.0 knows only `address`.
-            request.address = some.count == 1 ? some[0] : nil
-            request.addresses = some.count == 1 ? nil : some
+            request.addresses = some
             let answer = try client.call(API.eraseAddress, body: request).value
             if start == 0 { done = answer } else { done.append(answer) }
             guard start + some.count < addresses.count else { break }

@@ -8,10 +8,10 @@
 // For example, `sudo posthouse cluster status` still works after an edit has left a syntax error in
 // the settings, because the command then searches the file line by line for `node.data`.
 //
-// Users without access to the socket, and nodes of earlier releases, need the TCP port in `[admin]`
-// of the settings. The admin token of the settings is sent only to the address in the same
-// settings. Over HTTPS, the node must have the private key of `admin.certificate`, or else of the
-// node's own certificate. The names in the certificate therefore do not matter.
+// Users without access to the socket need the TCP port in `[admin]` of the settings. The admin
+// token of the settings is sent only to the address in the same settings. Over HTTPS, the node must
+// have the private key of `admin.certificate`, or else of the node's own certificate. The names in
+// the certificate therefore do not matter.
 
 package import CommandIO
 import Glibc

@@ -146,6 +146,7 @@ package struct AdminClient {
         guard response.status == declaration.statuses[0] else {
             throw self.addingRelease(to: self.failure(response), response)
         }
+        try self.checkRelease(in: response, hasHadEffect: declaration.method != .get || sink != nil)
         return response.body
     }
 

@@ -43,7 +43,7 @@ final class ProgressReader: Sendable {
         self.startedAt = terminal.now()
     }
 
-    /// Makes the request ask for progress. A node of release 0.4.0 ignores that.
+    /// Makes the request ask for progress.
     func attach(to request: inout HTTPClient.Request) {
         request.headers.append((ProgressDocument.requestField, "true"))
         request.sinkType = ProgressDocument.mediaType

@@ -16,7 +16,8 @@ package enum CommandHints {
         ["retry", "flush", "requeue", "resend"],
         ["check", "test", "verify", "validate"],
         ["serve", "start", "run"], ["refresh", "reload"], ["events", "logs", "log", "tail"],
-        ["trace", "search", "find"], ["queue", "mailq"], ["provider", "providers", "sites"],
+        ["trace", "search", "find"], ["queue", "mailq"],
+        ["provider", "providers", "site", "sites"],
         ["cluster", "node", "nodes"], ["key", "apikey", "api-key"],
     ]
     /// What people look for under another name, and the commands that do it. The first row wins.
@@ -30,6 +31,8 @@ package enum CommandHints {
         (["dkim show", "dkim get", "dkim record", "dkim dns"], ["domain show"]),
         (["dkim list", "dkim ls"], ["domain list"]), (["dkim rotate"], ["domain rotate"]),
         (["dkim remove", "dkim delete"], ["domain remove"]),
+        (["dkim check"], ["domain check"]), (["dkim import"], ["domain import"]),
+        (["queue cat"], ["message cat"]),
         (["passwd", "password", "user passwd", "user password"], ["user add"]),
     ]
     private static let serviceVerbs = ["stop", "restart", "shutdown", "quit", "kill", "down"]

@@ -57,8 +57,7 @@ package struct TraceCommand: CLICommand {
         let messages = answer["messages"]?.asList ?? []
         let hasWords = self.text.split(separator: " ").count > 1 && !self.text.hasSuffix(">")
         let isName = self.text.contains("@") && !hasWords || QueueID(text: query.text) != nil
-        // Scripts rely on the form of the JSON, and on code 66 for a name that no mail has.
-        if messages.isEmpty, !isName, !self.transcript, self.cells.isEmpty, api.output == .table {
+        if messages.isEmpty, !isName, !self.transcript, self.cells.isEmpty {
             return try self.search.run(query, api)
         }
         api.terminal.show(answer, as: api.output) {

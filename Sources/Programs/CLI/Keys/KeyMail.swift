@@ -23,7 +23,6 @@ struct KeyMail {
                 "The key has queued mail for \(QueueActionOptions.count(found)), which will still "
                     + "be delivered. Treat the key as stolen, and hold that mail?")
         } catch {
-            // The node may run an older release, which cannot select mail by key.
             self.terminal.tell("The key's queued mail could not be counted, so it is not held.")
             return false
         }

@@ -175,13 +175,7 @@ package struct LoginCommand: CLICommand, CommandWithExamples {
     private static func caller(_ client: AdminClient) throws(CommandFailure) -> (
         name: String, seesCluster: Bool
     ) {
-        let caller: CallerDocument
-        do {
-            caller = try client.call(API.showCaller).value
-        } catch  where error.isUnknownEndpoint {
-            // An earlier release, which knows only the admin token.
-            return ("token", true)
-        }
+        let caller = try client.call(API.showCaller).value
         guard caller.keyID != nil || caller.name == "token" else {
             throw CommandFailure(
                 .notPermitted, "that is no key of this node; make one with posthouse key create")

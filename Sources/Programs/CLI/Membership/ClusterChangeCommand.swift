@@ -150,8 +150,7 @@ struct ClusterDrainCommand: CLICommand {
 
     func perform(_ terminal: Terminal) throws(CommandFailure) {
         var run = ChangePoller(.drain, node: self.node)
-        // Omit `force` unless it is set: nodes of the first release do not know it.
-        if self.force { run.request.force = true }
+        run.request.force = self.force
         try self.options.perform(run, terminal) { answer in
             let warning = answer.stop?.reason.map { " Do not stop it now: \(Human.safe($0))." }
             return "\(answer.nodeText): drained. It has no work left; "
@@ -196,8 +195,7 @@ struct ClusterRemoveCommand: CLICommand {
         let api = APISession(self.options.server, terminal)
         var run = ChangePoller(.remove, node: self.node)
         run.request.forceDead = self.forceDead
-        // Omit `force` unless it is set: earlier releases refuse it here.
-        if self.force { run.request.force = true }
+        run.request.force = self.force
         if self.force || self.forceDead {
             let cost = try run.preview(try api.client).value
             for loss in cost.soleAssets ?? [] { terminal.tell(Human.safe(loss)) }

@@ -9,7 +9,7 @@ package struct QueueCommand: ParsableCommand {
     package static let configuration = CommandConfiguration(
         commandName: "queue", abstract: "Inspect and manage the mail queue.",
         subcommands: [
-            QueueList.self, QueueShow.self, QueueCat.self, QueueRetry.self, QueueHold.self,
+            QueueList.self, QueueShow.self, QueueRetry.self, QueueHold.self,
             QueueRelease.self, QueueBounce.self, QueueDrop.self, QueueMove.self, QueueLimit.self,
             QueueRewrite.self, QueueSummaryCommand.self,
             QueueTranscribe.self, RuleCommand.self,
@@ -133,25 +133,6 @@ struct QueueShow: APICommand {
             text += Human.fields(width: 13, fields)
         }
         return text
-    }
-}
-
-/// `message cat` has replaced this command, which remains for existing scripts.
-struct QueueCat: APICommand {
-    static let configuration = CommandConfiguration(
-        commandName: "cat", abstract: "Print one message as it would be sent.", shouldDisplay: false
-    )
-    @OptionGroup var server: AdminOptions
-    @Argument(help: "The message's queue id.") var id: String
-
-    func perform(_ api: APISession) throws(CommandFailure) {
-        let client = try api.client
-        do {
-            api.terminal.writeBytes(
-                try client.bytes(API.messageContent, MessagePath(argument: self.id)))
-        } catch {
-            throw error.pointingToTrace(self.id)
-        }
     }
 }
 

@@ -105,7 +105,7 @@ struct QueueActionOptions: ParsableArguments {
             request.forMilliseconds = time?.inMilliseconds
             return try client.call(API.changeQueue(verb), body: request)
         }
-        // Only the node knows these names. Release 0.4.0 has neither them nor the check.
+        // Only the node knows these names.
         if verb.steers || (self.filter.selector.pool ?? self.filter.selector.provider) != nil {
             _ = try act(dryRun: true, checksOnly: true)
         }

@@ -80,7 +80,7 @@ struct ConfigShowCommand: APICommand {
         let restart = Set(answer.value.restart)
         api.show(answer) { document in
             document.values.map { value in
-                let line = Human.safe(FormerNames.assignment(value.key, value.value))
+                let line = Human.safe(StoredNames.assignment(value.key, value.value))
                 let gap = String(repeating: " ", count: max(2, 60 - line.count))
                 let note = restart.contains(value.key) ? "; after a restart" : ""
                 return "\(line)\(gap)# \(Human.safe(value.origin))\(note)\n"
@@ -190,7 +190,7 @@ extension ConfigDocument {
         "the cluster keeps no settings; store some with posthouse config adopt or config apply FILE"
 
     /// The settings with their comments, if the caller may see those.
-    var editableText: String { self.written ?? self.text }
+    var editableText: String { SettingsText.editable(self.text, written: self.written) }
 
     func heading(_ ageCheck: SettingsHeading.AgeCheck?) -> String {
         SettingsHeading(version: self.version, time: self.time ?? "-", ageCheck: ageCheck)

@@ -53,8 +53,8 @@ struct ConfigGetCommand: APICommand {
             ]
         }
         api.terminal.show(json, as: api.output) {
-            let rows = document.values.map { FormerNames.assignment($0.key, $0.value) }
-            let value = FormerNames.current(value: first.value, of: first.key)
+            let rows = document.values.map { StoredNames.assignment($0.key, $0.value) }
+            let value = StoredNames.current(value: first.value, of: first.key)
             let lines = key.isTable ? rows : [key.plainText(ofValue: value) ?? plain]
             return Human.lines(lines)
         }
@@ -142,7 +142,7 @@ struct ConfigUnsetCommand: CLICommand {
         guard let own else { return }
         throw CommandFailure(
             .configuration,
-            "\(Human.safe(FormerNames.current(own.key))) comes from \(Human.safe(own.origin)); "
+            "\(Human.safe(StoredNames.current(own.key))) comes from \(Human.safe(own.origin)); "
                 + "remove it there and reload the node, or run posthouse config adopt first")
     }
 }
@@ -367,7 +367,7 @@ extension ConfigChangeDocument {
         let changed = Set(self.changes.map { name($0.key) })
         return self.nodes.flatMap { node in
             node.overrides.filter { changed.contains(name($0)) }.map {
-                (node.name, FormerNames.current($0))
+                (node.name, StoredNames.current($0))
             }
         }
     }

@@ -42,8 +42,8 @@ struct ConfigReport {
             if !node.restart.isEmpty {
                 lines.append("  restart it for: \(node.restart.joined(separator: ", "))")
             }
-            lines += node.overrides.map { "  its own file wins: \(FormerNames.current($0))" }
-            let differing: [String] = node.differing.map { FormerNames.current($0) }
+            lines += node.overrides.map { "  its own file wins: \(StoredNames.current($0))" }
+            let differing: [String] = node.differing.map { StoredNames.current($0) }
             return lines + differing.map { "  its file differs, and does not count: \($0)" }
         }
         if self.change.isStored {
@@ -60,11 +60,11 @@ struct ConfigReport {
     }
 
     private static func lines(_ change: ConfigChangeDocument.Change) -> [String] {
-        let key = FormerNames.current(change.key)
+        let key = StoredNames.current(change.key)
         guard change.old != change.new else { return ["~ \(key): \(change.note)"] }
         let restart = change.needsRestart ? "  (after a restart)" : ""
         let whole = [("-", change.old), ("+", change.new)].compactMap { sign, value in
-            value.map { "\(sign) \(FormerNames.assignment(key, $0))\(restart)" }
+            value.map { "\(sign) \(StoredNames.assignment(key, $0))\(restart)" }
         }
         guard let old = change.old.flatMap(Self.entries),
             let new = change.new.flatMap(Self.entries),

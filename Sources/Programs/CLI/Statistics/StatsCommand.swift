@@ -15,8 +15,6 @@ package struct StatsCommand: CLICommand {
     enum Grouping: String, ExpressibleByArgument, CaseIterable {
         case account, domain, provider, source, stream, list
 
-        init?(argument: String) { self.init(rawValue: argument == "site" ? "provider" : argument) }
-
         /// The HTTP API calls a provider a site.
         var parameter: String { self == .provider ? "site" : self.rawValue }
     }

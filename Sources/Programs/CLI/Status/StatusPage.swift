@@ -28,7 +28,7 @@ struct StatusPage {
         self.status.name.isEmpty ? "of one" : Human.safe(self.status.name)
     }
 
-    /// "   feature level 2 of 3"; a node of an earlier release does not say it.
+    /// "   feature level 6 of 7".
     private var level: String {
         guard let level = self.status.featureLevel else { return "" }
         let newest = self.status.featureLevelNewest ?? level
@@ -52,7 +52,8 @@ struct StatusPage {
             text += "Leader   \(self.status.leader.map { Human.safe($0) } ?? "none")   term "
             text += Human.safe(self.status.term) + self.level + "\n"
         }
-        if let flow = self.status.flow, !flow.isOutage {
+        let flow = self.status.flow
+        if !flow.isOutage {
             text += "Mail     \(Human.safe(StatusLine.summary(flow)))\n"
         }
         text += (self.isSimple ? "" : self.zones) + self.queue

@@ -47,26 +47,13 @@ struct StopQuestion {
         }
         var health = HealthDocument(cluster)
         health.without = name
-        health.stop = row.stop ?? Self.estimate(for: row, in: cluster)
+        health.stop = row.stop
         return health
-    }
-
-    /// Release 0.4.0 gives no answer for each node, so its *can lose* must decide.
-    private static func estimate(for row: ClusterDocument.Node, in cluster: ClusterDocument)
-        -> StopDocument
-    {
-        var stop = StopDocument()
-        let hasQuorum = cluster.health != .noQuorum
-        stop.isAllowed = hasQuorum && (cluster.canLose > 0 || row.state == "unreachable")
-        guard !stop.isAllowed else { return stop }
-        stop.reason = "\(cluster.node) runs an earlier release, and says that no node can be lost"
-        stop.isAlwaysNeeded = cluster.local.voters < 3
-        return stop
     }
 
     private static func line(_ health: HealthDocument) -> String {
         let name = Human.safe(health.without ?? "")
-        guard let reason = health.stop?.reason else { return "\(name) may be stopped\n" }
-        return "\(name) may not be stopped: \(Human.safe(reason))\n"
+        if health.stop?.isAllowed == true { return "\(name) may be stopped\n" }
+        return "\(name) may not be stopped: \(Human.safe(health.stop?.reason ?? "no answer"))\n"
     }
 }

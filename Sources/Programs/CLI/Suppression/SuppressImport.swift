@@ -46,7 +46,7 @@ struct SuppressImport: APICommand {
         let source = try ExportSource(self.file, api.terminal)
         var run = ImportRun(
             file: self.file, reason: self.reason, list: self.owner.list, takesAllRows: self.allRows,
-            upload: self.dryRun ? nil : try self.upload(to: api.client), api.terminal)
+            upload: self.dryRun ? nil : self.upload(to: try api.client), api.terminal)
         try run.read(source, rules: rules)
         let counts = run.counts
         api.show(document: counts) {
@@ -61,27 +61,9 @@ struct SuppressImport: APICommand {
         }
     }
 
-    private func upload(to client: AdminClient) throws(CommandFailure) -> ImportUpload {
-        ImportUpload(self.owner.request, detail: try self.detail(client)) {
+    private func upload(to client: AdminClient) -> ImportUpload {
+        ImportUpload(self.owner.request) {
             request throws(CommandFailure) in try request.post(.add, client)
         }
-    }
-
-    private func detail(_ client: AdminClient) throws(CommandFailure) -> ImportUpload.Detail {
-        do {
-            let level = try client.call(API.clusterStatus).value.featureLevel ?? .max
-            if level >= FeatureLevel.narrowComplaints { return .narrowComplaints }
-            if level >= FeatureLevel.wishes { return .imports }
-            if level < FeatureLevel.tables { return .reasons }
-            return self.owner.account == nil && self.owner.list == nil ? .times : .causes
-        } catch {
-            // An account's key may not ask. It exists only at a level that takes causes.
-            guard error.status == .notPermitted || error.isUnknownEndpoint else { throw error }
-        }
-        var query = SuppressionQuery()
-        (query.account, query.limit) = (self.owner.account, 1)
-        let list = try client.call(API.listSuppressions, query: query).value
-        if list.keepsNarrowComplaints { return .narrowComplaints }
-        return list.keepsImports ? .imports : .causes
     }
 }

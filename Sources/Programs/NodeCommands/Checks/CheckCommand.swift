@@ -77,7 +77,7 @@ struct CheckConfigCommand: CLICommand {
         // Without a running node, the next step is a start, which refuses no override.
         let running = try? AdminClient.running(self.config)?.call(API.effectiveConfig).value
         let value = running?.values.first {
-            $0.key.prefix { $0 != "[" } == FormerNames.former(setting)
+            $0.key.prefix { $0 != "[" } == StoredNames.stored(setting)
         }
         return value?.origin.hasPrefix("cluster version") == true
     }

@@ -55,17 +55,7 @@ struct SendingNodes: Sendable {
     {
         var query = SendersQuery()
         query.domain = domain
-        do {
-            return try client.call(API.senders, query: query).value
-        } catch {
-            // Release 0.4.0 has no such endpoint.
-            guard error.isUnknownEndpoint else { throw error }
-            let nodes = try client.call(API.clusterStatus).value.nodes
-            var document = SendersDocument()
-            document.nodes = nodes.compactMap(SendersDocument.Node.init)
-            document.silent = nodes.filter { $0.sending == nil }.map(\.name)
-            return document
-        }
+        return try client.call(API.senders, query: query).value
     }
 
     func sources(for domain: String, _ zone: Zone) -> SendingSources {

@@ -23,12 +23,12 @@ struct DomainCommand: CommandWithExamples {
         ]
 }
 
-/// `domain` has replaced this command, which remains for scripts and for creating key files.
+/// The help omits this command, because most users need `domain add` and no key file.
 struct DKIMCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "dkim",
-        abstract: "Manage DKIM key files on this machine. See also 'posthouse domain'.",
-        shouldDisplay: false, subcommands: [DKIMNew.self, DKIMCheck.self, DKIMImport.self])
+        abstract: "Create DKIM key files on this machine. See also 'posthouse domain'.",
+        shouldDisplay: false, subcommands: [DKIMNew.self])
 }
 
 struct DKIMNew: CLICommand {

@@ -32,8 +32,6 @@ struct KnownDomains {
                 self.all += try client.domains(query)
             }
         } catch {
-            // An earlier release has no such endpoint, and no such keys.
-            guard error.status != .noSuchThing else { return }
             let gap = "the cluster's keys are not checked: \(error.message)"
             self.remedy = "\(gap). If it has none, \(self.remedy)"
             if error.status != .noNodeReachable { terminal.tell("note: \(gap)") }

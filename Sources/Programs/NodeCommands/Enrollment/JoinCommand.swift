@@ -100,7 +100,7 @@ struct JoinCommand: CLICommand {
                 try machine.store("ca.pem", answer.authority, for: data)
                 try machine.store("node.pem", answer.certificate, for: data)
                 try data.retireNode(terminal)
-                let routes = takesRoutes ? answer.routes : ""
+                let routes = takesRoutes ? StoredNames.current(toml: answer.routes) : ""
                 try machine.commit(
                     [Self.heading(client)] + Self.lines(answer, node, machine), routes: routes,
                     data, terminal)

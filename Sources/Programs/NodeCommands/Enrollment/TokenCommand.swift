@@ -68,7 +68,7 @@ struct TokenCreate: APICommand {
                     + "\(made.value.address) --join-token-file FILE"))
     }
 
-    /// For a node that is not running yet, or runs an earlier release.
+    /// For a node that is not running yet.
     private func makeInFolder(
         _ lifetime: Duration, after failure: CommandFailure, _ terminal: Terminal
     ) throws(CommandFailure) -> JoinTokenDocument {

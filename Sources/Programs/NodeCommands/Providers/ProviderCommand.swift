@@ -32,13 +32,6 @@ struct ProviderCommand: CommandWithExamples {
     ]
 }
 
-/// Scripts may still use the former name of `posthouse provider`.
-struct FormerProviderCommand: ParsableCommand {
-    static let configuration = CommandConfiguration(
-        commandName: "site", abstract: "The former name of 'posthouse provider'.",
-        shouldDisplay: false, subcommands: ProviderCommand.configuration.subcommands)
-}
-
 struct ProviderOptions: ParsableArguments {
     @Option(
         help: "The settings file. Defaults to /etc/posthouse/posthouse.toml, if it is readable.")
@@ -85,23 +78,16 @@ struct ProviderTestCommand: CLICommand {
     var reply: [String]
     @Option(help: "Also apply the rules of this provider, given as a name or a domain.")
     var provider: String?
-    @Option(name: .customLong("site"), help: .hidden) var formerOption: String?
     @Option(help: "The SMTP stage of the reply: connect, mail, recipient or data.")
     var stage: String?
     @Option(help: "The kind of host that sent the reply: mx, route or smart-host.") var host = "mx"
     @OptionGroup var options: ProviderOptions
 
-    func validate() throws {
-        if self.provider != nil, self.formerOption != nil {
-            throw ValidationError("--site is the former name of --provider; give only one of them")
-        }
-    }
-
     func perform(_ terminal: Terminal) throws(CommandFailure) {
         let directory = ProviderDirectory(try self.options.settings(terminal))
         let pasted = try self.pasted(terminal)
         var name = ""
-        if let provider = self.provider ?? self.formerOption {
+        if let provider {
             name =
                 (directory.known(provider) ?? directory.provider(ofDomain: provider))?.name
                 ?? provider.lowercased()
@@ -126,9 +112,9 @@ struct ProviderTestCommand: CLICommand {
         terminal.show(document, as: self.options.output.format) {
             """
             class      \(found.replyClass.label)
-            scope      \(FormerNames.current(found.scope.label))
+            scope      \(StoredNames.current(found.scope.label))
             action     \(found.action)\(found.alerts ? ", alert" : "")
-            rule       \(Human.safe(FormerNames.current(found.rule)))
+            rule       \(Human.safe(StoredNames.current(found.rule)))
             recipient  \(defers ? "deferred: tried again later" : "failed: the sender is told")
 
             """

@@ -186,16 +186,11 @@ struct Installation {
         }
     }
 
-    /// Edits the host name where it stands. The hostname.toml of earlier releases is dissolved.
+    /// Edits the host name where it stands.
     private func rename(to hostname: String, _ terminal: Terminal) throws(CommandFailure) {
-        let former = self.folder + "/posthouse.d/hostname.toml"
-        let line = Settings.line("hostname", self.settings.node.hostname)
-        let generated = "# Written by posthouse setup.\n[node]\n\(line)\n"
-        let dissolves = try SetupFiles.read(former) == generated
         // `try?`: the files have just been loaded.
         let naming = try? SettingsParser.documents(self.file, .system).last {
-            !(dissolves && $0.file == former)
-                && !Reading([$0], mainFile: "", isLayer: true).settings.node.hostname.isEmpty
+            !Reading([$0], mainFile: "", isLayer: true).settings.node.hostname.isEmpty
         }
         let original = naming?.file ?? self.file
         guard let target = realpath(original, nil) else {
@@ -217,7 +212,6 @@ struct Installation {
             throw CommandFailure(.configuration, "\(path): \(error)")
         }
         try SetupFiles.write(path, text, like: original)
-        if dissolves { try SetupFiles.removeTree(former) }
         terminal.tell("wrote \(path)")
     }
 

@@ -168,7 +168,8 @@ struct SetupPlan {
     {
         if self.edits.isEmpty { return nil }
         do {
-            var text = try SettingsText(present.written ?? present.text)
+            var text = try SettingsText(
+                SettingsText.editable(present.text, written: present.written))
             for edit in self.edits { try self.apply(edit, to: &text, present.version) }
             if self.freesMovedMail, try level() >= Int(FeatureLevel.steering) {
                 let route = "[[route]]\ndomains = [\"*\"]\nmoves_keep_tls = false\n"

@@ -69,7 +69,8 @@ class PooledCluster(Cluster):
                 for n, address in enumerate(self.addresses)]
         return super().settings(base, node, delivers) | {
             "pool": [{"name": "default", "addresses": pool}],
-            "site": [{"name": "large", "mx": list(world.hosts(0)), "rate": f"{60 * POOL_RATE}/m"}]}
+            "provider": [
+                {"name": "large", "mx": list(world.hosts(0)), "rate": f"{60 * POOL_RATE}/m"}]}
 
 
 @dataclass

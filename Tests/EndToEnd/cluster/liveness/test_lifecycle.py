@@ -85,7 +85,7 @@ def test_a_paced_list_does_not_keep_a_node(rig: Rig, verb: str, nodes: int) -> N
     for node in rig.relays:
         del node.settings["route"], node.settings["relay"]["domains"]
         node.settings["delivery"] |= {"port": rig.host.port, "recipients_per_transaction": 1}
-        node.settings["site"] = [{"name": "paced", "domains": ["paced.test"], "rate": "60/m"}]
+        node.settings["provider"] = [{"name": "paced", "domains": ["paced.test"], "rate": "60/m"}]
     rig.start()
     readers = [rig.recipient("paced.test") for _ in range(300)]
     rig.expect_mail(*readers)
@@ -100,7 +100,7 @@ def test_a_paced_list_does_not_keep_a_node(rig: Rig, verb: str, nodes: int) -> N
     else:
         holder.stop()
     for node in rig.running:
-        del node.settings["site"][0]["rate"]
+        del node.settings["provider"][0]["rate"]
         node.reload()
     rig.host.wait_for(readers)
     rig.wait_until_empty()
@@ -126,7 +126,7 @@ def test_a_drain_during_a_transaction_costs_no_attempt(rig: Rig) -> None:
     node = rig.relay
     del node.settings["route"], node.settings["relay"]["domains"]
     node.settings["delivery"] |= {"port": rig.host.port, "recipients_per_transaction": 1}
-    node.settings["site"] = [{"name": "narrow", "domains": ["narrow.test"], "connections": 1}]
+    node.settings["provider"] = [{"name": "narrow", "domains": ["narrow.test"], "connections": 1}]
     rig.start()
     *readers, witness = (rig.recipient("narrow.test") for _ in range(4))
     node.send(*readers)

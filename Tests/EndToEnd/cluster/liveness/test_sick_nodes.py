@@ -142,7 +142,7 @@ def test_hung_reads(rig: SickRig) -> None:
     wait_for("the deferral", lambda: to in sick.last_replies("deferred"))
     rig.machines[sick].hang_reads()
     # A retry might find the body in memory, or go to another node.
-    reader = subprocess.Popen([rig.program, "queue", "cat", queue_id, "--server", sick.url],
+    reader = subprocess.Popen([rig.program, "message", "cat", queue_id, "--server", sick.url],
                               stdout=subprocess.DEVNULL)
     rig.enter_context(reader)
     rig.callback(reader.kill)

@@ -56,7 +56,7 @@ def test_causes(rig: Rig) -> None:
     rig.start()
 
     def check_held(recipient: str) -> None:
-        text = node.command("queue", "cat", held_reports(node, 1)[0]["id"])
+        text = node.command("message", "cat", held_reports(node, 1)[0]["id"])
         rig.check("the failed recipient in the report", recipient in text, text)
         node.command("queue", "drop", *HELD_REPORTS, "--yes")
         rig.wait_until_empty()
@@ -150,7 +150,8 @@ def test_paused(rig: Rig) -> None:
     for relay in rig.relays:
         relay.settings["delivery"] |= {"port": site.port, "retry": ["1h"]}
         relay.settings["route"] = []
-        relay.settings["site"] = [{"name": "*", "on": [{"reply": BLOCKED[4:], "do": "pause 1h"}]}]
+        relay.settings["provider"] = [
+            {"name": "*", "on": [{"reply": BLOCKED[4:], "do": "pause 1h"}]}]
         relay.settings["account"] = [{"name": "office", "networks": [LOOPBACK]}]
     rig.start()
     others = [f"r{number}@far.test" for number in range(5)]

@@ -22,7 +22,7 @@ class PaceRig(Rig):
     def prepare(self) -> None:
         self.port = free_port()
         # The same on all nodes.
-        self.tables: dict[str, list[Table]] = {"site": [], "pool": [], "account": []}
+        self.tables: dict[str, list[Table]] = {"provider": [], "pool": [], "account": []}
         self.providers: list[NextHost] = []
         # By domain. Only these may get what `submit` sends to it.
         self.serving: dict[str, list[NextHost]] = {}
@@ -39,7 +39,7 @@ class PaceRig(Rig):
 
     def rule(self, reply: str, do: str) -> None:
         """For the site that was added last."""
-        self.tables["site"][-1].setdefault("on", []).append({"reply": reply, "do": do})
+        self.tables["provider"][-1].setdefault("on", []).append({"reply": reply, "do": do})
 
     def provider(self, host: str, *domains: str, script: Script | None = None) -> NextHost:
         provider = NextHost(f"127.0.1.{len(self.providers) + 1}", self.port, script=script)

@@ -19,7 +19,7 @@ def reset(rig: PaceRig, messages: int, recipients: int, checks_time: bool) -> No
     connections = 4
     rig.cluster()
     provider = rig.provider("mx.slow.test", "slow.test", script=slow(0.5))
-    rig.add("site", name="slow", domains=["slow.test"], connections=connections)
+    rig.add("provider", name="slow", domains=["slow.test"], connections=connections)
     rig.add("account", name="news", networks=[f"{NEWS}/32"])
     rig.add("account", name="shop", networks=[f"{SHOP}/32"])
     rig.start()

@@ -14,8 +14,8 @@ def test_cells(rig: PaceRig) -> None:
         relay.settings["delivery"]["cells"] = 2
     narrow = rig.provider("mx.narrow.test", "narrow.test", script=slow(0.2))
     metered = rig.provider("mx.metered.test", "metered.test")
-    rig.add("site", name="narrow", domains=["narrow.test"], connections=4)
-    rig.add("site", name="metered", domains=["metered.test"], rate="600/m")
+    rig.add("provider", name="narrow", domains=["narrow.test"], connections=4)
+    rig.add("provider", name="metered", domains=["metered.test"], rate="600/m")
     rig.start()
     same = rig.recipients("narrow.test", 1)
     rig.submit([same] * 2)

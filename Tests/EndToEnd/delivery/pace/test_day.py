@@ -56,9 +56,9 @@ def play(rig: PaceRig, hour: Clock) -> dict[str, NextHost]:
             return OUTLOOK_LISTED
         return OUTLOOK_CONNECTIONS if stage == "mail" and session.concurrent > 3 else None
 
-    rig.add("site", name="yahoo")
+    rig.add("provider", name="yahoo")
     rig.rule("[TSS04]", f"pause {2 * HOUR_SECONDS}s")
-    rig.add("site", name="*")
+    rig.add("provider", name="*")
     rig.rule("blocked using", f"pause {HOUR_SECONDS}s")
     return {domain: rig.provider(host, domain, script=script) for domain, host, script in (
         ("gmail.com", "gmail-smtp-in.l.google.com", gmail),

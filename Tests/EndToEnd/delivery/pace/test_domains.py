@@ -65,9 +65,9 @@ def test_domain_limit(rig: PaceRig) -> None:
     rig.cluster()
     provider = rig.provider("mx.big.test", "big.test", script=script)
     rig.provider("mx.slow.test", "slow.test")
-    rig.add("site", name="big", domains=["big.test"])
+    rig.add("provider", name="big", domains=["big.test"])
     rig.rule("your DKIM domain", "pause 10m")
-    rig.add("site", name="slow", domains=["slow.test"], rate="1/h", connections=1)
+    rig.add("provider", name="slow", domains=["slow.test"], rate="1/h", connections=1)
     rig.add("pool", name="default", addresses=[OLD, NEW])
     for node in rig.relays:
         # With so few leases for a provider, some of its mail stays in the queue.
@@ -95,7 +95,7 @@ def test_domain_limit(rig: PaceRig) -> None:
         domains = rig.relay.get("/v1/why?domain=big.test")["sender_domains"]
         rig.check("a learnt rate", domains[0]["messages_per_hour"]["allowed"], domains)
         is_over.set()
-        rig.relay.ask("site resume big")
+        rig.relay.ask("provider resume big")
         provider.wait_for(late + refused)
         rig.equal("limited domains", rig.relay.get("/v1/why?domain=big.test")["sender_domains"], [])
     with rig.case("mail that waits for a rate, on a node and in the queue"):
@@ -183,7 +183,7 @@ def test_warm_up_progress(rig: PaceRig) -> None:
 
     provider = rig.provider("mx.big.test", "big.test", script=script)
     today = datetime.datetime.now(datetime.UTC).date().isoformat()
-    rig.add("site", name="big", domains=["big.test"], connections=1)
+    rig.add("provider", name="big", domains=["big.test"], connections=1)
     rig.add("pool", name="default", addresses=[OLD, SPARE], warm_up=today,
             warm_up_addresses=[SPARE], warm_up_daily=[2])
     rig.add("pool", name="new", addresses=[NEW], warm_up=today, warm_up_daily=[4, 8, 16],

@@ -42,9 +42,9 @@ def faults(rig: PaceRig, calm_seconds: float, checks_use: bool) -> None:
                for name in ("narrow", "metered")}
     narrow = rig.provider("mx.narrow.test", *domains["narrow"], script=slow(MESSAGE_SECONDS))
     metered = rig.provider("mx.metered.test", *domains["metered"])
-    rig.add("site", name="narrow", domains=["*.narrow.test"], connections=CONNECTIONS,
+    rig.add("provider", name="narrow", domains=["*.narrow.test"], connections=CONNECTIONS,
             messages_per_connection=20)
-    rig.add("site", name="metered", mx=["*.metered.test"], rate=f"{PER_MINUTE}/m")
+    rig.add("provider", name="metered", mx=["*.metered.test"], rate=f"{PER_MINUTE}/m")
     rig.start()
     seconds = 4 * calm_seconds + 3 * RECOVERY_SECONDS + 45
     rig.spread(domains["narrow"], int(seconds * CONNECTIONS / MESSAGE_SECONDS / 20))
@@ -88,7 +88,7 @@ def test_shared(rig: PaceRig) -> None:
     provider = rig.provider("a.big.test", *domains[:2], script=slow(0.05))
     rig.dns.put("b.big.test", "A", provider.address)
     rig.dns.put(domains[2], "MX", "10 b.big.test.")
-    rig.add("site", name="big", mx=["*.big.test"], connections=2, messages_per_connection=50)
+    rig.add("provider", name="big", mx=["*.big.test"], connections=2, messages_per_connection=50)
     rig.start()
     rows = list(zip(*(rig.recipients(domain, 40) for domain in domains)))
     rig.submit([[to] for row in rows for to in row])
@@ -105,9 +105,9 @@ def test_moved(rig: PaceRig) -> None:
     rig.dns.ttl_seconds = 1
     old = rig.provider("mx.old.test", "moving.test", script=lambda *_: "421 4.3.2 We have closed")
     new = rig.provider("mx.new.test", script=slow(0.05))
-    rig.add("site", name="old", mx=["*.old.test"])
+    rig.add("provider", name="old", mx=["*.old.test"])
     rig.rule("we have closed", "pause 5s")
-    rig.add("site", name="new", mx=["*.new.test"], connections=2)
+    rig.add("provider", name="new", mx=["*.new.test"], connections=2)
     rig.start()
     recipients = rig.send("moving.test", 40)
     wait_for("a refusal", lambda: old.refusals)
@@ -131,7 +131,7 @@ def test_erratic(rig: PaceRig) -> None:
         return dice.choice(choices) if dice.random() < 0.05 else None
 
     provider = rig.provider("mx.erratic.test", "erratic.test", script=script)
-    rig.add("site", name="*")
+    rig.add("provider", name="*")
     rig.rule("spamhaus", "pause 1s")
     rig.start()
     recipients = set(rig.send("erratic.test", 60))

@@ -27,7 +27,7 @@ def test_one_tenant(rig: PaceRig) -> None:
         return LISTED if stage == "rcpt" and session.recipient.endswith("@one.test") else None
 
     provider = rig.provider("mx.big.test", "one.test", "two.test", script=script)
-    rig.add("site", name="big", mx=["mx.big.test"])
+    rig.add("provider", name="big", mx=["mx.big.test"])
     rig.rule("blocked using", "pause 1h")
     node = start(rig)
     rig.send("one.test", 2)
@@ -108,7 +108,7 @@ def test_silent_backup(rig: PaceRig) -> None:
 def test_silent_tenant(rig: PaceRig) -> None:
     rig.provider("one.big.test", "one.test", script=hang(rig))
     sound = rig.provider("two.big.test", "two.test")
-    rig.add("site", name="big", mx=["*.big.test"], rate="120/m")
+    rig.add("provider", name="big", mx=["*.big.test"], rate="120/m")
     start(rig)
     rig.send("one.test", 3)
     sound.wait_for(rig.send("two.test", 2))
@@ -118,7 +118,7 @@ def test_occasional_deferrals(rig: PaceRig) -> None:
     attempts = itertools.count(1)
     provider = rig.provider("mx.big.test", "big.test", script=lambda stage, _: (
         LIMITED if stage == "mail" and next(attempts) % 10 == 0 else None))
-    rig.add("site", name="big", domains=["big.test"], rate="600/m")
+    rig.add("provider", name="big", domains=["big.test"], rate="600/m")
     node = start(rig)
 
     def rate() -> int:
@@ -134,7 +134,7 @@ def test_occasional_deferrals(rig: PaceRig) -> None:
 
 def test_warm_up_reserve(rig: PaceRig) -> None:
     provider = rig.provider("mx.big.test", "big.test")
-    rig.add("site", name="big", domains=["big.test"])
+    rig.add("provider", name="big", domains=["big.test"])
     rig.add("pool", name="default", addresses=[GOOD], warm_up_daily=[20],
             warm_up=datetime.datetime.now(datetime.UTC).date().isoformat())
     node = start(rig)
@@ -146,7 +146,7 @@ def test_warm_up_reserve(rig: PaceRig) -> None:
 
 def test_reserve_ends_with_the_warm_up(rig: PaceRig) -> None:
     provider = rig.provider("mx.big.test", "big.test")
-    rig.add("site", name="big", domains=["big.test"])
+    rig.add("provider", name="big", domains=["big.test"])
     rig.add("pool", name="default", addresses=[GOOD], warm_up_daily=[20],
             warm_up=datetime.datetime.now(datetime.UTC).date().isoformat())
     node = start(rig)
@@ -162,7 +162,7 @@ def test_slow_providers_leave_leases(rig: PaceRig) -> None:
     slow = [f"slow{number}.test" for number in range(16)]
     provider = rig.provider("mx.any.test", "quick.test", *slow)
     for number, domain in enumerate(slow):
-        rig.add("site", name=f"slow{number}", domains=[domain], rate="1/h")
+        rig.add("provider", name=f"slow{number}", domains=[domain], rate="1/h")
     start(rig)
     rig.spread(slow, 150)
     provider.wait_for(rig.send("quick.test", 50))
@@ -222,7 +222,7 @@ def test_smart_host_refuses_the_sender_of_incoming_mail(rig: PaceRig) -> None:
 def test_both_releases_obey_a_block(rig: PaceRig, is_upgrade: bool) -> None:
     provider = rig.provider("mx.big.test", "big.test",
                             script=lambda stage, _: LISTED if stage == "rcpt" else None)
-    rig.add("site", name="big", domains=["big.test"])
+    rig.add("provider", name="big", domains=["big.test"])
     rig.rule("blocked using", "pause 1h")
     programs = [releases.program("0.5.0"), rig.program]
     rig.relay.program, second = programs if is_upgrade else programs[::-1]

@@ -25,7 +25,7 @@ def test_blocked(rig: PaceRig) -> None:
     rig.cluster()
     provider = rig.provider("mx.strict.test", "strict.test",
                             script=lambda stage, _: LISTED if stage == "mail" else None)
-    rig.add("site", name="strict", domains=["strict.test"])
+    rig.add("provider", name="strict", domains=["strict.test"])
     rig.rule("blocked using", f"pause {pause_seconds}s")
     rig.start()
     recipients = rig.send("strict.test")
@@ -55,7 +55,7 @@ def test_mail_goes_first_after_a_pause(rig: PaceRig) -> None:
     """The mail is old enough to seem stuck, so the status asks for a probe without mail."""
     provider = rig.provider("mx.strict.test", "strict.test",
                             script=lambda stage, _: LISTED if stage == "mail" else None)
-    rig.add("site", name="strict", domains=["strict.test"])
+    rig.add("provider", name="strict", domains=["strict.test"])
     rig.rule("blocked using", "pause 15s")
     # The turn of bulk mail comes after that of the probe.
     rig.add("account", name="news", networks=["127.0.0.1/32"], stream="bulk")
@@ -81,7 +81,7 @@ def test_no_other_address(rig: PaceRig) -> None:
     listed, clean = "127.0.0.21", "127.0.0.22"
     provider = rig.provider("mx.strict.test", "strict.test", script=lambda stage, session: (
         LISTED if stage == "rcpt" and session.source == listed else None))
-    rig.add("site", name="strict", domains=["strict.test"])
+    rig.add("provider", name="strict", domains=["strict.test"])
     rig.rule("blocked using", "pause 3s")
     rig.add("pool", name="main", addresses=[listed, clean])
     rig.add("account", name="news", networks=["127.0.0.1/32"], stream="bulk")

@@ -138,7 +138,7 @@ def test_listed_address_of_a_pool(rig: PaceRig) -> None:
 
 def test_probes_strand_nothing(rig: PaceRig) -> None:
     provider = rig.provider("mx.big.test", "big.test", script=refuse_listed)
-    rig.add("site", name="big", domains=["big.test"])
+    rig.add("provider", name="big", domains=["big.test"])
     rig.rule("spamhaus", "pause 2s")
     rig.add("pool", name="default", addresses=[BAD, GOOD])
     node = start(rig)
@@ -159,7 +159,7 @@ def test_probes_strand_nothing(rig: PaceRig) -> None:
 
 def test_paused_pool(rig: PaceRig) -> None:
     provider = rig.provider("mx.big.test", "big.test", "small.test")
-    rig.add("site", name="big", domains=["big.test"])
+    rig.add("provider", name="big", domains=["big.test"])
     rig.add("pool", name="default", addresses=[BAD, GOOD])
     rig.add("pool", name="spare", addresses=["127.0.0.43"])
     node = start(rig)

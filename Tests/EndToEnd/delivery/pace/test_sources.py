@@ -81,7 +81,7 @@ def test_warm_up(rig: PaceRig) -> None:
     client, count = "127.0.0.5", 300
     provider = rig.provider("mx.big.test", "big.test")
     today = datetime.datetime.now(datetime.UTC).date()
-    rig.add("site", name="big", domains=["big.test"])
+    rig.add("provider", name="big", domains=["big.test"])
     rig.add("pool", name="default", addresses=POOL[:1])
     rig.add("pool", name="new", addresses=POOL[1:2], warm_up=today.isoformat())
     rig.add("account", name="new", networks=[f"{client}/32"], pool="new")

@@ -1,4 +1,4 @@
-"""What any node tells an operator: `why`, `queue summary`, status notes, metrics; `site resume`."""
+"""What any node tells: `why`, `queue summary`, status notes, metrics; `provider resume`."""
 
 import datetime
 import signal
@@ -50,7 +50,7 @@ def test_why_cluster(rig: PaceRig, checks_time: bool = False) -> None:
 
     rig.cluster()
     provider = rig.provider("mx.big.test", "one.test", "two.test", script=script)
-    rig.add("site", name="big", mx=["mx.big.test"], connections=3)
+    rig.add("provider", name="big", mx=["mx.big.test"], connections=3)
     rig.rule("blocked using", "pause 1h")
     rig.start()
     idle = why(rig.relay, "Jo@ONE.test", "idle")
@@ -104,7 +104,7 @@ def test_why_cluster(rig: PaceRig, checks_time: bool = False) -> None:
     rig.equal("resumed:", asked.ask(remedy.rpartition("then run ")[2])["resumed"], 1)
     provider.wait_for(recipients + rig.send("two.test"))
     wait_for("the note to go", lambda: not note(leader, "source_blocked"))
-    rig.equal("resumed again:", leader.ask("site resume two.test")["resumed"], 0)
+    rig.equal("resumed again:", leader.ask("provider resume two.test")["resumed"], 0)
 
 
 def test_why_causes(rig: PaceRig) -> None:
@@ -119,8 +119,8 @@ def test_why_causes(rig: PaceRig) -> None:
     rig.provider("mx.down.test", "down.test").close()
     rig.provider("mx.busy.test", "busy.test",
                  script=lambda stage, _: CROWDED if stage == "connect" else None)
-    rig.add("site", name="new_one", domains=["new.test"])
-    rig.add("site", name="paced", domains=["paced.test"], rate="120/m")
+    rig.add("provider", name="new_one", domains=["new.test"])
+    rig.add("provider", name="paced", domains=["paced.test"], rate="120/m")
     rig.add("pool", name="default", addresses=POOL[:1])
     rig.add("pool", name="far", addresses=[ABSENT])
     today = datetime.datetime.now(datetime.UTC).date()
@@ -177,7 +177,7 @@ def test_why_causes(rig: PaceRig) -> None:
             for name in ("grey.test", "Ann@grey.test", "bob@grey.test", "any.test")], [1, 1, 0, 0])
     with rig.case("mistakes"):
         rig.equal("exit codes:", [node.call(line).returncode for line in (
-            "why gogle", "site resume gogle", "why 'a b'", "why gmail")], [66, 66, 65, 0])
+            "why gogle", "provider resume gogle", "why 'a b'", "why gmail")], [66, 66, 65, 0])
     wait_for_metric(node, 'posthouse_site_messages{site="new_one"} 5')
 
 

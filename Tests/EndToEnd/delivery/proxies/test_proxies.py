@@ -258,7 +258,7 @@ def test_overflow(rig: ProxyRig) -> None:
     rig.start()
     today = datetime.datetime.now(datetime.UTC).date()
     (path := rig.folder / "cluster.toml").write_text(f"""
-        [[site]]
+        [[provider]]
         name = "big"
         domains = ["big.test"]
         [[pool]]

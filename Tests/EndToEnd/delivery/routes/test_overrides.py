@@ -54,7 +54,7 @@ def test_demand_holds_on_routes(rig: Rig) -> None:
         node.command("queue", "release", "--all", "--yes")
         waits_for_tls(rig, queued)
     waiting = [queued, send_to_both(rig)]
-    rig.check("no site of its own", "override=" not in node.command("site", "list"))
+    rig.check("no site of its own", "override=" not in node.command("provider", "list"))
     with rig.case("a host with TLS, whose certificate only `verify` checks"):
         node.settings["route"][0]["via"] = via(rig, "secure.test", secure.port)
         node.reload()

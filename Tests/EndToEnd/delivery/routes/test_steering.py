@@ -101,7 +101,7 @@ def test_provider_and_default_rate(rig: Rig) -> None:
     rig.cluster()
     for node in rig.relays:
         node.settings["pool"] = POOLS
-        node.settings["site"] = [{"name": "*", "rate": "120/m"}]
+        node.settings["provider"] = [{"name": "*", "rate": "120/m"}]
         node.settings["route"].insert(0, {"providers": ["outlook"], "pool": "news"} | via(chosen))
     for domain in "hosted.test", "failing.test":
         rig.dns.put(domain, "MX", "10 a.olc.protection.outlook.com.")

@@ -20,7 +20,7 @@ def test_hidden_at_hosts(rig: ShortcutRig) -> None:
     smart = NextHost(extensions=["AUTH PLAIN"], certificate=Certificate("smart.test", PUBLIC_CA))
     rig.callback(smart.close)
     rig.add_route("smart.test", f"smtp://{LOOPBACK}:{smart.port}", user="jo", password="secret")
-    rig.relay.settings["site"] = [
+    rig.relay.settings["provider"] = [
         {"name": "old", "mx": [of_site.name, strict.name], "hide_extensions": ["STARTTLS"]},
         {"name": "*", "hide_extensions": ["AUTH PLAIN"]}]
     rig.start()

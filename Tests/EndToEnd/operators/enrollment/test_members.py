@@ -192,3 +192,13 @@ def test_adoption(rig: MachineRig) -> None:
         c.do("cluster", "remove", "a")
         a.stop()
         f.enter(c, b.token())
+
+
+def test_joining_node_gets_the_providers(rig: MachineRig) -> None:
+    """They arrive under their stored names, which the node's own file must not have."""
+    a, b = rig.machines("ab")
+    a.settings["provider"] = [
+        {"name": "yahoo", "on": [{"reply": "busy", "do": "slower", "scope": "provider"}]}]
+    a.found()
+    b.enter(a)
+    rig.equal("the scope", b.do("config", "get", "provider[yahoo].on[1].scope"), "provider")

@@ -105,7 +105,7 @@ class Posthouse:
         text += f'\n[dns]\ndnssec = false\n[admin]\nlisten = "{ADMIN}"\n'
         # The probes need not keep to any rate.
         text = re.sub(r'(?m)^rate = .*', 'rate = "1000/s"', text)
-        text += '[[site]]\nname = "microsoft365-smtp"\nrate = "1000/s"\n'
+        text += '[[provider]]\nname = "microsoft365-smtp"\nrate = "1000/s"\n'
         Path("/run/posthouse.toml").write_text(text)
         self.daemon = Daemon(self.program, "serve", "--config", "/run/posthouse.toml")
         wait_for("the start of Posthouse", lambda: "ready" in self.daemon.find("ready"))

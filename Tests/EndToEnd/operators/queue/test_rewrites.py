@@ -1,7 +1,6 @@
 """Queue commands and resends, when rewrites and aliases change addresses."""
 
 import datetime
-import subprocess
 import threading
 
 from kit.application import Application
@@ -195,18 +194,14 @@ def test_missed_mail(rig: Rig) -> None:
 
 
 def test_route_by_user(rig: Rig) -> None:
-    """A resend takes its original's route. A route with a pattern for users stays dormant."""
+    """A resend takes its original's route."""
     relay, gateway = rig.relay, NextHost()
     rig.callback(gateway.close)
     relay.settings["route"][:0] = [
-        {"users": ["*", "!scanner"], "via": "refuse"},
         {"users": [USER], "clients": ["127.0.2.1"], "via": f"smtp://127.0.0.1:{gateway.port}"}]
     relay.settings["history"] = {"keep_content": "1h"}
     port = relay.add_submission()
     rig.start()
-    said = subprocess.run([relay.program, "check", "config", "--config", relay.path],
-                          capture_output=True, text=True, check=False)
-    rig.equal("the warnings", (said.stdout + said.stderr).count("not for a pattern"), 2)
     with Client(port, "127.0.2.1") as client:
         client.sign_in()
         ids = [client.submit(MESSAGE, "ann@one.test").queue_id]

@@ -70,7 +70,7 @@ class SelectorRig(PaceRig):
         self.selectors = CONDITIONS + [one | other for one, other in pairs]
         self.provider("mx.big.test", "one.test", "two.test")
         self.provider("mx.own.test", "own.test")
-        self.add("site", name="big", mx=["mx.big.test"])
+        self.add("provider", name="big", mx=["mx.big.test"])
         self.add("account", name="shop", networks=[SHOP], pool="news")
         for name, address in POOLS.items():
             self.add("pool", name=name, addresses=[address])

@@ -29,7 +29,7 @@ class SteeringRig(PaceRig):
     def prepare(self) -> None:
         super().prepare()
         self.big = self.provider("mx.big.test", "big.test", "hosted.test", "late.test")
-        self.add("site", name="big", mx=["mx.big.test"])
+        self.add("provider", name="big", mx=["mx.big.test"])
         self.add("pool", name="default", addresses=[USUAL])
         self.add("pool", name="spare", addresses=[SPARE])
         self.tables["route"] = []
@@ -96,7 +96,7 @@ def test_move_to_pool(rig: SteeringRig) -> None:
     wait_until(node, [waiting := rig.post(node)], last_reply="451 4.3.0 Try later")
     cancel(node, rule)
     wait_for("the usual group", lambda: "spare" not in str(deliveries(node).get(waiting)))
-    node.ask("site resume big")
+    node.ask("provider resume big")
     rig.equal("the source after the move", rig.sources(waiting), {USUAL})
 
 

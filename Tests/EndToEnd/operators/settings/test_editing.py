@@ -133,12 +133,13 @@ def test_several_operators(rig: Rig) -> None:
         names = [f"site{number}" for number in range(6)]
 
         def add(number: int) -> str:
-            site = f"[[site]]\nname = '{names[number]}'\ndomains = ['{names[number]}.test']\n"
+            site = f"[[provider]]\nname = '{names[number]}'\ndomains = ['{names[number]}.test']\n"
             return rig.relays[number % 3].command("config", "add", "-", content=site)
 
         with ThreadPoolExecutor(len(names)) as pool:
             list(pool.map(add, range(len(names))))
-        rig.equal("the sites", sorted(re.findall(r'name = "(\w+)"', value(node, "site"))), names)
+        rig.equal("the providers",
+                  sorted(re.findall(r'name = "(\w+)"', value(node, "provider"))), names)
     with rig.case("an outdated file is refused until it has the later change"):
         monday = node.command("config", "show") + "\n[relay]\nmax_message = '9MB'\n"
         rig.relays[1].command("config", "set", "delivery.expire", "3d")
@@ -186,15 +187,16 @@ def test_several_operators(rig: Rig) -> None:
             rig.callback(os.close, end)
         with (question := rig.folder / "question").open("w") as output:
             removal = subprocess.Popen(
-                [rig.program, "config", "unset", "site", "--server", node.url],
+                [rig.program, "config", "unset", "provider", "--server", node.url],
                 stdin=theirs, stdout=output, stderr=output)
         rig.callback(removal.kill)
         wait_for("the question", lambda: "?" in question.read_text())
-        node.command("config", "add", "-", content="[[site]]\nname = 'late'\ndomains = ['l.test']")
+        node.command("config", "add", "-",
+                     content="[[provider]]\nname = 'late'\ndomains = ['l.test']")
         os.write(ours, b"y\ny\n")
         rig.equal("the exit code", removal.wait(PATIENCE_SECONDS), 75)
         rig.check("the reason", "would undo" in question.read_text(), question.read_text())
-        rig.check("the colleague's table", "late" in value(node, "site"))
+        rig.check("the colleague's table", "late" in value(node, "provider"))
 
 
 @pytest.mark.release("0.4.0")

@@ -203,12 +203,9 @@ def test_names_and_addresses(rig: StartRig):
     for line in ("\nposthouse.shop.test. A 203.0.113.25", "Remove 203.0.113.52 from your SPF",
                  "An application's SMTP settings:\n  host      127.0.0.1"):
         assert line in shown
-    former = rig.config.parent / "posthouse.d/hostname.toml"
-    former.write_text('# Written by posthouse setup.\n[node]\nhostname = "old.shop.test"\n')
-    rig.ends(0, "check", "config", "--config", str(rig.config), says="hostname.toml hides")
     rig.config.chmod(0o664)
     rig.ends(0, *words, "--hostname", "mail.shop.test", says="warning: mail.shop.test is the mail")
-    assert 'hostname = "mail.shop.test"' in rig.config.read_text() and not former.exists()
+    assert 'hostname = "mail.shop.test"' in rig.config.read_text()
     assert rig.config.stat().st_mode & 0o777 == 0o664
     rig.ends(0, "setup", "hsop.test", *words[2:], says="hsop.test does not exist")
 

@@ -110,7 +110,7 @@ def test_why_while_attempts_hang(rig: Rig) -> None:
     [reason] = wait_for("three attempts without a result", lambda: [
         one for one in rig.relay.ask("why far.test")["reasons"]
         if "no result yet (deliveries: 3)" in one["sentence"]])
-    rig.equal("the label", reason["label"], "flowing")
+    rig.equal("the label", reason["label"], "no_result")
     rig.check("advice on the host", "check that the host is running" in reason["remedy"], reason)
     for _ in range(30):
         rig.relay.send(rig.recipient("far.test"))

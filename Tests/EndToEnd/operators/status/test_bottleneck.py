@@ -22,7 +22,7 @@ def test_pool_would_help(rig: Rig) -> None:
     for node in rig.relays:
         del node.settings["route"], node.settings["relay"]["domains"]
         node.settings["delivery"]["port"] = rig.host.port
-        node.settings["site"] = [{"name": "large", "mx": ["mx.large.test"], "rate": "6/m"}]
+        node.settings["provider"] = [{"name": "large", "mx": ["mx.large.test"], "rate": "6/m"}]
     rig.start()
     verdict(rig.relay, "nothing")
     rig.check("no line at rest", "\nLimit " not in rig.relay.run("cluster", "status").stdout)

@@ -1,6 +1,7 @@
 """The verdict on mail flow: outages of any cause are red, and ordinary trouble is not."""
 
 import contextlib
+import json
 import os
 import socket
 import ssl
@@ -96,6 +97,10 @@ def test_nothing_leaves(rig: FlowRig) -> None:
     rig.stopped(holding, "mail_held", "is held")
     page = holding.command("cluster", "status")
     rig.check("one verdict", "MAIL STOPPED" in page and "HEALTHY" not in page, page)
+    doctor = holding.run("doctor", "-o", "json")
+    rig.check("an error of doctor", doctor.returncode == 10 and any(
+        one["level"] == "error" and "mail is stopped" in one["text"]
+        for one in json.loads(doctor.stdout)["checks"]), doctor)
     holding.restart()
     rig.stopped(holding, "mail_held", "is held")
     ended.set()
@@ -274,7 +279,7 @@ def test_ordinary_trouble(rig: FlowRig) -> None:
     node = rig.relay
     by_mx(node, rig.host.port)
     node.add_api()
-    node.settings["site"] = [{"name": "slow", "domains": ["slow.test"], "rate": "1/m"}]
+    node.settings["provider"] = [{"name": "slow", "domains": ["slow.test"], "rate": "1/m"}]
     replies = {"grey.test": "450 4.2.0 Greylisted", "gone.test": "550 5.1.1 No such user"}
     rig.host.script = lambda stage, session: (
         replies.get(session.recipient.split("@")[1].lstrip("012")) if stage == "rcpt" else None)

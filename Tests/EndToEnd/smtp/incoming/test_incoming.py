@@ -105,7 +105,7 @@ def test_own_mail_goes_on(rig: GatewayRig) -> None:
         return LISTED if stage == "dot" and SPAM in session.content else None
 
     provider = rig.provider("mx.big.test", "big.test", script=refuse_spam)
-    rig.add("site", name="big", domains=["big.test"])
+    rig.add("provider", name="big", domains=["big.test"])
     rig.rule("blocked using", "pause 1h")
     rig.start()
     for number in range(2):
@@ -132,7 +132,7 @@ def test_hanging_up_suspends_nothing(rig: GatewayRig) -> None:
         return "451 4.3.0 This reply never arrives"
 
     provider = rig.provider("mx.big.test", "big.test", script=hang_up)
-    rig.add("site", name="big", domains=["big.test"], connections=1)
+    rig.add("provider", name="big", domains=["big.test"], connections=1)
     rig.start()
     spams = [rig.receive("s@spam.test", f"r{number}@forward.test") for number in range(8)]
     is_queued.set()
@@ -149,7 +149,7 @@ def test_limit_on_connections_pauses_nothing(rig: GatewayRig) -> None:
         return "451 4.7.0 Too many concurrent connections from your address" if is_spam else None
 
     provider = rig.provider("mx.big.test", "big.test", script=refuse_spam)
-    rig.add("site", name="big", domains=["big.test"], connections=1)
+    rig.add("provider", name="big", domains=["big.test"], connections=1)
     rig.start()
     for number in range(2):
         spam = rig.receive("s@spam.test", f"r{number}@forward.test")

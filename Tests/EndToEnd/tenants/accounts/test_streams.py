@@ -212,7 +212,8 @@ def test_code_behind_newsletter(rig: StreamRig, limit: str) -> None:
         if limit == "one_connection":
             node.settings["delivery"]["connections_per_destination"] = 1
         if limit in ("provider_rate", "no_account"):
-            node.settings["site"] = [{"name": "big", "domains": ["example.test"], "rate": "600/m"}]
+            node.settings["provider"] = [
+                {"name": "big", "domains": ["example.test"], "rate": "600/m"}]
     rig.start()
     backlog = rig.options.backlog
     rate = "600/m" if limit == "account_rate" else "none"

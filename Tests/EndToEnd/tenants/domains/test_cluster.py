@@ -99,7 +99,7 @@ def test_adoption(rig: DomainRig) -> None:
         rig.ends(b.call(f"domain show {DOMAIN}"), 0, f"{paths[1]}; adopted")
         c.ask("domain remove b.example --yes")
         rig.equal("signatures", rig.signed(b, "b.example"), [])
-        rig.ends(rig.local(b, "dkim", "check", "b.example"), 66, "domain add")
+        rig.ends(rig.local(b, "domain", "check", "b.example"), 66, "domain add")
     with rig.case("a new file wins"):
         path = rig.add_file(a, DOMAIN, "u", Key())
         wait_for("the note", lambda: f"{DOMAIN}/u of a" in c.notes("dkim_file_wins"))

@@ -22,7 +22,7 @@ def test_commands(rig: DomainRig) -> None:
         field = f"Name     s1._domainkey   (in full: {name})"
         for verb in ("add", "show"):
             rig.ends(relay.call(f"domain {verb} {domain}"), 0, field)
-        rig.ends(rig.local(relay, "dkim", "check"), 65, zone)
+        rig.ends(rig.local(relay, "domain", "check"), 65, zone)
         rig.equal("a repeat", relay.command("domain", "add", "bücher.example"), zone)
         rig.dns.put(name, "TXT", Key().record)
         rig.ends(relay.call(f"domain show {domain}"), 0, "the record has another key")
@@ -32,7 +32,7 @@ def test_commands(rig: DomainRig) -> None:
         for author in (domain, f"news.{domain.upper()}"):
             rig.equal("signatures", rig.signed(relay, author), [f"{domain}/s1"])
         rig.equal("signatures of a look-alike", rig.signed(relay, f"a{domain}"), [])
-        rig.ends(rig.local(relay, "dkim", "check", domain), 0, f"signed with {domain}/s1")
+        rig.ends(rig.local(relay, "domain", "check", domain), 0, f"signed with {domain}/s1")
         sender = rig.local(relay, "check", "sender", f"news.{domain}", "--from", "192.0.2.1")
         rig.ends(sender, 65, f"is signed as {domain}")
         rig.ends(relay.call("domain list"), 0, f"{domain}  s1        active  fits  cluster")

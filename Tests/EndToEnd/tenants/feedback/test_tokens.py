@@ -223,7 +223,7 @@ def offer(rig: MarksRig, address: str) -> int:
 
 def test_paced(rig: MarksRig) -> None:
     """Each copy counts as a message for the site's rate."""
-    rig.relay.settings["site"] = [{"name": "far", "domains": ["far.test"], "rate": "4/s"}]
+    rig.relay.settings["provider"] = [{"name": "far", "domains": ["far.test"], "rate": "4/s"}]
     rig.start()
     readers = [rig.reader() for _ in range(17)]
     rig.post(rig.customer(), *readers)

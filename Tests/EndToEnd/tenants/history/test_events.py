@@ -63,6 +63,8 @@ def test_way(rig: HistoryRig) -> None:
               node.events(**{"from": "@client.test"}))
     one = json.loads(node.run("trace", "<Good@X.test>", "-o", "json").stdout)
     rig.equal("a recipient's events", [e["seq"] for e in one["messages"][0]["events"]], [1, 2])
+    found = node.ask("trace busy")
+    rig.check("a search for a word, also in JSON", busy in json.dumps(found["rows"]), found)
     rig.equal("the exit code", node.run("trace", "nobody@x.test").returncode, 66)
     rig.equal("the exit code", node.run("trace", first, "--since", "1ms").returncode, 66)
 

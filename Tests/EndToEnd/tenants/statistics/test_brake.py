@@ -87,7 +87,7 @@ def test_outage(rig: StatsRig) -> None:
 def test_complaints(rig: StatsRig) -> None:
     node = rig.relay
     node.settings["feedback"] = {"domain": FEEDBACK}
-    start(rig, reporting_sites=["near.test"], min_reportable=10, pause_complaints="15%")
+    start(rig, reporting_providers=["near.test"], min_reportable=10, pause_complaints="15%")
     shop = rig.customer("shop")
     rig.complain(rig.arrived(rig.send(shop, *["ok"] * 10)[0]))
     total = stats(node, account="shop")["total"]
@@ -119,8 +119,8 @@ def test_settings(rig: StatsRig) -> None:
             ("report_complaints", "", 0), ("pause_complaints", "0.00001%", 78),
             ("pause_complaints", "100.1%", 78), ("pause_complaints", "0.5", 78),
             ("pause_complaints", "%", 78), ("pause_complaints", 5, 78), ("min_recipients", 0, 78),
-            ("reporting_sites", ["AOL", "mail.example.org"], 0), ("reporting_sites", ["yaho"], 78),
-            ("reporting_sites", ["yahoo.com"], 78)):
+            ("reporting_providers", ["AOL", "mail.example.org"], 0),
+            ("reporting_providers", ["yaho"], 78), ("reporting_providers", ["yahoo.com"], 78)):
         node.settings["brake"] = {key: value}
         node.path.write_text(toml(node.settings))
         ended = subprocess.run([node.program, "check", "config", "--config", str(node.path)],

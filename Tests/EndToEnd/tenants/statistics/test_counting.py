@@ -197,7 +197,7 @@ def test_queries(rig: StatsRig) -> None:
     told = node.call("stats --since 2026-01-05 --until 2026-01-05").stderr
     rig.check("a word on an empty span", "--until the next day" in told, told)
     rig.equal("a bad option", node.call("stats --by user").returncode, 64)
-    rig.equal("the command's JSON", node.ask("stats --by site --since 7d")["rows"],
+    rig.equal("the command's JSON", node.ask("stats --by provider --since 7d")["rows"],
               stats(node, by="site", since="7d")["rows"])
     lines = node.command("stats", "--by", "account").splitlines()
     rig.check("a table", any(line.startswith("shop") and "33.33%" in line and "unknown" in line

@@ -16,9 +16,9 @@ struct FindingNodeTests {
         let token = self.folder.write("token", "\n0123456789abcdef \r\n")
         let machine = self.machine(
             "listen = \"127.0.0.1:\(node.port)\"\ntoken_file = \"\(token)\"")
-        #expect(run("queue", "cat", "1-1", environment: machine).out == "x")
+        #expect(run("message", "cat", "1-1", environment: machine).out == "x")
         #expect(node.request(0).headers["authorization"] == "Bearer 0123456789abcdef")
-        #expect(run("queue", "cat", "1-1", "--server", node.url, environment: machine).out == "x")
+        #expect(run("message", "cat", "1-1", "--server", node.url, environment: machine).out == "x")
         #expect(node.request(1).headers["authorization"] == nil)
     }
 
@@ -39,11 +39,11 @@ struct FindingNodeTests {
             for (name, status) in [("a", Int32(0)), ("b", 69)] {
                 let machine = self.machine(
                     "listen = \"0.0.0.0:\(port)\"\ncertificate = \"\(path)/\(name).pem\"")
-                #expect(run("queue", "cat", "1-1", environment: machine).status == status)
+                #expect(run("message", "cat", "1-1", environment: machine).status == status)
             }
             let ask = { (scheme: String, environment: [String: String]) in
                 let url = "\(scheme)://127.0.0.1:\(port)"
-                return run("queue", "cat", "1-1", "--server", url, environment: environment)
+                return run("message", "cat", "1-1", "--server", url, environment: environment)
                     .messages.joined()
             }
             #expect(ask("http", [:]).hasSuffix("use https://127.0.0.1:\(port)"))

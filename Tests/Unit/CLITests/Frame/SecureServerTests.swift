@@ -20,17 +20,18 @@ struct SecureServerTests {
         let options = ["-www", "-cert", "\(folder.path)/a.pem", "-key", "\(folder.path)/a.key"]
         try withOpenSSLServer(options) { port in
             let url = "https://127.0.0.1:\(port)"
-            let good = run("queue", "cat", "1-1", "--server", url, "--ca", "\(folder.path)/ca.pem")
+            let good = run(
+                "message", "cat", "1-1", "--server", url, "--ca", "\(folder.path)/ca.pem")
             #expect(good.status == 0 && good.out.contains("<HTML>"), "\(good)")
             let wrongCA = run(
-                "queue", "cat", "1-1", "--server", url, "--ca", "\(other.path)/ca.pem")
+                "message", "cat", "1-1", "--server", url, "--ca", "\(other.path)/ca.pem")
             #expect(wrongCA.status == 69 && wrongCA.out == "")
             #expect(wrongCA.messages.first?.contains("certificate not accepted") == true)
             let wrongName = run(
-                "queue", "cat", "1-1", "--server", "https://localhost:\(port)", "--ca",
+                "message", "cat", "1-1", "--server", "https://localhost:\(port)", "--ca",
                 "\(folder.path)/ca.pem")
             #expect(wrongName.status == 69 && wrongName.out == "")
-            #expect(run("queue", "cat", "1-1", "--server", url, "--ca", "/no/file").status == 78)
+            #expect(run("message", "cat", "1-1", "--server", url, "--ca", "/no/file").status == 78)
         }
     }
 }

@@ -183,7 +183,7 @@ struct ImportNotesTests {
         // The comment is in Latin-1.
         let file = folder.write(
             "signing.conf", bytes: [0x23, 0xF6, 10] + "path = \"/a.key\";".utf8)
-        let outcome = run("dkim", "import", file, "--keys", folder.path)
+        let outcome = run("domain", "import", file, "--keys", folder.path)
         #expect(outcome.status == 65 && outcome.messages[0].contains("/a.key signs for any domain"))
     }
 }

@@ -12,16 +12,23 @@ struct ImportedList {
     /// The bodies of its requests.
     let requests: [String]
 
+    /// The id with which its requests mark their entries.
+    var importID: String {
+        // Without JSON there is no id, which fails the test.
+        (try? JSON.parse(Array((self.requests.first ?? "").utf8)))?["import"]?.asText ?? ""
+    }
+
+    var undoAdvice: String { "to undo this: posthouse suppress remove --import \(self.importID)" }
+
     init(_ text: String, _ options: String...) { self.init(bytes: Array(text.utf8), options) }
 
     /// - Parameter refused: the node fails the first `failures` requests that have this address.
     init(
         bytes: [UInt8], _ options: [String] = [], file: String = "-", typed: [String]? = nil,
-        level: Int = 4, failingAt refused: String = "none", failures: Int = .max
+        failingAt refused: String = "none", failures: Int = .max
     ) {
         let failed = Atomic(0)
         let node = FakeNode {
-            if $0.body.isEmpty { return .init(status: 200, body: "{\"feature_level\":\(level)}") }
             let part = Self.entries(in: $0.body).compactMap { $0["address"]?.asText }
             let fails =
                 part.contains(refused) && failed.add(1, ordering: .relaxed).oldValue < failures
@@ -31,7 +38,7 @@ struct ImportedList {
         self.outcome = runAll(
             ["suppress", "import", file, "--server", node.url] + options, bytes: bytes,
             typed: typed)
-        self.requests = node.requests.map(\.body).filter { !$0.isEmpty }
+        self.requests = node.requests.map(\.body)
         for entry in self.requests.flatMap(Self.entries) {
             let address = entry["address"]?.asText ?? ""
             self.addresses.append(address)
@@ -46,9 +53,6 @@ struct ImportedList {
     private static func entries(in body: String) -> [JSON] {
         // Without JSON there are no entries, which fails the test.
         guard let request = try? JSON.parse(Array(body.utf8)) else { return [] }
-        return request["entries"]?.asList
-            ?? (request["addresses"]?.asList ?? []).map {
-                ["address": $0, "reason": request["reason"] ?? .null]
-            }
+        return request["entries"]?.asList ?? []
     }
 }

@@ -150,8 +150,10 @@ struct SuppressExportTests {
             let active = export.text.contains("cy@") ? 1 : 0
             #expect(
                 list.outcome.out == #"{"schema":"posthouse.suppressed/1","changed":1,"#
-                    + #""addresses":1,"active":\#(active),"bad":0,"undated":0}"# + "\n")
-            #expect(list.outcome.status == 0 && list.outcome.messages.count == active)
+                    + #""addresses":1,"active":\#(active),"bad":0,"undated":0,"#
+                    + #""import":"\#(list.importID)"}"# + "\n")
+            #expect(list.outcome.status == 0 && list.outcome.messages.count == active + 1)
+            #expect(list.outcome.messages.contains(list.undoAdvice))
         }
     }
 
@@ -214,21 +216,13 @@ struct SuppressExportTests {
         #expect(ImportedList(text, "--reason", "Moved").reasons == ["ann@a.example": "Moved"])
     }
 
-    @Test func `before the upgrade is finalized, reasons are kept and times are not`() {
-        let rows = (100..<400).map { "u\($0)@a.example,\($0 == 200 ? "Gone" : "Spam"),1772488800" }
-        let text = (["email,reason,created"] + rows).joined(separator: "\n")
-        let list = ImportedList(bytes: Array(text.utf8), level: 3)
-        #expect(list.requests.count == 3 && !list.requests.joined().contains("entries"))
-        #expect(list.addresses.count == 300 && list.reasons["u200@a.example"] == "Gone")
-        #expect(list.outcome.messages.first?.contains("cluster finalize") == true)
-    }
-
     @Test func `missing pages are pointed out`() {
         let page = #"{"SuppressedDestinationSummaries":["ann@a.example"],"NextToken":"t"}"#
         for text in [page, #"{"members":["ann@a.example"],"total_items":2}"#] {
             #expect(ImportedList(text).outcome.messages.first?.contains("incomplete") == true)
         }
-        #expect(ImportedList(page + #"{"Rest":["bob@a.example"]}"#).outcome.messages.isEmpty)
+        let whole = ImportedList(page + #"{"Rest":["bob@a.example"]}"#)
+        #expect(whole.outcome.messages == [whole.undoAdvice])
     }
 
     @Test(arguments: ["[]", #"{"items":[]}"#, "status,reason,email,created\n"])

@@ -35,7 +35,7 @@ struct SuppressImportTests {
     func `a bad row of a file is named by its line, also the first`(text: String) {
         let list = ImportedList(text)
         #expect(list.addresses == ["bob@a.example"] && list.outcome.status == 65)
-        #expect(list.outcome.messages.map { $0.prefix(5) } == ["-:1: ", "-:4: ", "posth"])
+        #expect(list.outcome.messages.map { $0.prefix(5) } == ["-:1: ", "-:4: ", "to un", "posth"])
     }
 
     @Test func `two columns of addresses are not guessed between`() {
@@ -102,7 +102,8 @@ struct SuppressImportTests {
     @Test func `a request that fails twice is repeated`() {
         let list = ImportedList(
             bytes: Array("ann@a.example".utf8), failingAt: "ann@a.example", failures: 2)
-        #expect(list.outcome == Outcome(status: 0, out: "added 1\n", messages: []))
+        #expect(list.outcome.status == 0 && list.outcome.out == "added 1\n")
+        #expect(list.outcome.messages == [list.undoAdvice])
     }
 
     @Test func `long rows make smaller requests`() {

@@ -15,7 +15,7 @@ const VALUE_CHARACTERS = 2000;
 export const ABOVE = [["Cluster", url(["cluster"])], ["Settings", url(["cluster", "settings"])]];
 
 /**
- * The API reports renamed settings under their former names.
+ * The API reports the settings of providers under their stored names, with "site".
  * @param {string} key
  */
 export const currentName = key => key.replace(/^(brake\.reporting_)?site/, "$1provider");

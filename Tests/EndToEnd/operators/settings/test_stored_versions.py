@@ -1,0 +1,123 @@
+"""Stored versions may have names and faults that a settings file may not have."""
+
+import subprocess
+
+import pytest
+
+from kit import releases
+from kit.node import Node, start_all
+from kit.rig import Rig
+from kit.system import PATIENCE_SECONDS, wait_for
+from operators.settings.test_commands import apply, ends
+from operators.settings.test_editing import value
+
+SETTINGS = """# A [[site]] in a comment stays.
+[brake]
+reporting_providers = ["yahoo"]
+
+[[provider]]
+name = "yahoo"
+connections = 2
+on = [{ reply = "[[site]]", do = "slower", scope = "provider" }]
+"""
+# Each file has a fault that 0.6.0 only warns of.
+FAULTY = {
+    "list": ('[[access]]\nto_file = "{}"\ndo = "refuse"\n', "\u200b@far.test\n"),
+    "aliases": ('[[alias]]\nfile = "{}"\ndomains = ["x.test"]\n',
+                "root: ops@x.test\n ops: root@x.test\n"),
+}
+
+
+def check_config(rig: Rig, node: Node) -> subprocess.CompletedProcess[str]:
+    return subprocess.run([rig.program, "check", "config", "--config", node.path], text=True,
+                          capture_output=True, timeout=PATIENCE_SECONDS, check=False)
+
+
+def faulty_table(rig: Rig, name: str) -> str:
+    table, content = FAULTY[name]
+    (rig.folder / name).write_text(content)
+    return table.format(rig.folder / name)
+
+
+def test_errors_give_the_current_name(rig: Rig) -> None:
+    node = rig.relay
+    node.start()
+    own = node.path.read_text()
+    for current, stored, name in [
+            ("[[provider]]", "[[site]]", "provider"), ('"provider"', '"site"', "provider"),
+            ("reporting_providers", "reporting_sites", "brake.reporting_providers")]:
+        text = SETTINGS.replace(current, stored)
+        ends(rig, apply(node, text, "--yes"), 78, f"now called {name}")
+        ends(rig, node.run("config", "add", "-", content=text), 78, f"now called {name}")
+        node.path.write_text(f"{own}\n{text}")
+        ends(rig, check_config(rig, node), 78, f"now called {name}")
+    ends(rig, node.call("config get site[yahoo].rate"), 78, "now called provider[yahoo].rate")
+    for line, name in [("site list", "provider list"), ("queue cat 1-1", "message cat"),
+                       ("dkim check", "domain check"), ("dkim import x", "domain import")]:
+        ends(rig, node.call(line), 64, f"'posthouse {name}'")
+
+
+def test_json_has_the_stored_names(rig: Rig) -> None:
+    node = rig.relay
+    node.start()
+    ends(rig, apply(node, SETTINGS, "--yes"), 0, '+ provider["yahoo"].connections = 2')
+    rig.equal("the scope", value(node, "provider[yahoo].on[1].scope"), "provider")
+    rig.check("the operator's text", node.command("config", "show").endswith(SETTINGS))
+    stored = node.get("/v1/config")["text"]
+    rig.check("the stored text", "provider" not in stored, stored)
+    keys = {one["key"] for one in node.get("/v1/config/effective")["values"]}
+    rig.check("the keys", {'site["yahoo"].connections', "brake.reporting_sites"} < keys)
+    node.request("/v1/config/apply", {"text": stored.replace("= 2", "= 3")})
+    rig.equal("after a request with that text", value(node, "provider[yahoo].connections"), "3")
+
+
+@pytest.mark.parametrize("name", FAULTY)
+def test_new_file_with_a_fault(rig: Rig, name: str) -> None:
+    rig.relay.start()
+    ends(rig, apply(rig.relay, faulty_table(rig, name), "--yes"), 78, f"{name}:1:")
+
+
+@pytest.mark.release("0.6.0")
+def test_version_of_the_previous_release(rig: Rig) -> None:
+    node = rig.relay
+    node.program = releases.program("0.6.0")
+    node.start()
+    text = "".join(faulty_table(rig, name) for name in FAULTY) + SETTINGS
+    ends(rig, apply(node, text, "--yes"), 0)
+    node.program = rig.program
+    with rig.case("the new command, with the old node"):
+        node.command("config", "set", "provider[yahoo].connections", "3")
+    node.restart()
+    node.command("config", "rollback", "1", "--yes")
+    rig.check("the console's text", 'scope = "provider"' in node.get("/v1/config")["written"])
+    exported = node.command("config", "export", str(rig.folder / "export")).strip()
+    ends(rig, apply(node, node.command("config", "show").replace("= 2", "= 4"), "--yes"), 0)
+    ends(rig, apply(node, "relay.max_errors = 9", "--yes"), 0)
+    node.command("config", "apply", exported, "--yes")
+    node.command("config", "set", "provider[yahoo].rate", "5/m")
+    node.program = releases.program("0.6.0")
+    node.restart()
+    rig.equal("after the way back", [value(node, f"provider[yahoo].{key}") for key in (
+        "connections", "rate", "on[1].scope")], ["2", "5/m", "provider"])
+
+
+@pytest.mark.release("0.6.0")
+def test_mixed_cluster(rig: Rig) -> None:
+    rig.cluster()
+    for relay in rig.relays:
+        relay.program = releases.program("0.6.0")
+        relay.settings["site"] = [{"name": "yahoo", "connections": 2}]
+    rig.start()
+    node, old, _ = rig.relays
+    old.command("config", "adopt", "--yes")
+    node.stop()
+    node.program = rig.program
+    node.settings["provider"] = node.settings.pop("site")
+    start_all([node])
+    node.command("config", "add", "-", content=SETTINGS.replace("= 2", "= 3"))
+    # The upgraded node must recognize the adopted table in its file, which would hide the change.
+    wait_for("the new value on both releases", lambda: all(
+        value(one, "provider[yahoo].connections") == "3" for one in (node, old)))
+    wait_for("equal settings", lambda: all(
+        one.get("/v1/cluster")["status"] == "healthy" and not one.notes("settings_differ")
+        for one in (node, old)))
