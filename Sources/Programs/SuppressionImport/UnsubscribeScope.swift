@@ -43,9 +43,7 @@ package enum UnsubscribeScope: String, CaseIterable, Sendable {
         case .unmarked:
             "unsubscribed from all mail that is not marked as transactional: \(count) (mark your "
                 + "password resets, or undo the import and repeat it with --unsubscribes-stop bulk)"
-        case .all:
-            "unsubscribed from all mail, because a narrower entry needs "
-                + "`posthouse cluster finalize`: \(count)"
+        case .all: "unsubscribed from all mail: \(count)"
         }
     }
 }

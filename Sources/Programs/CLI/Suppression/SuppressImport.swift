@@ -89,7 +89,7 @@ struct SuppressImport: APICommand {
             accounts = try client.call(API.listAccounts, query: query).value
         } catch {
             // An account's key may not ask, and imports into its own list.
-            guard error.status == .notPermitted || error.isUnknownEndpoint else { throw error }
+            guard error.status == .notPermitted else { throw error }
             return
         }
         guard accounts.total > 0 || !accounts.inSettings.isEmpty else { return }

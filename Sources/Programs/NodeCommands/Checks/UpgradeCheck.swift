@@ -11,9 +11,9 @@ import Settings
 struct UpgradeCheck {
     let faults: [SettingsFault]
 
-    /// - Parameter running: the node of these settings. Only another release can have faults here.
+    /// - Parameter running: the node of these settings. Only an earlier release has faults here.
     init(_ settings: Settings, running: AdminClient?) {
-        guard let running, running.runsOtherRelease else {
+        guard let running, running.runsRelease(before: 7) else {
             self.faults = []
             return
         }
@@ -24,6 +24,7 @@ struct UpgradeCheck {
         self.faults =
             VerificationCheck.faultsOfUpgrade(settings)
             + HTTPUpgradeCheck(settings: settings, running: running).faults
+            + settings.routes.compactMap(Self.fault)
             + settings.origins.emptyConditions
     }
 
@@ -44,5 +45,24 @@ struct UpgradeCheck {
             what: "the upgrade to 0.6.0 is not finalized: the cluster has feature level \(level), "
                 + "and this release needs \(FeatureLevel.oldestServed)",
             remedy: "when all nodes run 0.6.0, run posthouse cluster finalize")
+    }
+
+    /// Before 0.7.0, `*` and `!NAME` in a route's `users` are names that match nobody.
+    private static func fault(ofUsersIn route: Settings.Route) -> SettingsFault? {
+        let users = RouteUsers(route)
+        guard users.hasPatterns else { return nil }
+        // An exception changes nothing unless it can mean a listed user. A key has two names.
+        let overlaps = users.exceptions.contains { exception in
+            users.names.contains { name in
+                exception == "*" || name.lowercased() == exception.lowercased()
+                    || KeyToken.isID(name) != KeyToken.isID(exception)
+            }
+        }
+        guard users.names.isEmpty || overlaps else { return nil }
+        return SettingsFault(
+            what: "the route at \(route.place) would get other mail, because this release reads "
+                + "* and ! in route.users as patterns, and the running release as names",
+            remedy: "remove those entries, or the route if it has no other users; if you want the "
+                + "patterns, add them again when all nodes are upgraded")
     }
 }

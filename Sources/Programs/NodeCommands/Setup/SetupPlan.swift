@@ -165,7 +165,8 @@ struct SetupPlan {
     func bundle(over present: ConfigDocument) throws(CommandFailure) -> SettingsBundle? {
         if self.edits.isEmpty { return nil }
         do {
-            var text = try SettingsText(present.written ?? present.text)
+            var text = try SettingsText(
+                SettingsText.editable(present.text, written: present.written))
             for edit in self.edits { try self.apply(edit, to: &text, present.version) }
             if self.freesMovedMail {
                 let route = "[[route]]\ndomains = [\"*\"]\nmoves_keep_tls = false\n"

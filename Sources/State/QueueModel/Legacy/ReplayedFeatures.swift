@@ -30,14 +30,10 @@ extension FeatureLevel {
     package static let standingRules: UInt8 = 3
     /// An Enqueue can put its message on hold.
     package static let quarantine: UInt8 = 3
-    /// Envelopes, verdicts and outcomes carry `Facts`; the meta blob has sections.
-    package static let facts: UInt8 = 3
     /// Recipients count their events; the state has the webhooks' positions; nodes fetch events.
     package static let history: UInt8 = 3
     /// Providers, their throttle, source addresses, and turns between senders.
     package static let throttling: UInt8 = 3
-    /// Blocks of bodies may be compressed with Zstandard.
-    package static let zstandard: UInt8 = 3
 
     // MARK: Level 4.
 
@@ -52,10 +48,6 @@ extension FeatureLevel {
     package static let poolExpiry: UInt8 = 4
     /// Nodes announce which pool takes a warming pool's excess, and that mail goes from there.
     package static let poolOverflow: UInt8 = 4
-    /// Nodes tell each other their webhooks, EHLO names and whether they have the authority's key.
-    package static let inventories: UInt8 = 4
-    /// Nodes ask each other about any topic, with the frame `exchange`.
-    package static let peerRequests: UInt8 = 4
     /// The cluster keeps versions of the settings, and knows what was adopted from files.
     package static let managedSettings: UInt8 = 4
     /// A recipient that a route discards is dropped. Before, it counts as delivered.
@@ -82,8 +74,6 @@ extension FeatureLevel {
     package static let sealing: UInt8 = 4
     /// The cluster keeps OAuth refresh tokens.
     package static let refreshTokens: UInt8 = 4
-    /// Nodes tell their peers of sign-ins and wrong passwords.
-    package static let signInNotes: UInt8 = 4
     /// Messages have tags and a stated return path; accounts have idempotency keys of their own.
     package static let messageOptions: UInt8 = 4
     /// The cluster keeps its authority, its members' keys and join tokens; a Hello may have a pass.
@@ -98,8 +88,6 @@ extension FeatureLevel {
     package static let zones: UInt8 = 4
     /// Accounts have suppression lists, messages name a list, and the event `suppressed` exists.
     package static let accountSuppression: UInt8 = 4
-    /// The queue itself answers for test mail, and for the simulator's addresses.
-    package static let simulation: UInt8 = 4
     /// The events `bounced`, `complained` and `unsubscribed`, and reports that come back by mail.
     package static let lateEvents: UInt8 = 4
     /// Checkpoint files have a format number that release 0.2.0 refuses.
@@ -123,14 +111,10 @@ extension FeatureLevel {
     package static let webhookOptions: UInt8 = 5
     /// The events `domain_verified`, `domain_lost` and `account_paused`.
     package static let accountEvents: UInt8 = 5
-    /// An idempotency key stands for a request whatever the order of its tags and `meta`.
-    package static let sortedMeta: UInt8 = 5
     /// The command `erase`; suppression lists and the audit log have hashes of addresses.
     package static let erasure: UInt8 = 5
     /// A checkpoint's metadata has a checksum.
     package static let metaChecksum: UInt8 = 5
-    /// Nodes send each other their vitals.
-    package static let vitals: UInt8 = 5
     /// Suppression knows streams, aliases, Unicode forms, expiry and senders that have moved, and
     /// tells an outage by a provider's deliveries.
     package static let wishes: UInt8 = 5
@@ -151,32 +135,16 @@ extension FeatureLevel {
 
     /// Standing rules take the whole selector, and can move, limit and transcribe mail.
     package static let selectors: UInt8 = 6
-    /// A version of the settings has the operator's comments and layout.
-    package static let settingsComments: UInt8 = 6
-    /// The cluster's settings can have what release 0.4.0 rejects, such as `[sso]` and `[acme]`.
-    package static let laterSettings: UInt8 = 6
     /// Members tell each other the settings by which data is deleted, and a table keeps them.
     package static let memberRetention: UInt8 = 6
     /// A kept message names the recipients that an operator has dropped or bounced.
     package static let endedByOperator: UInt8 = 6
-    /// The digest of routes tells a stated `tls = "may"` from the default.
-    package static let statedTLS: UInt8 = 6
-    /// Backups have a format number that release 0.4.0 refuses as that of a newer release.
-    package static let laterBackups: UInt8 = 6
-    /// The API accepts bcrypt and SHA-crypt hashes for the cluster's users.
-    package static let cryptHashes: UInt8 = 6
     /// Messages record their Reply-To, which an erasure takes for an author. One `erase` can cover
     /// many addresses, and the mail of an erased sender causes no reports.
     package static let thoroughErasure: UInt8 = 6
-    /// A node's vitals have its phase, its alarms and its links.
-    package static let conditions: UInt8 = 6
     /// A complaint stops only mailings, its From address or its discussion list. Suppressed mail
     /// that is only guessed to be bulk is bounced.
     package static let narrowComplaints: UInt8 = 6
-    /// A body, its Enqueue and the previous message's Outcome share one sync of the journal.
-    package static let sharedSyncs: UInt8 = 6
-    /// Amazon SES's API answers with ids that are unique among clusters.
-    package static let outwardIDs: UInt8 = 6
     /// The table of ACME certificates.
     package static let acme: UInt8 = 6
     /// The brake counts refusals for spam and the volume of each API key, and an API key can be
@@ -200,8 +168,6 @@ extension FeatureLevel {
     package static let customerErasure: UInt8 = 6
     /// The cluster keeps the operators' lookup tables.
     package static let lookupTables: UInt8 = 6
-    /// The leader may ask another node to post a webhook's request.
-    package static let webhookDetours: UInt8 = 6
     /// A warm-up advances by accepted mail, and its transactional mail overflows during a pause.
     package static let earnedWarmUp: UInt8 = 6
     /// Nodes keep transcripts, which an earlier release would not erase. Attempts state their
