@@ -82,7 +82,6 @@ package struct ActionDocument: Document {
     package var changed = 0
     package var alreadyDue: Int?
     package var inFlight = 0
-    /// Nil from nodes of the first release, like `recipients`.
     package var messages: Int?
     package var recipients: Int?
     package var named: [Named]?

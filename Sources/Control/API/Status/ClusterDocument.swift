@@ -19,7 +19,7 @@ package struct ClusterDocument: Document {
     package var nodes: [Node] = []
     package var queue: Queue?
     package var rates = Rates()
-    /// Nil until the node has caught up, and from nodes of the first release.
+    /// Nil until the node has caught up.
     package var totals: Totals?
     package var possibleDuplicates: UInt64 = 0
     package var alarms: [String] = []
@@ -27,7 +27,6 @@ package struct ClusterDocument: Document {
     package var notes: [ReasonDocument] = []
     package var rules: [RuleDocument] = []
     package var node = ""
-    /// Nil from nodes of the first release.
     package var featureLevel: Int?
     package var featureLevelNewest: Int?
     package var local = Local()

@@ -1,8 +1,7 @@
 // DoctorService+DNS.swift - gathers the names and addresses that all nodes send with.
 //
 // Format    a peer answers `doctor.sender` with a node of a `SendersDocument` as JSON. For a peer
-//           that does not, its last answer stands. Otherwise, as for a peer of release 0.4.0, the
-//           status says what is known.
+//           that does not, its last answer stands. Otherwise the status says what is known.
 // See       DNSPlanning/DNSPlan.swift, which makes the DNS plan from them.
 
 package import API

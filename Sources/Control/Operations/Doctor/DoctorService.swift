@@ -171,14 +171,6 @@ package final class DoctorService: Sendable {
     }
 
     private static func checks(in answer: PeerAnswer) -> [Check] {
-        if case .failure(.notServed) = answer {
-            let remedy = "upgrade the node, or run posthouse check config and check route there"
-            return [
-                Check(
-                    .warning, "nodes", "not checked: the node runs an earlier release",
-                    remedy: remedy)
-            ]
-        }
         // An answer that cannot be read counts as none.
         guard let json = try? JSON.parse(answer.get()) else {
             let remedy = "see posthouse cluster status"

@@ -175,9 +175,8 @@ struct QueueActionOptions: ParsableArguments {
         return "\(opening) \(self.filter.words)\(future ?? "")\(target)."
     }
 
-    /// "3 recipients of 1 message"; of a node of the first release "2 deliveries".
+    /// Such as "3 recipients of 1 message", or "2 deliveries" if the answer counts no messages.
     static func count(_ result: ActionDocument) -> String {
-
         guard let recipients = result.recipients, let messages = result.messages else {
             return Human.counted(result.matched, "delivery", "deliveries")
         }

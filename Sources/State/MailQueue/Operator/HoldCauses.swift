@@ -35,6 +35,7 @@ extension MailQueue {
             }
         }
         self.setHoldCause(cause, of: taken, in: slot)
+        self.countHeldCopy(slot, 1)
     }
 
     /// Makes a delivery that the pause in force holds its account's own, if the account holds it.

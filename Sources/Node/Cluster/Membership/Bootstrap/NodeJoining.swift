@@ -70,7 +70,6 @@ extension Node {
         self.context.cluster = record.cluster
         self.context.record = record
         if self.context.machine.isUnfounded {
-            if isBootstrapping { self.members.controller.clusterBegins() }
             let now = SystemClock.bootTime()
             self.context.machine = NodeMachine(
                 queue: MailQueue(secret: .random()),
