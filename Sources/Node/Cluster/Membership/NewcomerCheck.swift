@@ -85,8 +85,6 @@ final class NewcomerCheck {
             switch $0 {
             case .success(let bytes):
                 self.limits[node.incarnation] = MemoryLimit(bytes: Self.number(in: bytes))
-            // An earlier release does not know its limit.
-            case .failure(.notServed): self.limits[node.incarnation] = .unlimited
             case .failure: break
             }
         }

@@ -152,8 +152,6 @@ extension FeatureLevel {
     package static let stolenKeys: UInt8 = 6
     /// A user that the cluster keeps can have a stream.
     package static let userStreams: UInt8 = 6
-    /// A platform can own webhooks and domains, and its accounts can have `AllowedSenders`.
-    package static let platformRows: UInt8 = 6
     /// The cluster keeps charges, and mail that only waits for one loses no attempt.
     package static let charges: UInt8 = 6
     /// Envelopes and events say whether their mail is incoming, and such mail has rules of its own.
@@ -164,8 +162,6 @@ extension FeatureLevel {
     package static let owners: UInt8 = 6
     /// A table records which problems `[notify]` has reported.
     package static let notifications: UInt8 = 6
-    /// Platforms and accounts can erase addresses in their own data.
-    package static let customerErasure: UInt8 = 6
     /// The cluster keeps the operators' lookup tables.
     package static let lookupTables: UInt8 = 6
     /// A warm-up advances by accepted mail, and its transactional mail overflows during a pause.

@@ -35,16 +35,14 @@ final class NodeBootstrap: @unchecked Sendable {
 
     private let context: NodeContext
     /// Starts this node's participation in Raft.
-    ///
-    /// - Parameter isBootstrapping: the node is one of the founders.
-    private let startAgreeing: (_ record: BootstrapRecord, _ isBootstrapping: Bool) -> Void
+    private let startAgreeing: (BootstrapRecord) -> Void
     /// The state read from disk at startup.
     var own: Bootstrap.Own?
     /// The value is nil on a single node, and before `begin`.
     private var bootstrap: Bootstrap?
     private var saidWorks = false
 
-    init(_ context: NodeContext, startAgreeing: @escaping (BootstrapRecord, Bool) -> Void) {
+    init(_ context: NodeContext, startAgreeing: @escaping (BootstrapRecord) -> Void) {
         self.context = context
         self.startAgreeing = startAgreeing
     }
@@ -153,7 +151,7 @@ final class NodeBootstrap: @unchecked Sendable {
                 message.encode(into: &writer)
                 _ = self.context.mesh?.send(.bootstrap(writer.bytes), to: name)
             case .start(let record):
-                self.startAgreeing(record, true)
+                self.startAgreeing(record)
             case .join(let record, _): self.join(record)
             case .say(let wait):
                 let why = self.context.node?.newcomers.ownRefusal?.sentence ?? wait.sentence
@@ -184,7 +182,7 @@ final class NodeBootstrap: @unchecked Sendable {
     /// knew the cluster id are therefore reconnected.
     private func join(_ record: BootstrapRecord) {
         let wasOfNone = self.context.cluster.raw == 0
-        self.startAgreeing(record, false)
+        self.startAgreeing(record)
         guard wasOfNone, let mesh = self.context.mesh else { return }
         // This includes links that are not up yet, whose Hello may already be on its way.
         for name in mesh.names { mesh.disconnect(name) }

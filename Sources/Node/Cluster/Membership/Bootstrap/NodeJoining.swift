@@ -66,7 +66,7 @@ extension Node {
     }
 
     /// Starts Raft with the bootstrap configuration, or with the checkpoint's.
-    func startAgreeing(_ record: BootstrapRecord, isBootstrapping: Bool) {
+    func startAgreeing(_ record: BootstrapRecord) {
         self.context.cluster = record.cluster
         self.context.record = record
         if self.context.machine.isUnfounded {

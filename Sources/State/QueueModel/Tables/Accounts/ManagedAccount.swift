@@ -86,14 +86,6 @@ package struct ManagedAccount: Equatable, Sendable {
         (self.name, self.createdAt) = (name, createdAt)
     }
 
-    /// The feature level from which every node stores all that this row has.
-    package var level: UInt8 {
-        if self.handlesPersonalData { return FeatureLevel.customerErasure }
-        if !self.senders.entries.isEmpty { return FeatureLevel.platformRows }
-        return self.options == AccountOptions() && self.platform.isEmpty && !self.keepsSuppressions
-            ? FeatureLevel.managedAccounts : FeatureLevel.accountOptions
-    }
-
     /// - Parameter table: one of `ownedTables`, or that of the keys.
     package func mayHaveRows(in table: Table) -> Bool {
         self.life == .active
