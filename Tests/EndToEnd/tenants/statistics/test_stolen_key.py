@@ -69,7 +69,8 @@ def test_sudden_volume_and_revocation(rig: StatsRig) -> None:
     node.command("key", "revoke", spare.id)
     rig.equal("held mail after a script's revocation", node.held(), {})
     rule = node.run("queue", "hold", "--user", shop.id, "--for", "1h", "--dry-run")
-    rig.check("a rule cannot lose the user", f"not set: hold --user {shop.id} " in rule.stdout, rule)
+    names_user = f"not set: hold --user {shop.id} " in rule.stdout
+    rig.check("a rule cannot lose the user", names_user, rule)
     window = Window(rig.program, "key", "revoke", shop.id, "--server", node.url, columns=160)
     rig.callback(window.close)
     for question in ("Revoke the key", "queued mail for 10 recipients of 2 messages"):
