@@ -276,7 +276,7 @@ let package = Package(
                 "Primitives", "API", "Admission", "Cluster", "DKIM", "Directories", "Feedback",
                 "HTTPServer", "History", "MailPolicy", "QueueModel", "MailQueue", "Networking",
                 "OpenSSL", "Raft", "ReportReader", "SMTP", "Settings", "Tables", "Tenants", logging,
-                nio, "NodeAPI",
+                nio, "NodeAPI", "Storage",
             ]),
         library(
             "Control/Operations", optimization: .off,

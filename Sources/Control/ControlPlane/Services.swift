@@ -115,7 +115,7 @@ package final class Services: Sendable {
 
     /// The features whose files `config adopt` moves into the cluster. `any`: each has its type.
     package var adopters: [any Adopter] {
-        [self.users.adopter, self.domains.adopter, self.enrollment.adopter]
+        [self.users.adopter]
     }
 
     /// Begins the periodic work. Call once, before the node starts.

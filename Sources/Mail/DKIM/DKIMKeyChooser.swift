@@ -1,8 +1,8 @@
 // DKIMKeyChooser.swift - decides which DKIM keys sign a message.
 //
-// A domain can have several keys, in the nodes' files and in the cluster's table. A signature is
-// useful only if the DNS has the matching public key; the key's record then "fits". The chooser
-// tries the domain of `From` and then its parents, and for each domain the files before the table.
+// A domain can have several keys, from key files and from commands. A signature is useful only if
+// the DNS has the matching public key; the key's record then "fits". The chooser tries the domain
+// of `From` and then its parents, and for each domain the keys from files before the others.
 // Among a domain's RSA keys, it selects:
 //
 // 1. the newest key whose record fits;
@@ -74,9 +74,16 @@ package struct StoredKey: Equatable, Sendable {
     /// it. The chooser requests no lookup for a confirmed key.
     let isConfirmed: Bool
     let hasFitted: Bool
+    package var isFromFile = false
 
     package init(_ key: KnownKey, isConfirmed: Bool, hasFitted: Bool) {
         (self.key, self.isConfirmed, self.hasFitted) = (key, isConfirmed, hasFitted)
+    }
+
+    /// Describes the key of a file whose record the cluster has not checked.
+    package init(fileOf key: KnownKey) {
+        self.init(key, isConfirmed: false, hasFitted: false)
+        self.isFromFile = true
     }
 }
 
@@ -116,44 +123,21 @@ package struct DKIMKeyChooser: Sendable {
     package var faultyDomains: Set<String> = []
     /// The cluster's keys of a domain, newest first. They are not copied: there may be many.
     package var stored: @Sendable (Substring) -> [StoredKey] = { _ in [] }
-    /// Maps each domain to its keys from files, newest first.
-    private var keys: [Substring: [KnownKey]] = [:]
     private var lookups: [KnownKey: Lookup] = [:]
 
     package init() {}
 
-    package var isEmpty: Bool { self.keys.isEmpty && self.faultyDomains.isEmpty }
-
-    /// Sorts the keys, which is slow for thousands. One that several nodes have is as old as its
-    /// oldest file.
-    package init(_ list: [DatedKey]) {
-        let times = Dictionary(list.map { ($0.key, $0.time) }, uniquingKeysWith: min)
-        let sorted = times.sorted { a, b in
-            let (first, second) = ((a.value, a.key.name.selector), (b.value, b.key.name.selector))
-            if first != second { return first > second }
-            return a.key.fingerprint.lexicographicallyPrecedes(b.key.fingerprint)
-        }
-        self.keys = Dictionary(grouping: sorted.map(\.key)) { $0.name.domain[...] }
-    }
-
-    /// Replaces the keys of files. What is known about the records of those that stay is kept.
-    package mutating func useKeys(of other: DKIMKeyChooser) {
-        self.keys = other.keys
-        self.lookups = self.lookups.filter { key, _ in
-            self.candidates(key.name.domain[...]).joined().contains { $0.key == key }
-        }
-    }
-
-    /// Returns two lists: the domain's keys in files, and its keys in the cluster's table.
+    /// Returns two lists: the domain's keys from files, and its keys from commands.
     private func candidates(_ domain: Substring) -> [[Candidate]] {
         guard !domain.isEmpty else { return [] }
-        let files = (self.keys[domain] ?? []).map { Candidate(key: $0, lookup: self.lookups[$0]) }
-        let stored = self.stored(domain).map { stored in
+        var lists: [[Candidate]] = [[], []]
+        for stored in self.stored(domain) {
             var lookup = self.lookups[stored.key]
             if stored.hasFitted { lookup?.hasEverFitted = true }
-            return Candidate(key: stored.key, lookup: lookup, isConfirmed: stored.isConfirmed)
+            lists[stored.isFromFile ? 0 : 1].append(
+                Candidate(key: stored.key, lookup: lookup, isConfirmed: stored.isConfirmed))
         }
-        return [files, stored]
+        return lists
     }
 
     /// The domain and its parents, nearest first (DMARC's relaxed alignment).
@@ -201,7 +185,11 @@ package struct DKIMKeyChooser: Sendable {
         return isNews
     }
 
+    /// Also forgets the answers for keys that the cluster no longer has.
     package mutating func expireLookups() {
+        self.lookups = self.lookups.filter { key, _ in
+            self.stored(key.name.domain[...]).contains { $0.key == key }
+        }
         for key in Array(self.lookups.keys) { self.lookups[key]?.until = .zero }
     }
 

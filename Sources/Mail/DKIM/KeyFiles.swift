@@ -13,8 +13,14 @@
 
 import Glibc
 package import OpenSSL
-import Primitives
+package import Primitives
 package import Settings
+
+/// The signer, which makes mail wait for the keys that the cluster has not stored yet.
+package protocol KeyFileObserver: Sendable {
+    /// Takes this node's files after each change. It is slow for thousands of keys.
+    func expect(_ files: KeyFiles)
+}
 
 package struct KeyFile: Sendable {
     package let path: String
@@ -23,6 +29,8 @@ package struct KeyFile: Sendable {
     /// This sentence gives the file's path, and explains why its current content cannot be used.
     package var fault: String?
     package var warnings: [String] = []
+    /// When the file or its folder was last put in place or changed. No copy preserves this time.
+    package fileprivate(set) var appeared = WallTime(milliseconds: 0)
     /// The stamp changes with the file's content, owner or mode. An empty stamp forces a new read.
     fileprivate var stamp: [Int] = []
 }
@@ -40,6 +48,8 @@ package struct KeyFiles: Sendable {
     package private(set) var files: [KeyFile] = []
     /// These faults concern no single file.
     package private(set) var listingFaults: [String] = []
+    /// The folder in which the pattern begins, if it cannot be found. Most nodes have none.
+    package private(set) var missingFolder: String?
     private var pattern: KeyPattern?
 
     package init() {}
@@ -49,16 +59,25 @@ package struct KeyFiles: Sendable {
     package var keys: [DatedKey] { self.files.compactMap { $0.content?.dated } }
     package var faults: [String] { self.listingFaults + self.files.compactMap(\.fault) }
 
-    /// `keys`, and those of `earlier` that cannot be read now but may still exist. Their mail waits
-    /// for the operator instead of leaving unsigned.
+    /// Returns `keys`, and those of `earlier` whose files cannot be read now but may still exist.
     package func keys(keeping earlier: [DatedKey]) -> [DatedKey] {
         let keys = self.keys
-        let (read, seen) = (Set(keys.map(\.key.name)), Set(self.files.map(\.name)))
+        let read = Set(keys.map(\.key.name))
+        let seen = Set(self.files.map(\.name))
+        let isComplete = self.listingFaults.isEmpty && self.missingFolder == nil
         let kept = earlier.filter {
             !read.contains($0.key.name)
-                && (seen.contains($0.key.name) || !self.listingFaults.isEmpty)
+                && (!isComplete || seen.contains($0.key.name) || self.mayExist($0.key.name))
         }
         return keys + kept.prefix(Limit.files - keys.count)
+    }
+
+    /// glob(3) skips a file silently after any error, such as a fault of a network file system.
+    private func mayExist(_ name: KeyName) -> Bool {
+        guard let pattern else { return true }
+        var facts = stat()
+        let path = pattern.path(domain: name.domain, selector: name.selector)
+        return lstat(path, &facts) == 0 || (errno != ENOENT && errno != ENOTDIR)
     }
 
     /// Reads the files that are new or have changed. Blocks.
@@ -69,6 +88,10 @@ package struct KeyFiles: Sendable {
         self.listingFaults = Self.closedDirectories(pattern).map {
             "\($0) may not be read by this user; keys in it are not found"
         }
+        // The folder is tested before and after the listing, since a tool may be replacing it.
+        let folder = Self.folder(of: pattern.prefix)
+        let wasPresent = access(folder, F_OK) == 0
+        defer { self.missingFolder = wasPresent && access(folder, F_OK) == 0 ? nil : folder }
         var paths = Set(Self.find(pattern.glob)).union(known.keys).sorted()
         if paths.count > Limit.files {
             self.listingFaults.append(
@@ -86,9 +109,21 @@ package struct KeyFiles: Sendable {
             ]
             if let file = known[path], file.stamp == stamp { return file }
             var file = Self.read(path, pattern, modified: facts.st_mtim)
+            file.appeared = Self.time(facts.st_ctim)
+            if stat(Self.folder(of: path), &facts) == 0 {
+                file.appeared = max(file.appeared, Self.time(facts.st_ctim))
+            }
             if file.fault == nil { file.stamp = stamp } else { file.content = known[path]?.content }
             return file
         }
+    }
+
+    private static func folder(of path: String) -> String {
+        path.lastIndex(of: "/").map { String(path[...$0]) } ?? "."
+    }
+
+    private static func time(_ time: timespec) -> WallTime {
+        WallTime(milliseconds: max(0, Int64(time.tv_sec &* 1000 &+ time.tv_nsec / 1_000_000)))
     }
 
     private static func read(_ path: String, _ pattern: KeyPattern, modified: timespec) -> KeyFile {
@@ -103,8 +138,7 @@ package struct KeyFiles: Sendable {
             let key = try Self.key(at: path)
             let (kind, bits) = (key.publicKey.kind, key.publicKey.bits)
             let known = KnownKey(name, kind: kind, fingerprint: key.publicKey.fingerprint)
-            let time = max(0, Int64(modified.tv_sec &* 1000 &+ modified.tv_nsec / 1_000_000))
-            file.content = (key, DatedKey(known, time: WallTime(milliseconds: time)))
+            file.content = (key, DatedKey(known, time: Self.time(modified)))
             if kind == .rsa, !Self.usualRSABits.contains(bits) {
                 file.warnings.append("\(path) has \(bits) bits; providers ask for 2048")
             }

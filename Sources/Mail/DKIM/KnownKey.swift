@@ -1,10 +1,11 @@
-// KnownKey.swift - what nodes tell each other about a key. It holds no secret.
+// KnownKey.swift - identifies a DKIM key, and lists such keys. It holds no secret.
 //
 // Format    a list is its keys one after the other: domain, selector, u8 kind, varint time of the
 //           file (ms), blob fingerprint.
 
 package import OpenSSL
 package import Primitives
+package import QueueModel
 
 package struct KeyName: Hashable, Sendable, CustomStringConvertible {
     package let domain: String
@@ -57,6 +58,22 @@ package struct DatedKey: Hashable, Sendable {
     package init(_ key: KnownKey, time: WallTime) {
         self.key = key
         self.time = time
+    }
+
+    /// Sorts by time, and then by selector. A key that occurs twice is as old as its older file.
+    package static func newestFirst(_ list: [DatedKey]) -> [DatedKey] {
+        let times = Dictionary(list.map { ($0.key, $0.time) }, uniquingKeysWith: min)
+        return times.map { DatedKey($0.key, time: $0.value) }.sorted { a, b in
+            let (first, second) = ((a.time, a.key.name.selector), (b.time, b.key.name.selector))
+            if first != second { return first > second }
+            return a.key.fingerprint.lexicographicallyPrecedes(b.key.fingerprint)
+        }
+    }
+
+    /// Returns the key files that a node has announced while it ran release 0.6.0.
+    package static func announced(in list: KeyList) -> [DatedKey] {
+        // That release ignores a malformed list too.
+        (try? Self.decode(list.bytes)) ?? []
     }
 
     package static func encode(_ list: [DatedKey]) -> [UInt8] {

@@ -64,8 +64,12 @@ extension SigningDomain {
         self.keys.first.map { max(now, $0.created + .milliseconds(1)) } ?? now
     }
 
-    /// - Parameter answers: by selector, the TXT records at its name; none if the lookup failed.
-    package mutating func learn(_ answers: [String: [String]], at now: WallTime) {
+    /// - Parameters:
+    ///   - answers: by selector, the TXT records at its name; none if the lookup failed.
+    ///   - hasFiles: the row has keys from files, so no key is retired; see KeySubmission.swift.
+    package mutating func learn(
+        _ answers: [String: [String]], hasFiles: Bool = false, at now: WallTime
+    ) {
         for (index, key) in self.keys.enumerated() {
             guard let texts = answers[key.selector], let known = key.known(in: self.name) else {
                 continue
@@ -87,6 +91,8 @@ extension SigningDomain {
             key.deleteAfter <= now
                 && answers[key.selector]?.contains(where: KeyRecord.isOfKey) == false
         }
+        guard !hasFiles else { return }
+        self.keys.removeAll(where: \.isSpare)
         self.switchKeys(at: now)
     }
 

@@ -130,7 +130,7 @@ final class Server: Sendable {
         let services = Services(node.access, settings, admission: admission)
         await Self.monitor(services, delivery, settings)
         await tokens.attach(services.queue)
-        services.domains.start(resolver: resolver, files: signer)
+        await services.domains.start(settings, resolver: resolver, signer: signer)
         let reloader = SettingsReloader(
             start.loaded, path: start.path, ignoresCluster: start.ignoresCluster,
             node: node.access, adopters: services.adopters)
@@ -179,6 +179,7 @@ final class Server: Sendable {
     ) async throws(StartFailure) {
         do {
             try await node.start()
+            await services.domains.submitKeyFilesAtStart()
             if settings.isDev { try await services.accounts.createDevAccount() }
         } catch {
             throw StartFailure(remedy: "\(error)")

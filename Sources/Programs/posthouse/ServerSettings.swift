@@ -8,6 +8,7 @@ import Cluster
 import ControlPlane
 import Delivery
 import Logging
+import Management
 import NIOCore
 import NIOPosix
 import Networking
@@ -72,7 +73,10 @@ extension Server: SettingsConsumer {
         self.node.reload(fresh)
         self.services.reload(fresh)
         // A version holds no key files, and there may be thousands to read.
-        if cause == .signal || old.dkim != fresh.dkim { await self.signer.reload(fresh.dkim) }
+        if cause == .signal || old.dkim != fresh.dkim {
+            self.signer.reload(fresh.dkim)
+            await self.services.domains.reloadKeyFiles(fresh)
+        }
         await self.webhooks.use(fresh)
         // Read the faults first, because reloading Delivery clears them.
         let faulty = await self.services.queue.faultyDestinations()

@@ -31,8 +31,6 @@ package enum PeerFrameKind: UInt8, Hashable, Sendable, CaseIterable {
     case renewed = 20
     case bootstrap = 21
     case status = 23
-    case sign = 24
-    case signed = 25
     case referral = 26
     case digests = 27
     case providerUse = 29
@@ -87,8 +85,7 @@ package enum PeerFrameKind: UInt8, Hashable, Sendable, CaseIterable {
         case .fetchEvents: 24
         case .fetchedEvents: PeerMessage.blocksBytesMax + 8
         case .snapshotOffer: PeerMessage.configurationBytesMax + 64
-        case .signed: PeerMessage.signatureBytesMax + 8
-        case .forwardRefused, .status, .sign, .signIn, .bodyOpen, .bodyStored, .bodyRefused,
+        case .forwardRefused, .status, .signIn, .bodyOpen, .bodyStored, .bodyRefused,
             .bodyAbandoned, .fetchBody, .fetchFailed, .fetchMore, .fetchEnded, .snapshotDone,
             .snapshotAnswer:
             128

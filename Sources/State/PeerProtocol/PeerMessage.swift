@@ -27,10 +27,6 @@ package enum PeerMessage: Equatable, Sendable {
     /// An encoded `BootstrapMessage`.
     case bootstrap([UInt8])
     case status(PeerStatus)
-    /// Asks for a DKIM signature. `key` is the key's fingerprint; both are SHA-256 digests.
-    case sign(request: UInt64, key: [UInt8], digest: [UInt8])
-    /// Without bytes if the node lacks the key.
-    case signed(request: UInt64, signature: [UInt8])
     /// Tells where a member is: the leader to a newcomer, or any member after a link has opened.
     case referral(leader: NodeName, host: String, port: UInt16)
     case digests(SettingsDigests)
@@ -78,8 +74,6 @@ package enum PeerMessage: Equatable, Sendable {
 
     /// Bytes of one forwarded command, at most.
     package static let commandBytesMax = 8 << 20
-    /// Bytes of a signature, at most: RSA with 8192 bits.
-    package static let signatureBytesMax = 1024
     /// Destinations of one renewal, at most.
     package static let destinationsMax = ConnectionQuotaTable.rowsMax
     /// Bytes of one destination's name, at most.

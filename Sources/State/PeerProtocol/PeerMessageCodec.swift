@@ -25,8 +25,6 @@ extension PeerMessage {
         case .renewed: .renewed
         case .bootstrap: .bootstrap
         case .status: .status
-        case .sign: .sign
-        case .signed: .signed
         case .referral: .referral
         case .digests: .digests
         case .signIn: .signIn
@@ -68,8 +66,8 @@ extension PeerMessage {
             .fetchedPiece(_, let blocks, _), .snapshotPiece(_, _, let blocks),
             .fetchedEvents(_, let blocks):
             blocks
-        case .raft, .forward, .forwardRefused, .renew, .renewed, .bootstrap, .status, .sign,
-            .signed, .referral, .digests, .signIn, .inventory, .providerUse,
+        case .raft, .forward, .forwardRefused, .renew, .renewed, .bootstrap, .status,
+            .referral, .digests, .signIn, .inventory, .providerUse,
             .bodyOpen, .bodyEnd, .bodyStored, .bodyRefused, .bodyAbandoned, .fetchBody,
             .fetchedHead, .fetchFailed, .fetchMore, .fetchEnded, .snapshotOffer, .snapshotDone,
             .snapshotAnswer, .fetchEvents, .exchange:
@@ -113,13 +111,6 @@ extension PeerMessage {
             invariant(letter.count <= Self.bootstrapBytesMax, "a letter has a limit")
             out.writeBytes(letter)
         case .status(let status): status.put(&out)
-        case .sign(let request, let key, let digest):
-            out.putU64(request)
-            out.putBlob(key)
-            out.putBlob(digest)
-        case .signed(let request, let signature):
-            out.putU64(request)
-            out.writeBytes(signature)
         case .signIn(let note): note.put(&out)
         case .inventory(let inventory): inventory.put(&out)
         case .providerUse(let message): message.put(&out)
@@ -186,8 +177,8 @@ extension PeerMessage {
             out.putU64(id)
             out.writeInteger(verdict.rawValue)
             out.putU64(taken)
-        case .raft, .forward, .forwardRefused, .renew, .renewed, .bootstrap, .status, .sign,
-            .signed, .referral, .digests, .signIn, .inventory, .providerUse,
+        case .raft, .forward, .forwardRefused, .renew, .renewed, .bootstrap, .status,
+            .referral, .digests, .signIn, .inventory, .providerUse,
             .exchange:
             unreachable("a message of the control connection")
         }
@@ -227,14 +218,6 @@ extension PeerMessage {
         case .bootstrap:
             return .bootstrap(try fields.restBytes(atMost: Self.bootstrapBytesMax))
         case .status: return .status(try PeerStatus(&fields))
-        case .sign:
-            return .sign(
-                request: try fields.u64(), key: try fields.blob(atMost: 32),
-                digest: try fields.blob(atMost: 32))
-        case .signed:
-            return .signed(
-                request: try fields.u64(),
-                signature: try fields.restBytes(atMost: Self.signatureBytesMax))
         case .signIn: return .signIn(try SignInNote(&fields))
         case .inventory: return .inventory(try NodeInventory(&fields))
         case .providerUse: return .providerUse(try ProviderUse(&fields))
@@ -309,7 +292,7 @@ extension PeerMessage {
             let verdict = SnapshotVerdict(rawValue: try fields.u8()) ?? .refused
             return .snapshotAnswer(id: id, verdict, takenBytes: try fields.u64())
         case .hello, .goodbye, .alive, .raft, .forward, .forwardRefused, .renew, .renewed,
-            .bootstrap, .status, .sign, .signed, .referral, .digests, .signIn,
+            .bootstrap, .status, .referral, .digests, .signIn,
             .inventory, .providerUse, .exchange:
             unreachable("a kind of the bulk connection")
         }

@@ -230,9 +230,6 @@ package struct PeerFuzz {
                     term: self.number(), allocation: self.number(),
                     base: UInt32(truncatingIfNeeded: self.number()), shares: shares))
         case .bootstrap: return .bootstrap(self.bytes(self.dice.below(300)))
-        case .sign:
-            return .sign(request: self.number(), key: self.bytes(32), digest: self.bytes(32))
-        case .signed: return .signed(request: self.number(), signature: self.bytes(256))
         case .digests: return .digests(SettingsDigests(routes: self.number(), users: self.number()))
         case .signIn:
             return .signIn(SignInNote(user: self.number(), network: IPAddress(v4: 7), guess: 1))

@@ -18,7 +18,10 @@ import Testing
         let name = try #require(KeyName(domain: domain, selector: selector))
         let key = KnownKey(name, kind: kind, fingerprint: [UInt8(self.list.count)])
         self.list.append(DatedKey(key, time: WallTime(milliseconds: Int64(self.list.count))))
-        self.chooser.useKeys(of: DKIMKeyChooser(try DatedKey.decode(DatedKey.encode(self.list))))
+        let keys = DatedKey.newestFirst(try DatedKey.decode(DatedKey.encode(self.list))).map(\.key)
+        self.chooser.stored = { name in
+            keys.filter { $0.name.domain == name }.map(StoredKey.init(fileOf:))
+        }
         self.chooser.learn(record, of: key, at: .zero)
         return key
     }

@@ -11,6 +11,7 @@ import Testing
 @Suite("Keys in the cluster") final class RotationTests {
     private var row = SigningDomain("a.example")
     private var chooser = DKIMKeyChooser()
+    private var files: [StoredKey] = []
     private var generator = Generator(seed: 1)
     private let start = WallTime(milliseconds: 1_000_000)
 
@@ -31,7 +32,7 @@ import Testing
     /// From the row as another node would read it.
     private func choice() throws -> String {
         let row = try SigningDomain(key: self.row.key, value: self.row.value)
-        self.chooser.stored = { $0 == row.name ? row.signingKeys : [] }
+        self.chooser.stored = { [files] in $0 == row.name ? files + row.signingKeys : [] }
         return self.chooser.choose(for: Author(domain: "news.a.example")).text
     }
 
@@ -108,7 +109,7 @@ import Testing
         self.row.learn(["s": [try self.add("s")]], at: self.start)
         let name = try #require(KeyName(domain: "a.example", selector: "file"))
         let key = KnownKey(name, kind: .rsa, fingerprint: [1])
-        self.chooser.useKeys(of: DKIMKeyChooser([DatedKey(key, time: WallTime(milliseconds: 1))]))
+        self.files = [StoredKey(fileOf: key)]
         self.chooser.learn(.missing, of: key, at: .zero)
         #expect(try self.choice() == "a.example/s")
         self.chooser.learn(.fits(isTesting: false), of: key, at: .zero)

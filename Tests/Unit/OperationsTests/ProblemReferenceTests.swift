@@ -31,8 +31,8 @@ import Testing
             alarm_state_differs all_drained apply_stalled auth_failing behind certificate_expired
             certificate_expiring client_refused clock_differs comes_back complaints_uncounted
             content_gives_way copies_lost copies_nodes copies_setting copies_under_way
-            copies_unreachable demotion disk_failed disk_slow disk_stalled dkim_file_wins
-            dkim_key_single dns_silent dnssec_unavailable draining drop_stuck feature_level
+            copies_unreachable demotion disk_failed disk_slow disk_stalled
+            dns_silent dnssec_unavailable draining drop_stuck feature_level
             files_ignored filter_failing host_not_found host_unusable key_expiring leaving
             mail_failing mail_held mail_refused mail_stuck memory_full memory_low memory_too_small
             more network_slow no_bodies no_descriptors no_history no_quorum no_seal_key

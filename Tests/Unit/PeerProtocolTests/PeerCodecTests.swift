@@ -50,8 +50,6 @@ struct PeerCodecTests {
                 sessionsIn: 5, sessionsOut: 6, diskFreePermille: 1000, refusesBodies: true,
                 isDraining: false, state: StateDigest(index: 7, hash: 8),
                 wall: WallTime(milliseconds: 9), settings: 10)),
-        .sign(request: 1, key: [2, 3], digest: [4]),
-        .signed(request: 1, signature: [5, 6]),
         .referral(leader: "d", host: "d.example", port: 7650),
         .digests(SettingsDigests(routes: 1, users: 2)),
         .providerUse(

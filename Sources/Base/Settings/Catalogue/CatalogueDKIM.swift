@@ -8,8 +8,8 @@ extension Catalogue {
         keys: [
             Key(
                 "keys", Self.keyPattern, \.keys,
-                "The location of the private key files. New and changed files are detected "
-                    + "within 5 seconds."
+                "The location of the private key files. The node stores new, changed and "
+                    + "deleted files in the cluster within 5 seconds, and all nodes follow."
             ).ofMachine,
             Key(
                 "own", .host, \.own,

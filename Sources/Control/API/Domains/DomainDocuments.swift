@@ -42,7 +42,7 @@ package struct DomainQuery: Document {
         visitor.visitCursor(&self.after)
         visitor.visitIfPresent(
             "adopted", &self.includesAdopted,
-            "Also the removed domains of which this node still has an adopted key file.")
+            "Also the removed domains of which this node still has an unused key file.")
         visitor.visitIfPresent(
             "limit", &self.limit, in: 1...Self.usualLimit,
             "The most domains; \(Self.usualLimit) if left out.")
@@ -139,7 +139,8 @@ package struct DomainDocument: Document {
         visitor.visit("records", &self.records, "To be published.")
         visitor.visit("retired", &self.retired, "Of keys that sign no more.")
         visitor.visit(
-            "files", &self.files, "Keys in the nodes' files. They win over the cluster's.")
+            "files", &self.files,
+            "The keys that come from key files. They sign in preference to the others.")
     }
 
     package struct Record: Document {
@@ -196,18 +197,25 @@ package struct DomainDocument: Document {
         package var path: String?
         package var peers: [String] = []
         package var isAdopted = false
+        package var isRemoved: Bool?
         package var dns = ""
         package var problem: String?
 
         package init() {}
 
+        package var isInUse: Bool { !self.isAdopted && self.isRemoved != true }
+
         package mutating func visitMembers(_ visitor: inout MemberVisitor) {
             visitor.visit("selector", &self.selector)
             visitor.visit("path", &self.path, "Null if the answering node has no such file.")
-            visitor.visit("peers", &self.peers, "The other nodes that have the key.")
+            visitor.visit(
+                "peers", &self.peers, "Empty, since every node signs with the stored key.")
             visitor.visit(
                 "adopted", &self.isAdopted,
-                "The key was moved into the cluster; the file is unused.")
+                "The key was handed over to the commands; the file is unused.")
+            visitor.visitIfPresent(
+                "removed", &self.isRemoved,
+                "True if the key was removed through another node; the file is unused.")
             visitor.visit("dns", &self.dns, "As in `records`; in a list always `unknown`.")
             visitor.visit("problem", &self.problem)
         }

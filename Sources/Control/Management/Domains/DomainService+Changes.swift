@@ -13,6 +13,10 @@ import Primitives
 package import QueueModel
 import Tables
 
+enum DomainChange {
+    case add, rotate, remove
+}
+
 extension DomainService {
     /// How often a change is tried when a DNS check updates the same row.
     private static let attemptsMax = 5
@@ -29,9 +33,9 @@ extension DomainService {
         var kinds: [PublicKey.Kind] = [.rsa]
         if request.addsEd25519 == true || wanted.kind == .ed25519 { kinds.append(.ed25519) }
         return try await self.giveKeys(
-            wanted, isAdding: true, isConfined: isConfined, audit: audit
+            wanted, .add, isConfined: isConfined, audit: audit
         ) { row in
-            let usable = row.keys.filter { !self.isLost($0, of: row) }
+            let usable = row.keys.filter { !self.node.seal.isLost($0, of: row) }
             let replacesLost = usable.count < row.keys.count
             let hasKind = usable.contains { $0.kind == wanted.kind.rawValue }
             guard !hasKind || usable.contains(where: wanted.matches) else {
@@ -55,7 +59,7 @@ extension DomainService {
     ) async throws -> DomainDocument {
         let wanted = try RequestedDKIMKey(request, of: try Self.name(name), for: account)
         return try await self.giveKeys(
-            wanted, isAdding: false, isConfined: isConfined, audit: audit
+            wanted, .rotate, isConfined: isConfined, audit: audit
         ) { row in
             let hasEd25519 = row.keys.contains { $0.kind == PublicKey.Kind.ed25519.rawValue }
             let isRepeat = row.keys.contains {
@@ -74,16 +78,16 @@ extension DomainService {
         -> DomainDocument
     {
         let wanted = try RequestedDKIMKey(DomainKeyRequest(), of: try Self.name(name), for: account)
-        let row = try await self.change(wanted, isAdding: false, audit: audit) { row in
+        let row = try await self.change(wanted, .remove, audit: audit) { row in
             row.retire(at: SystemClock.wallTime()) { _ in true }
         }
         await self.node.waitUntilPeersApply()
-        return self.document(row, files: await self.fileKeys(of: account)[row.name])
+        return self.document(row, files: await self.keysOfFiles(of: account)[row.name])
     }
 
     /// `change` in the account's turn, and then a first check.
     private func giveKeys(
-        _ wanted: RequestedDKIMKey, isAdding: Bool, isConfined: Bool, audit: AuditRow,
+        _ wanted: RequestedDKIMKey, _ command: DomainChange, isConfined: Bool, audit: AuditRow,
         _ edit: (inout SigningDomain) async throws -> Void
     ) async throws -> DomainDocument {
         // Before the turn too, or each request in the line would wait for a quorum in its turn.
@@ -91,7 +95,7 @@ extension DomainService {
         try await self.gate.enter(wanted.account, isConfined: isConfined)
         var row: SigningDomain
         do {
-            row = try await self.change(wanted, isAdding: isAdding, audit: audit, edit)
+            row = try await self.change(wanted, command, audit: audit, edit)
             await self.gate.leave(wanted.account)
         } catch {
             await self.gate.leave(wanted.account)
@@ -104,23 +108,26 @@ extension DomainService {
             let checked = await self.check(row, timeout: Limit.timeout)
             (row, answers) = (checked.0, checked.1)
         }
-        return self.document(row, files: await self.fileKeys(of: wanted.account)[row.name], answers)
+        return self.document(
+            row, files: await self.keysOfFiles(of: wanted.account)[row.name], answers)
     }
 
     /// A row that `edit` leaves without keys is deleted.
     private func change(
-        _ wanted: RequestedDKIMKey, isAdding: Bool, audit: AuditRow,
+        _ wanted: RequestedDKIMKey, _ command: DomainChange, audit: AuditRow,
         _ edit: (inout SigningDomain) async throws -> Void
     ) async throws -> SigningDomain {
         let name = wanted.domain
         let account = wanted.account
         let key = Self.key(name, of: account)
         try await self.node.awaitCurrentState()
-        let adoption = try await self.adoptionOfFile(with: wanted, isAdding: isAdding)
         for _ in 0..<Self.attemptsMax {
             var batch = try await self.batch(for: account)
             let found = try await self.node.tables.row(SigningDomain.self, key)
-            guard isAdding || found != nil else { throw APIError.noSuchDomain(name, of: account) }
+            let records = try await self.recordsOfFiles(for: wanted, command)
+            guard command == .add || found != nil else {
+                throw APIError.noSuchDomain(name, of: account)
+            }
             if found == nil { try await self.checkRoom(for: account) }
             var row = found?.row ?? SigningDomain(name, account: account ?? "")
             try await self.mendLostKeys(of: &row, with: wanted.secret.asArray)
@@ -131,29 +138,13 @@ extension DomainService {
             } else {
                 batch.put(row, if: condition)
             }
-            if let adoption { batch.put(adoption) }
+            for record in records { batch.put(record) }
             guard try await self.node.tables.commitUnlessConflict(batch, audit: audit) else {
                 continue
             }
             return row
         }
         throw APIError(.conflict, "\(name) is being changed by others; nothing changed. Try again")
-    }
-
-    /// Refuses a domain that has key files, unless the key of one of them is being added.
-    private func adoptionOfFile(with wanted: RequestedDKIMKey, isAdding: Bool) async throws
-        -> AdoptedObject?
-    {
-        let files = await self.fileKeys(of: wanted.account)[wanted.domain].filter { !$0.isAdopted }
-        if isAdding, let file = files.first(where: { $0.key == wanted.known }) {
-            return AdoptedObject(.domain, file.key.adoptedName, digest: file.key.digest)
-        }
-        guard let file = files.first(where: { $0.path != nil }) ?? files.first else { return nil }
-        let place = file.path ?? "\(file.key.name) on \(file.peers.joined(separator: ", "))"
-        throw APIError(
-            .fromFile,
-            "\(wanted.domain) has the key file \(place), which wins over the cluster; nothing "
-                + "changed. Run posthouse config adopt on that node, or delete the file")
     }
 
     private func insert(
@@ -191,20 +182,11 @@ extension DomainService {
 
     // MARK: Keys whose seal key is gone.
 
-    func isLost(_ key: SigningDomain.Key, of row: SigningDomain) -> Bool {
-        do {
-            _ = try self.node.seal.open(key.secret, for: SigningDomain.table, row.key)
-            return false
-        } catch {
-            return error == .lost
-        }
-    }
-
     /// Seals the lost keys that are given again, which then sign as before, and drops the others.
     /// But a lost RSA key stays until a successor is confirmed, so that its mail goes on waiting.
     func mendLostKeys(of row: inout SigningDomain, with given: [SigningKey]) async throws {
         var lost: [SigningDomain.Key] = []
-        for (index, key) in row.keys.enumerated() where self.isLost(key, of: row) {
+        for (index, key) in row.keys.enumerated() where self.node.seal.isLost(key, of: row) {
             guard let secret = given.first(where: { $0.publicKey.bytes == key.publicKey }) else {
                 lost.append(key)
                 continue

@@ -66,7 +66,9 @@ extension DomainService {
             return nil
         }
         var row = found.row
-        row.learn(answers.compactMapValues(Self.texts), at: SystemClock.wallTime())
+        let hasFiles = await !self.stored().keysFromFiles(in: row).isEmpty
+        row.learn(
+            answers.compactMapValues(Self.texts), hasFiles: hasFiles, at: SystemClock.wallTime())
         if dmarc != .unknown { row.dmarc = dmarc }
         if returnRecord != .unknown { row.returnRecord = returnRecord }
         guard row != found.row else { return row }

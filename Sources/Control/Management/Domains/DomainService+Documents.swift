@@ -1,6 +1,7 @@
 // DomainService+Documents.swift - a domain as its owner sees it. No private key is in it.
 
 import API
+import Cluster
 import DKIM
 import Networking
 import Primitives
@@ -8,7 +9,7 @@ import QueueModel
 
 extension DomainService {
     /// - Parameter answers: nil if the DNS was not asked.
-    func document(_ row: SigningDomain, files: [FileKeys.Key], _ answers: Answers? = nil)
+    func document(_ row: SigningDomain, files: [KeyOfFile], _ answers: Answers? = nil)
         -> DomainDocument
     {
         var document = DomainDocument()
@@ -36,7 +37,8 @@ extension DomainService {
         document.files = files.map { found in
             var file = DomainDocument.File()
             (file.selector, file.path) = (found.key.name.selector, found.path)
-            (file.peers, file.isAdopted) = (found.peers, found.isAdopted)
+            file.isAdopted = found.origin == .adopted
+            if !found.isInUse, !file.isAdopted { file.isRemoved = true }
             (file.dns, file.problem) =
                 answers.map { Self.verdict(on: found.key, $0) } ?? ("unknown", nil)
             return file
@@ -58,7 +60,7 @@ extension DomainService {
     private func state(of key: SigningDomain.Key, in row: SigningDomain)
         -> DomainDocument.Record.State
     {
-        if self.isLost(key, of: row) { return .lost }
+        if self.node.seal.isLost(key, of: row) { return .lost }
         if key.isNext { return .next }
         return row.trusts(key) || (key.hasFitted && key.record == .missing) ? .active : .pending
     }

@@ -2,7 +2,7 @@
 //
 // Receivers can verify a DKIM signature only after the domain's owner has published the key in the
 // DNS. This service tells the owner which records to publish, and whether they were found. It
-// combines the replicated table of domains, the keys in the nodes' files, and answers from the DNS.
+// combines the replicated table of domains with answers from the DNS.
 //
 // For example, an account publishes its record and then requests example.com. `show` looks the
 // record up, waits for at most 5 seconds, and stores any change. If the account has used up its
@@ -11,7 +11,8 @@
 // Each row's key begins with its owner, which is an account or the operator. A request reads only
 // the rows of its own owner. Key files belong to the operator, so accounts never see them.
 //
-// See       DomainService+Changes, DomainService+DNS; Docs/Internals/Secrets.md#dkim.
+// See       DomainService+Changes, DomainService+DNS, DomainService+Files;
+//           Docs/Internals/Secrets.md#dkim.
 
 package import API
 package import Cluster
@@ -19,7 +20,7 @@ package import DKIM
 import MailQueue
 package import Networking
 import QueueModel
-import Settings
+package import Settings
 import Synchronization
 import Tables
 package import Tenants
@@ -38,8 +39,8 @@ package final class DomainService: SESDomains {
 
     private struct Parts {
         let resolver: Resolver
-        let files: any KeyFileSource  // existential: the signer lives in Delivery
-        let checks: Task<Void, Never>
+        let input: KeyFileInput
+        var tasks: [Task<Void, Never>]
     }
 
     let node: NodeAccess
@@ -51,37 +52,28 @@ package final class DomainService: SESDomains {
         (self.node, self.tokens) = (node, tokens)
     }
 
-    /// Call once, before requests are served.
-    package func start(resolver: Resolver, files: some KeyFileSource) {
+    /// Call once, before the node starts.
+    package func start(_ settings: Settings, resolver: Resolver, signer: some KeyFileObserver) async
+    {
+        let input = KeyFileInput(self.node, settings, signer: signer)
+        await input.prepare()
         self.parts.withLock {
             $0 = Parts(
-                resolver: resolver, files: files,
-                checks: Task { await DomainChecks(self).run() })
+                resolver: resolver, input: input, tasks: [Task { await DomainChecks(self).run() }])
         }
     }
 
-    package func stop() { self.parts.withLock { $0?.checks.cancel() } }
+    func watchKeyFiles() {
+        let task = Task<Void, Never> { await self.input?.run() }
+        self.parts.withLock { $0?.tasks.append(task) }
+    }
 
-    /// Key files are the operator's, so an account has none.
-    func fileKeys(of account: String?) async -> FileKeys {
-        guard account == nil else { return FileKeys() }
-        await self.node.updateSigner()
-        return await self.parts.withLock { $0?.files }?.fileKeys() ?? FileKeys()
+    package func stop() {
+        for task in self.parts.withLock({ $0?.tasks }) ?? [] { task.cancel() }
     }
 
     var resolver: Resolver? { self.parts.withLock { $0?.resolver } }
-
-    /// This node's key files as they are now.
-    func readFiles(_ pattern: KeyPattern) async -> KeyFiles {
-        let source = self.parts.withLock { $0?.files }
-        let found = Mutex(KeyFiles())
-        await BlockingWork.run {
-            var files = source?.scannedFiles() ?? KeyFiles()
-            files.scan(pattern)
-            found.withLock { $0 = files }
-        }
-        return found.withLock { $0 }
-    }
+    var input: KeyFileInput? { self.parts.withLock { $0?.input } }
 
     /// The operator's rows have the empty name.
     static func key(_ domain: String, of account: String?) -> RowKey {
@@ -103,7 +95,7 @@ package final class DomainService: SESDomains {
 
     package func list(_ query: DomainQuery, for account: String?) async throws -> DomainsDocument {
         try await self.checkAccount(account)
-        let files = await self.fileKeys(of: account)
+        let files = await self.keysOfFiles(of: account)
         let limit = query.limit ?? DomainQuery.usualLimit
         let (stored, view) = try await self.node.readLastKnown { queue, now in
             (
@@ -120,12 +112,12 @@ package final class DomainService: SESDomains {
                 limit: limit)
             let kept = page.rows.compactMap { stored[$0.key]?.name }
             end = page.next == nil ? nil : kept.last
-            names = Set(kept + files.domains).sorted()
+            names = Set(kept + files.own.keys).sorted()
         }
         names.removeAll { name in
-            let isListed = files[name].contains { !$0.isAdopted || query.includesAdopted == true }
-            return name <= query.after ?? "" || name > end ?? name
-                || !(isListed || stored[Self.key(name, of: account)] != nil)
+            guard name > query.after ?? "", name <= end ?? name else { return true }
+            return stored[Self.key(name, of: account)] == nil
+                && !files[name].contains { $0.isInUse || query.includesAdopted == true }
         }
         var answer = DomainsDocument()
         answer.domains = names.prefix(limit).map {
@@ -147,11 +139,11 @@ package final class DomainService: SESDomains {
         }
         if delay == nil { _ = await self.node.tryReadBarrier() }
         try await self.checkAccount(account)
-        let files = await self.fileKeys(of: account)[name]
+        let files = await self.keysOfFiles(of: account)[name]
         let stored = try await self.node.readLastKnown { queue, _ in
             StoredKeys(queue.records.tables).domains[Self.key(name, of: account)]
         }
-        guard stored != nil || files.contains(where: { !$0.isAdopted }) else {
+        guard stored != nil || files.contains(where: \.isInUse) else {
             throw APIError.noSuchDomain(name, of: account)
         }
         if delay != nil, let stored { return self.document(stored, files: []) }

@@ -19,8 +19,7 @@ extension Differences {
             return [StatusReason(label, on: peers.only, sentence)]
         }
         return note(.routesDiffer, "routes", self.routes)
-            + note(.usersDiffer, "users", self.users) + self.soleKeys.map(Self.note(onSole:))
-            + self.winningKeys.map(Self.note(onWinning:))
+            + note(.usersDiffer, "users", self.users)
             + Set(self.webhooks.flatMap(\.names)).sorted().compactMap(self.note(onWebhook:))
             + self.retentionNotes
     }
@@ -83,22 +82,5 @@ extension Differences {
             "webhook \(name) is missing on \(nodes): its events wait while such a node is the "
                 + "leader",
             remedy: remedy)
-    }
-
-    private static func list(_ keys: NodeDKIMKeys) -> String {
-        SettingsStatus.list(keys.names, atMost: Self.keysMax)
-    }
-
-    private static func note(onSole keys: NodeDKIMKeys) -> StatusReason {
-        StatusReason(
-            .soleDKIMKey, on: keys.node,
-            "only \(keys.node) has the DKIM key \(Self.list(keys)): "
-                + "such mail waits while \(keys.node) is down")
-    }
-
-    private static func note(onWinning keys: NodeDKIMKeys) -> StatusReason {
-        StatusReason(
-            .dkimFileWins, on: keys.node,
-            "the DKIM key file \(Self.list(keys)) of \(keys.node) overrides the cluster's keys")
     }
 }

@@ -102,8 +102,8 @@ final class BodyFetches {
             self.fetch(request, of: holder)?.piece(blocks, isLast: isLast)
         case .fetchFailed(let request, let why):
             self.fetch(request, of: holder)?.fail(.told(why))
-        case .raft, .forward, .forwardRefused, .renew, .renewed, .bootstrap, .status, .sign,
-            .signed, .referral, .digests, .signIn, .inventory, .providerUse,
+        case .raft, .forward, .forwardRefused, .renew, .renewed, .bootstrap, .status,
+            .referral, .digests, .signIn, .inventory, .providerUse,
             .bodyOpen, .bodyChunk, .bodyEnd, .bodyWhole, .bodyStored, .bodyRefused,
             .bodyAbandoned, .snapshotOffer, .snapshotPiece, .snapshotDone, .snapshotAnswer,
             .fetchEvents, .fetchedEvents, .exchange:

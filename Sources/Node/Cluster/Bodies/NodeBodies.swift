@@ -92,8 +92,8 @@ final class NodeBodies: @unchecked Sendable {
         case .bodyAbandoned(let number): self.receiver.abandon(number, holder)
         case .fetchBody, .fetchMore, .fetchEnded, .fetchedHead, .fetchedPiece, .fetchFailed:
             self.fetches.receive(message, from: holder)
-        case .raft, .forward, .forwardRefused, .renew, .renewed, .bootstrap, .status, .sign,
-            .signed, .referral, .digests, .signIn, .inventory, .providerUse,
+        case .raft, .forward, .forwardRefused, .renew, .renewed, .bootstrap, .status,
+            .referral, .digests, .signIn, .inventory, .providerUse,
             .snapshotOffer, .snapshotPiece, .snapshotDone, .snapshotAnswer, .fetchEvents,
             .fetchedEvents, .exchange:
             return

@@ -96,9 +96,6 @@ package struct Differences: Sendable {
     /// The connected peers whose routes, and whose users, are not those of this node.
     package var routes: [NodeName] = []
     package var users: [NodeName] = []
-    package var soleKeys: [NodeDKIMKeys] = []
-    /// Key files of domains that the cluster keeps too.
-    package var winningKeys: [NodeDKIMKeys] = []
     /// The webhook names of each member that has reported them, this node included.
     package var webhooks: [(node: NodeName, names: [String])] = []
     package var leader: NodeName?

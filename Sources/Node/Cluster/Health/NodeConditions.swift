@@ -204,13 +204,11 @@ extension Node {
             assets: placements.isEmpty ? [] : self.assets)
     }
 
-    /// The queue does not know which message needs which key, so any queued mail needs all keys.
     private var assets: [StopCheck.Asset] {
-        let pools = self.context.machine.queue.unevenPools.map { pool, nodes in
+        self.context.machine.queue.unevenPools.map { pool, nodes in
             let name = pool.isEmpty ? "the default pool" : "pool \(pool)"
-            return StopCheck.Asset("an address of \(name)", holders: nodes, needsDelivery: true)
+            return StopCheck.Asset("an address of \(name)", holders: nodes)
         }
-        return pools + self.signingKeys.assets
     }
 
     private func reportsOwnFault(_ name: NodeName) -> Bool {

@@ -142,8 +142,6 @@ extension Node {
         return Differences(
             routes: lines.filter { ($0.digests ?? own).routes != own.routes }.map(\.name),
             users: lines.filter { ($0.digests ?? own).users != own.users }.map(\.name),
-            soleKeys: nodes.count > 1 ? self.signingKeys.notable.sole : [],
-            winningKeys: self.signingKeys.notable.winning,
             webhooks: nodes.filter { self.isComparable($0.name) }.compactMap { node in
                 self.inventories[node.name].map { (node.name, $0.webhooks) }
             }, leader: self.leaderName,

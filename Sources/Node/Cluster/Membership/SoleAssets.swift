@@ -1,4 +1,4 @@
-// SoleAssets.swift - what the cluster loses with a node: DKIM keys, the authority's key, pools.
+// SoleAssets.swift - what the cluster loses with a node: the authority's key, the seal key, pools.
 //
 // Takes     what each member has. Members that are leaving do not count as remaining.
 // Gives     the losses in words, and the refusal of `cluster remove`.
@@ -13,7 +13,6 @@ import Replication
 struct SoleAssets {
     /// What one node has.
     struct Holdings {
-        var keys: [(name: String, fingerprint: [UInt8])] = []
         var hasAuthority = false
         var sources = SourceList()
         /// Nil if the cluster has no seal key, or the node has not told whether it has it.
@@ -28,16 +27,6 @@ struct SoleAssets {
 
     init(of node: NodeName, _ own: Holdings, remaining: [Holdings]) {
         self.node = node
-        let kept = Set(remaining.flatMap(\.keys).map(\.fingerprint))
-        let keys = own.keys.filter { !kept.contains($0.fingerprint) }.map(\.name)
-        if !keys.isEmpty {
-            self.items.append(
-                (
-                    "the DKIM key \(Self.list(keys)): without it mail is not signed",
-                    "move the keys into the cluster with posthouse config adopt on \(node), or "
-                        + "copy the key files to another node"
-                ))
-        }
         if own.hasAuthority, !remaining.contains(where: \.hasAuthority) {
             self.items.append(
                 (
@@ -100,7 +89,6 @@ extension Node {
     func soleAssets(ofZone nodes: [NodeName], remaining: [NodeName]) -> SoleAssets {
         var all = SoleAssets.Holdings()
         for one in nodes.map(self.holdings) {
-            all.keys += one.keys.filter { key in !all.keys.contains { $0.name == key.name } }
             all.sources.pools += one.sources.pools.filter { pool in
                 !pool.addresses.isEmpty && !all.sources.pools.contains { $0.name == pool.name }
             }
@@ -111,10 +99,7 @@ extension Node {
     }
 
     private func holdings(of name: NodeName) -> SoleAssets.Holdings {
-        let list = self.context.machine.queue.roster.keyLists.first { $0.node == name }
-        let keys = list.flatMap { self.signingKeys.holder?.keys(in: $0) } ?? []
-        return SoleAssets.Holdings(
-            keys: keys.map { ($0.name, $0.fingerprint) },
+        SoleAssets.Holdings(
             hasAuthority: self.inventories[name]?.hasAuthority == true,
             sources: self.context.machine.queue.roster.sources(of: name),
             hasSealKey: self.context.machine.queue.records.keyringRow.flatMap { row in

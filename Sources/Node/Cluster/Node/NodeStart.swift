@@ -382,7 +382,7 @@ extension Node {
         self.memory.keep()
         self.owners.keep()
         self.retention.keep()
-        self.signingKeys.refresh()
+        self.signingKeys.tellHolder()
         self.feedback.makeSecretIfWanted()
         self.throttle.eachSecond()
         self.checkQuota()

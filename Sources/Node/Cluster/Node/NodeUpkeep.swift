@@ -80,7 +80,7 @@ extension Node {
     }
 
     private func refreshSharedPolicies() {
-        self.signingKeys.refresh()
+        self.signingKeys.tellHolder()
         self.feedback.makeSecretIfWanted()
         self.seal.review()
         self.inventories.tellChanges()

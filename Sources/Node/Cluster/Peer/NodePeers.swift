@@ -97,10 +97,6 @@ extension Node: PeerEvents {
             self.attempt(node) { own throws(NodeMachine.PeerError) in
                 try own.bootstrap.receive(bytes, from: node)
             }
-        case .sign(let request, let key, let digest):
-            self.signingKeys.serve(request, digest, key, for: node)
-        case .signed(let request, let signature):
-            self.signingKeys.answered(request, signature, by: node)
         case .fetchEvents(let request, let after, let last):
             self.history.serve(request, after: after, last: last, for: node)
         case .fetchedEvents(let request, let blocks):

@@ -1,4 +1,4 @@
-// ClusterDKIMKeys.swift - tells the signer which node has which key, and has peers sign.
+// ClusterDKIMKeys.swift - lets the signer open the cluster's DKIM keys.
 
 import MailQueue
 package import NodeAPI
@@ -7,7 +7,7 @@ package import QueueModel
 import Replication
 
 /// One per node; used from any thread.
-package final class ClusterDKIMKeys: SigningPeers {
+package final class ClusterDKIMKeys: SealedKeySource {
     private let node: Node
 
     init(node: Node) { self.node = node }
@@ -24,32 +24,37 @@ package final class ClusterDKIMKeys: SigningPeers {
             return error == .lost ? .lost : .notYet
         }
     }
-
-    package func sign(
-        digest: [UInt8], withKey fingerprint: [UInt8], on peer: NodeName
-    ) async -> [UInt8] {
-        await withCheckedContinuation { continuation in
-            self.node.onLoop {
-                $0.signingKeys.request(digest, fingerprint, from: peer) {
-                    continuation.resume(returning: $0)
-                }
-            }
-        }
-    }
 }
 
 extension NodeAccess {
     /// The signer otherwise hears of changed keys only with the next lease, or within a second.
     package func updateSigner() async { await self.onLoop { $0.signingKeys.tellHolder() } }
 
+    /// Closes the gate of a starting node until it has submitted its key files.
+    package func withholdMailForKeys(_ withholds: Bool) async {
+        await self.onLoop { $0.withholdMail(withholds, for: "dkim_files") }
+    }
+
     /// See `KeyHolder.describe`.
     package func signing(of message: QueueID) async throws(NodeError) -> String? {
         let (holder, origin) = try await self.whenReady { node in
-            node.signingKeys.refresh()
+            node.signingKeys.tellHolder()
             let envelope = node.context.machine.queue.core.envelope(message)
             return (node.signingKeys.holder, envelope.map { MailOrigin($0) })
         }
         guard let origin else { return nil }
         return await holder?.describe(message, from: origin)
+    }
+}
+
+extension SealService {
+    /// Whether the seal key of a domain's private key is gone for good.
+    package func isLost(_ key: SigningDomain.Key, of row: SigningDomain) -> Bool {
+        do {
+            _ = try self.open(key.secret, for: SigningDomain.table, row.key)
+            return false
+        } catch {
+            return error == .lost
+        }
     }
 }

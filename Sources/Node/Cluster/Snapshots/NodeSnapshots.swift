@@ -45,8 +45,8 @@ final class NodeSnapshots {
         case .snapshotDone(let id, let digest): self.receiver.isWhole(id, digest, holder)
         case .snapshotAnswer(let id, let verdict, let taken):
             self.sender.answered(id, verdict, taken, holder)
-        case .raft, .forward, .forwardRefused, .renew, .renewed, .bootstrap, .status, .sign,
-            .signed, .referral, .digests, .signIn, .inventory, .providerUse,
+        case .raft, .forward, .forwardRefused, .renew, .renewed, .bootstrap, .status,
+            .referral, .digests, .signIn, .inventory, .providerUse,
             .bodyOpen,
             .bodyChunk, .bodyEnd, .bodyWhole, .bodyStored, .bodyRefused, .bodyAbandoned,
             .fetchBody, .fetchMore, .fetchEnded, .fetchedHead, .fetchedPiece, .fetchFailed,

@@ -1,4 +1,4 @@
-// Signing.swift - how the signer and the node share DKIM keys' names and signatures.
+// Signing.swift - how the node gives the cluster's DKIM keys to the signer.
 
 package import Primitives
 package import QueueModel
@@ -27,23 +27,12 @@ package enum MailOrigin: Equatable, Sendable {
 
 /// What the node calls on the signer.
 package protocol KeyHolder: AnyObject, Sendable {
-    /// The lists in the log. Called on the node's loop, before any later lease. It returns at
-    /// once; the mail of those leases waits until the lists are read.
-    func use(_ lists: [KeyList], ownName: NodeName)
+    /// The keys that the cluster keeps. Called on the node's loop, before any later lease.
+    func use(_ stored: StoredKeys)
 
-    /// The keys that the cluster keeps. Called and in force likewise.
-    ///
-    /// - Parameter hasNewAdoptions: more key files may have been adopted.
-    func use(_ stored: StoredKeys, hasNewAdoptions: Bool)
-
-    /// What the log should record for this node; nil while the lists are read.
-    var ownList: [UInt8]? { get }
-
-    /// The keys that a list in the log names, unless adopted. Slow for thousands of keys.
-    func keys(in list: KeyList) -> [(name: String, fingerprint: [UInt8])]
-
-    /// Signs for a peer. Returns no bytes if this node lacks the key.
-    func sign(digest: [UInt8], withKey fingerprint: [UInt8]) async -> [UInt8]
+    /// The key files that nodes of release 0.6.0 have announced. Called likewise. It returns at
+    /// once; the mail of later leases waits until the lists are read.
+    func expect(_ lists: [KeyList])
 
     /// Which keys would sign the message now, or why none; nil if its body cannot be read.
     func describe(_ message: QueueID, from origin: MailOrigin) async -> String?
@@ -59,12 +48,9 @@ package enum Unsealed: Sendable {
 }
 
 /// What the signer calls on the node, from any thread.
-package protocol SigningPeers: AnyObject, Sendable {
+package protocol SealedKeySource: AnyObject, Sendable {
     /// Call once, before the node starts.
     func attach(_ holder: any KeyHolder)
-
-    /// Returns no bytes if the peer lacks the key or does not answer.
-    func sign(digest: [UInt8], withKey fingerprint: [UInt8], on peer: NodeName) async -> [UInt8]
 
     func open(_ key: SigningDomain.Key, of domain: SigningDomain) -> Unsealed
 }

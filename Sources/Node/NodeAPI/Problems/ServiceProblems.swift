@@ -18,8 +18,6 @@ extension ProblemKind {
         .webhooksDiffer,
         .notifyFailing,
         .sealKeyUnsaved,
-        .soleDKIMKey,
-        .dkimFileWins,
     ]
 
     package static let noSealKey = ProblemKind(
@@ -156,24 +154,4 @@ extension ProblemKind {
             """,
         remedy: "make the key's file writable, or run `posthouse seal export FILE` and copy the "
             + "exported key to that path")
-
-    package static let soleDKIMKey = ProblemKind(
-        "dkim_key_single", .note, about: .node,
-        meaning: """
-            A [DKIM key file](../Guides/Files.md#dkim-keys) exists on only one node. While that \
-            node is down, mail that needs the key waits in the queue.
-            """,
-        remedy: """
-            run `posthouse config adopt` on NODE, or copy its key files to a second node with \
-            rsync -a
-            """)
-
-    package static let dkimFileWins = ProblemKind(
-        "dkim_file_wins", .note, about: .node,
-        meaning: """
-            A node has a [DKIM key file](../Guides/Files.md#dkim-keys) for a domain that is also \
-            stored in the cluster. Posthouse signs with the key in the file, and you cannot \
-            change the domain. Delete the file, or [adopt it](../Guides/Files.md#adopted-files).
-            """,
-        remedy: "delete the file, or run `posthouse config adopt` on NODE")
 }

@@ -97,13 +97,15 @@ struct DomainList: APICommand {
         all.domains = try api.client.domains(query)
         api.show(document: all) { list in
             let rows = list.domains.flatMap { domain -> [[String]] in
-                let stored: [[String]] = domain.records.filter(\.isKey).map {
-                    [domain.domain, $0.selector, $0.state, $0.dns, "cluster"]
+                let files = domain.files.filter(\.isInUse)
+                let records = domain.records.filter(\.isKey)
+                let stored: [[String]] = records.map { record in
+                    let place = files.first { $0.selector == record.selector }?.place ?? "cluster"
+                    return [domain.domain, record.selector, record.state, record.dns, place]
                 }
-                let files: [[String]] = domain.files.filter { !$0.isAdopted }.map {
-                    [domain.domain, $0.selector, "file", "-", $0.place]
-                }
-                return stored + files
+                let unstored = files.filter { !records.map(\.selector).contains($0.selector) }
+                return stored
+                    + unstored.map { [domain.domain, $0.selector, "file", "-", $0.place] }
             }
             return Human.table(["DOMAIN", "SELECTOR", "STATE", "DNS", "KEPT IN"], rows: rows)
         }

@@ -53,10 +53,9 @@ extension DomainDocument {
     ///
     /// - Parameter now: milliseconds since 1970.
     func page(at now: Int64) -> String {
-        let isFromFile = self.files.contains { !$0.isAdopted }
         let state =
             self.hasLostKey ? "its key is lost" : self.isVerified ? "verified" : "not verified"
-        var lines = ["\(self.domain): \(isFromFile ? "has key files, which win" : state)"]
+        var lines = ["\(self.domain): \(state)"]
         if let end = self.verifiedUntil {
             lines.append("its record has gone; publish it again before \(end.prefix(16))Z")
         }
@@ -69,9 +68,9 @@ extension DomainDocument {
             lines.append("  DNS now  \(record.problem ?? record.verdict)")
         }
         for file in self.files {
-            let note = file.isAdopted ? "; adopted, so the file is unused and may be deleted" : ""
+            let cause = file.isAdopted ? "adopted" : "its key was removed"
+            let note = file.isInUse ? "" : "; \(cause), so the file is unused and may be deleted"
             lines += ["", "key \(file.selector): \(file.place)\(note)"]
-            if !file.isAdopted { lines.append("  DNS now  \(file.problem ?? "the record fits")") }
         }
         if !self.retired.isEmpty { lines += [""] + self.retired.map { $0.advice(at: now) } }
         return Human.lines(lines)
@@ -102,9 +101,7 @@ extension DomainDocument.Record {
 }
 
 extension DomainDocument.File {
-    var place: String {
-        self.path ?? "a file on \(self.peers.joined(separator: ", "))"
-    }
+    var place: String { self.path ?? "a file on another node" }
 }
 
 extension DomainDocument.Retired {

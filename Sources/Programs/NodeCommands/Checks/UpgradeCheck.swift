@@ -24,6 +24,7 @@ struct UpgradeCheck {
         self.faults =
             VerificationCheck.faultsOfUpgrade(settings)
             + HTTPUpgradeCheck(settings: settings, running: running).faults
+            + DKIMUpgradeCheck.faults(running: running)
             + settings.routes.compactMap(Self.fault)
             + settings.origins.emptyConditions
     }

@@ -69,9 +69,11 @@ struct DomainPlanner: Sendable {
     private static func keys(of domain: String, _ stored: DomainDocument?, _ files: KeyFiles)
         -> [DNSPlan.Key]
     {
-        let adopted = stored?.files.filter(\.isAdopted).map(\.path) ?? []
-        let own = files.files.filter { $0.name?.domain == domain && !adopted.contains($0.path) }
-            .compactMap(\.content).map { DNSPlan.Key($0.dated.key.name, $0.key.publicKey) }
+        let known = (stored?.storedKeys ?? []).map(\.key)
+        let own = files.files(inUseBy: stored.map { [$0] } ?? [])
+            .filter { $0.name?.domain == domain }.compactMap(\.content)
+            .filter { !known.contains($0.dated.key) }
+            .map { DNSPlan.Key($0.dated.key.name, $0.key.publicKey) }
         let kept = (stored?.storedKeys ?? []).map { record, key, publicKey in
             let isNext = record.state == DomainDocument.Record.State.next.rawValue
             return DNSPlan.Key(key.name, publicKey, isNext: isNext)

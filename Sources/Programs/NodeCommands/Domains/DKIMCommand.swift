@@ -115,9 +115,9 @@ struct DKIMImport: CLICommand {
         commandName: "import",
         abstract: "Import DKIM keys from OpenDKIM or rspamd as key files on this machine.",
         discussion: """
-            The selectors are preserved, so no DNS record needs to change. To move the keys into \
-            the cluster afterwards, run 'posthouse config adopt'. The exit code is 65 if a DKIM \
-            key cannot be imported.
+            The selectors are preserved, so no DNS record needs to change. A running node stores \
+            the keys in the cluster. To manage them with 'posthouse domain' afterwards, run \
+            'posthouse config adopt'. The exit code is 65 if a DKIM key cannot be imported.
             """)
     @Argument(help: "The path of opendkim.conf, or of rspamd's dkim_signing.conf.") var file: String
     @OptionGroup var options: KeyFileOptions

@@ -25,26 +25,31 @@ struct KeyCheck {
         let domainAndParents = domain.map {
             DKIMKeyChooser.domainAndParents(of: $0).map(String.init)
         }
-        let adopted = Set(known.flatMap(\.files).filter(\.isAdopted).compactMap(\.path))
-        let counting = all.files.filter { !adopted.contains($0.path) }
+        let counting = all.files(inUseBy: known)
         let files = counting.filter { domainAndParents?.contains($0.name?.domain ?? "") != false }
         let user = isNode ? nil : RelayUser(settings)
         let unread = user?.faults(of: files, settings.dkim.keys) ?? []
-        self.chooser.useKeys(of: DKIMKeyChooser(counting.compactMap { $0.content?.dated }))
         self.chooser.checksRecords = settings.dkim.checksDNS
         self.findings = (all.listingFaults + unread).map { Finding(.error, "dkim", $0) }
         let withRSA = Set(all.keys.filter { $0.key.kind == .rsa }.map(\.key.name.domain))
+        let stored = Set(known.flatMap(\.storedKeys).map(\.key))
         for file in files {
             if let fault = file.fault { self.findings.append(Finding(.error, "dkim", fault)) }
             self.findings += file.warnings.map { Finding(.warning, "dkim", $0) }
             guard let (secret, dated) = file.content else { continue }
-            let finding = self.check(dated.key, secret.publicKey, dns)
-            self.findings.append(finding)
+            if !stored.contains(dated.key) {
+                self.findings.append(self.check(dated.key, secret.publicKey, dns))
+            }
             guard !withRSA.contains(dated.key.name.domain) else { continue }
             self.findings.append(
                 Finding(.warning, "dkim", "\(dated.key.name) signs only beside an RSA key"))
         }
         self.check(known, dns)
+        self.chooser.use(known, files: counting) { record, key in
+            let state = DomainDocument.Record.State(rawValue: record.state)
+            guard state != .next else { return nil }
+            return StoredKey(key, isConfirmed: record.isVouched, hasFitted: state == .active)
+        }
         for domain in self.signingDomains.sorted() where unread.isEmpty {
             let choice = self.chooser.choose(for: Author(domain: domain))
             self.findings.append(Finding(.ok, "dkim", "\(domain): signed with \(choice.text)"))
@@ -53,7 +58,6 @@ struct KeyCheck {
 
     /// The keys that the cluster keeps.
     private mutating func check(_ domains: [DomainDocument], _ dns: DNSClient) {
-        var stored: [String: [StoredKey]] = [:]
         for domain in domains {
             for (record, key, own) in domain.storedKeys {
                 let name = key.name
@@ -66,12 +70,8 @@ struct KeyCheck {
                     finding = Finding(.warning, "dkim", text, publish: finding.publish)
                 }
                 self.findings.append(finding)
-                guard state != .next else { continue }
-                stored[name.domain, default: []].append(
-                    StoredKey(key, isConfirmed: record.isVouched, hasFitted: state == .active))
             }
         }
-        self.chooser.stored = { [stored] in stored[String($0)] ?? [] }
     }
 
     private mutating func check(_ key: KnownKey, _ own: PublicKey, _ dns: DNSClient) -> Finding {
@@ -122,5 +122,40 @@ extension DomainDocument {
             else { return nil }
             return (record, KnownKey(name, kind: own.kind, fingerprint: own.fingerprint), own)
         }
+    }
+}
+
+extension KeyFiles {
+    /// Leaves out the files whose keys the node reports as adopted or removed.
+    func files(inUseBy domains: [DomainDocument]) -> [KeyFile] {
+        let unused = Set(domains.flatMap(\.files).filter { !$0.isInUse }.compactMap(\.path))
+        return self.files.filter { !unused.contains($0.path) }
+    }
+}
+
+extension DKIMKeyChooser {
+    /// Uses the cluster's keys, and those of this machine's files that no node has stored yet.
+    ///
+    /// - Parameter describe: returns nil for a key of the cluster that cannot sign.
+    mutating func use(
+        _ domains: [DomainDocument], files: [KeyFile],
+        describe: (DomainDocument.Record, KnownKey) -> StoredKey?
+    ) {
+        var keys: [String: [StoredKey]] = [:]
+        let stored = Set(domains.flatMap(\.storedKeys).map(\.key))
+        for dated in DatedKey.newestFirst(files.compactMap { $0.content?.dated })
+        where !stored.contains(dated.key) {
+            keys[dated.key.name.domain, default: []].append(StoredKey(fileOf: dated.key))
+        }
+        for domain in domains {
+            for (record, known, _) in domain.storedKeys {
+                guard var key = describe(record, known) else { continue }
+                key.isFromFile = domain.files.contains {
+                    $0.isInUse && $0.selector == record.selector
+                }
+                keys[domain.domain, default: []].append(key)
+            }
+        }
+        self.stored = { [keys] in keys[String($0)] ?? [] }
     }
 }

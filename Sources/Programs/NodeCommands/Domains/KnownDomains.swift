@@ -36,19 +36,11 @@ struct KnownDomains {
             self.remedy = "\(gap). If it has none, \(self.remedy)"
             if error.status != .noNodeReachable { terminal.tell("note: \(gap)") }
         }
-        self.referToPeers()
     }
 
     /// For a node, which knows them.
     init(_ all: [DomainDocument]) {
         self.all = all
         self.remedy = "see posthouse domain list"
-        self.referToPeers()
-    }
-
-    private mutating func referToPeers() {
-        let peers = Set(self.all.flatMap(\.files).filter { !$0.isAdopted }.flatMap(\.peers))
-        guard !peers.isEmpty else { return }
-        self.remedy = "check on \(peers.sorted().joined(separator: " or ")), which has a key file"
     }
 }

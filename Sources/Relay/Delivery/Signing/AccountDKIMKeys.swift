@@ -1,7 +1,7 @@
 // AccountDKIMKeys.swift - the keys for the mail of a managed account.
 //
 // Rule      such mail leaves only from a domain that is verified now, and with that domain's keys.
-// Never     a key file, the operator's key for the domain, or a lookup of its own.
+// Never     the operator's key for the domain, or a lookup of its own.
 // See       Docs/Internals/Secrets.md#dkim.
 
 import DKIM

@@ -6,7 +6,7 @@
 // Threads   hashing and RSA run as tasks on `SigningThreads`.
 // See       Docs/Guides/DKIM.md.
 
-import DKIM
+package import DKIM
 package import Logging
 package import NIOCore
 package import Networking
@@ -25,7 +25,7 @@ enum SigningFailure: Error {
 }
 
 /// One per node; used from any thread.
-package final class Signer: KeyHolder {
+package final class Signer: KeyHolder, KeyFileObserver {
     typealias Answer = @Sendable (Result<Signatures, SigningFailure>) -> Void
 
     /// Deliveries with equal jobs get the same signatures.
@@ -83,22 +83,18 @@ package final class Signer: KeyHolder {
     private let leases: any LeaseSource  // existential: see DeliveryLoop
     private let loop: any EventLoop  // existential: NIO's own type
 
-    /// Reads the keys, and blocks meanwhile.
     package init(
-        _ settings: Settings.DKIM, leases: any LeaseSource, cluster: any SigningPeers,
+        _ settings: Settings.DKIM, leases: any LeaseSource, cluster: any SealedKeySource,
         resolver: Resolver, loop: any EventLoop, log: Logger
     ) {
         let keys = DKIMKeyStore(cluster: cluster, resolver: resolver, loop: loop, log: log)
         (self.keys, self.leases, self.loop) = (keys, leases, loop)
         keys.use(settings)
         cluster.attach(self)
-        loop.everyOffLoop(DKIMKeyStore.Limit.scanInterval) { keys.scan() }
+        loop.everyOffLoop(DKIMKeyStore.Limit.expiryInterval) { keys.expireUnsealedKeys() }
     }
 
-    /// Reads the keys again.
-    package func reload(_ settings: Settings.DKIM) async {
-        await BlockingWork.run { self.keys.use(settings) }
-    }
+    package func reload(_ settings: Settings.DKIM) { self.keys.use(settings) }
 
     /// Why mail of this origin stays unsigned, if that is known without reading it.
     func obstacle(for origin: MailOrigin, _ signing: Settings.Signing) -> UnsignedReason? {
@@ -257,23 +253,13 @@ package final class Signer: KeyHolder {
         return choice.following(job.signing, for: author)
     }
 
-    // MARK: KeyHolder.
+    // MARK: What the node tells and asks.
 
-    package func use(_ lists: [KeyList], ownName: NodeName) {
-        self.keys.use(lists, ownName: ownName)
-    }
+    package func use(_ stored: StoredKeys) { self.keys.use(stored) }
 
-    package func use(_ stored: StoredKeys, hasNewAdoptions: Bool) {
-        self.keys.use(stored, hasNewAdoptions: hasNewAdoptions)
-    }
+    package func expect(_ lists: [KeyList]) { self.keys.expect(lists) }
 
-    package var ownList: [UInt8]? { self.keys.ownList }
-
-    package func sign(digest: [UInt8], withKey fingerprint: [UInt8]) async -> [UInt8] {
-        await withTaskExecutorPreference(SigningThreads.shared.peers) {
-            Task.isCancelled ? [] : self.keys.signHere(digest, withKey: fingerprint)
-        }
-    }
+    package func expect(_ files: KeyFiles) { self.keys.expect(files) }
 
     package func describe(_ message: QueueID, from origin: MailOrigin) async -> String? {
         if let reason = self.obstacle(for: origin, .init()) { return reason.rawValue }

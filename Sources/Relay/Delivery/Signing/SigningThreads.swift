@@ -10,7 +10,7 @@
 //
 // Limits    a connection asks for one message at a time, and takes no more mail until it has the
 //           answer. The limits on connections therefore bound the lanes, and further mail waits in
-//           the mail queue. A peer's request is skipped once the peer has stopped waiting.
+//           the mail queue.
 
 import DequeModule
 import Networking
@@ -21,13 +21,10 @@ struct SigningThreads {
 
     let transactional: SigningLane
     let bulk: SigningLane
-    /// For peers that lack a key. Their requests have a timeout, and name no stream.
-    let peers: SigningLane
 
     init(_ threads: DedicatedThreads) {
         self.transactional = SigningLane(threads)
         self.bulk = SigningLane(threads)
-        self.peers = SigningLane(threads)
     }
 }
 

@@ -1,8 +1,8 @@
-// KeyLists.swift - which signing keys each node has.
+// KeyLists.swift - the DKIM key files that nodes have announced while they ran release 0.6.0.
 //
-// A DKIM key may be a file on only one node. The other nodes must know that the key exists even
-// while that node is down, or they would send the domain's mail unsigned. Each node therefore
-// announces a list of its keys through the log, and a new list replaces the node's previous list.
+// Such a node does not store its key files in the cluster. The other nodes must know that the keys
+// exist, or they would send the domains' mail unsigned. A new list replaces the node's previous
+// list. An upgraded node only shortens its list; see Management/Domains/KeyFileInput.swift.
 //
 // A list contains no secret. The queue stores its bytes without interpreting them;
 // `DKIM/KnownKey.swift` has the format.

@@ -35,15 +35,12 @@ package struct StopCheck: Sendable {
     package struct Asset: Sendable {
         /// The name appears in sentences, for example "an address of pool news".
         package var name: String
+        /// One of these nodes must deliver the mail.
         package var holders: [NodeName]
-        /// The holder itself must deliver the mail. Otherwise it serves other nodes, as the holder
-        /// of a DKIM key does.
-        package var needsDelivery: Bool
 
-        package init(_ name: String, holders: [NodeName], needsDelivery: Bool) {
+        package init(_ name: String, holders: [NodeName]) {
             self.name = name
             self.holders = holders
-            self.needsDelivery = needsDelivery
         }
     }
 
@@ -81,7 +78,7 @@ package struct StopCheck: Sendable {
         // Mail that already lacks an asset loses nothing more by the stop of another node.
         self.assets = assets.filter { asset in
             asset.holders.compactMap { indexes[$0] }.contains {
-                members[$0].trouble == nil && (members[$0].delivers || !asset.needsDelivery)
+                members[$0].trouble == nil && members[$0].delivers
             }
         }
         self.voterSets = voterSets.map { voters in voters.map { $0.flatMap { indexes[$0] } } }
@@ -170,7 +167,7 @@ package struct StopCheck: Sendable {
             }
         var causes: [String] = []
         let asset = self.assets.first { obstacle == .asset($0.name) }
-        let isAboutWork = obstacle == .delivery || asset?.needsDelivery == true
+        let isAboutWork = obstacle == .delivery || asset != nil
         for member in self.members
         where member.name != name && asset?.holders.contains(member.name) != false {
             if let trouble = member.trouble {
@@ -208,7 +205,7 @@ package struct StopCheck: Sendable {
         }
         guard !others.isEmpty else { return .delivery }
         let sole = self.assets.first { asset in
-            asset.needsDelivery && !others.contains { asset.holders.contains($0.name) }
+            !others.contains { asset.holders.contains($0.name) }
         }
         return sole.map { .asset($0.name) }
     }
@@ -246,9 +243,7 @@ package struct StopCheck: Sendable {
         let workers = working.filter { !hasSenders || self.members[$0].delivers }
         guard !workers.isEmpty else { return .blocked(.delivery) }
         for asset in self.assets {
-            let usable =
-                (asset.needsDelivery ? workers : self.members.indices.filter { hasCopies[$0] })
-                .count { asset.holders.contains(self.members[$0].name) }
+            let usable = workers.count { asset.holders.contains(self.members[$0].name) }
             guard usable > 0 else { return .blocked(.asset(asset.name)) }
             fewest = min(fewest, usable)
         }

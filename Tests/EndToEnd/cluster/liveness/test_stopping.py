@@ -112,8 +112,8 @@ def test_a_single_node_may_be_drained(rig: Rig) -> None:
     rig.relay.command("cluster", "drain", "a")
 
 
-def test_queued_mail_needs_its_pool_and_its_key(rig: Rig) -> None:
-    """Only a has the pool's address, and only b has the key."""
+def test_queued_mail_needs_its_pool_but_no_key_file(rig: Rig) -> None:
+    """Only a has the pool's address, and only b has the key file."""
     rig.cluster()
     a, b, c = rig.relays
     for node in rig.relays:
@@ -126,12 +126,11 @@ def test_queued_mail_needs_its_pool_and_its_key(rig: Rig) -> None:
     wait_for_answers(rig.relays, "abc")
     rig.host.replies[to := rig.recipient()] = "452 4.2.2 Mailbox is busy"
     c.send(to)
-    wait_for_answers(rig.relays, "c")
-    for name, asset in ("a", "an address of the default pool"), ("b", f"the DKIM key {DOMAIN}/s"):
-        # While another node is silent, the missing majority is the reason instead.
-        answer = wait_for(f"{asset} as the reason", lambda name=name, asset=asset: (
-            asset in (ended := c.call(f"cluster health --without {name}")).stdout and ended))
-        rig.equal("the exit code", answer.returncode, 10)
+    wait_for_answers(rig.relays, "bc")
+    # While another node is silent, the missing majority is the reason instead.
+    answer = wait_for("the pool as the reason", lambda: "an address of the default pool" in (
+        ended := c.call("cluster health --without a")).stdout and ended)
+    rig.equal("the exit code", answer.returncode, 10)
     rig.equal("a drain of the pool's node", drain(c, "a").returncode, 75)
     wait_for("the deferral", lambda: to in c.last_replies("deferred"))
     del rig.host.replies[to]

@@ -209,19 +209,14 @@ def test_notes_until_all_nodes_have_the_same_files(rig: MachineRig) -> None:
         machine.settings["relay"]["users"] = str(machine.folder / "users")
         machine.settings["route"] = route(number)
         machine.settings["delivery"]["enabled"] = False
-        machine.settings["dkim"] = {"keys": f"{machine.folder}/dkim/{{domain}}/{{selector}}.pem"}
-    rig.exits(a.offline("dkim", "new", "shop.test", "--ed25519"), 0)
     a.found()
     token = a.token()
     rig.exits(join(b, a, token), 78, "routes here differ")
     rig.exits(join(b, a, token, "--own-routes"), 0)
     b.start()
-    shows(a, "healthy 0 a:voter b:worker routes_differ users_differ dkim_key_single")
-    wait_for("the key's name", lambda: "only a has the DKIM key shop.test/" in b.run(
-        "cluster", "status").stdout)
+    shows(a, "healthy 0 a:voter b:worker routes_differ users_differ")
     b.settings["route"] = a.settings["route"]
     (b.folder / "users").write_text("# copied\r\nbob:x\r\nann:hash1\r\n")
-    shutil.copytree(a.folder / "dkim", b.folder / "dkim")
     b.reload()
     for machine in a, b:
         shows(machine, "healthy 0 a:voter b:worker")

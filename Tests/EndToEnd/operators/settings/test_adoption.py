@@ -147,7 +147,6 @@ def test_adoption(rig: SettingsRig) -> None:
         a.stop()
         rig.leader()
         files.check_signed([files.submit(node, "late2999") for node in (b, c)])
-        rig.check("no key of one node", "dkim_key_single" not in status(b), status(b))
 
 
 def timed(rig: SettingsRig, files: Files) -> str:

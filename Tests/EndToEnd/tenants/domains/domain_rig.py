@@ -3,7 +3,7 @@
 import contextlib
 import subprocess
 import threading
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 import dkim
@@ -69,6 +69,12 @@ class DomainRig(Rig):
 
     def signed(self, relay: Node, domain: str) -> list[str]:
         return self.signers(self.send(relay, domain))
+
+    def all_sign(self, relays: Sequence[Node], domain: str, selector: str | None) -> None:
+        """Sends one message through each node. Without a selector, the mail must be unsigned."""
+        for relay in relays:
+            self.equal(f"signatures of mail through {relay.name}", self.signed(relay, domain),
+                       [f"{domain}/{selector}"] if selector else [])
 
     @contextlib.contextmanager
     def traffic(self, relay: Node, domain: str) -> Iterator[list[str]]:

@@ -39,7 +39,8 @@ def test_claims(rig: DomainRig) -> None:
         rig.publish(ours["records"][0])
         wait_for("the leader's check", lambda: shop.listed()[DOMAIN]["verified"], 0.1)
         rig.equal("the rival's claim", rival.verify(DOMAIN).json, theirs)
-        rig.equal("the operator's keys", relay.ask("domain list")["domains"][0]["records"], [])
+        rig.equal("the operator's keys", [
+            one["selector"] for one in relay.ask("domain list")["domains"][0]["records"]], ["file"])
     with rig.case("another account's name"):
         for name in ("shop", "nobody"):
             for method, path in (("GET", ""), ("POST", "/verify"), ("DELETE", "")):

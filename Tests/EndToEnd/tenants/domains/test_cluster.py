@@ -78,19 +78,18 @@ def test_adoption(rig: DomainRig) -> None:
     paths = [rig.add_file(relay, DOMAIN, "s", key) for relay in (a, b)]
     sole = rig.add_file(b, "b.example", "s", Key())
     rig.start()
-    wait_for("the lists of keys", lambda: "b.example/s" in c.notes("dkim_key_single"))
-    wait_for("the lists of keys", lambda: f"{DOMAIN}/z" in c.notes("dkim_key_single"))
-    rig.ends(c.call("domain add b.example"), 77, "b.example/s on b")
+    rig.ends(c.call("domain add b.example"), 77, "b.example/s on another node")
+    with rig.case("one key"):
+        b.ask(f"domain add b.example --key {sole} --selector s")
+        rig.ends(b.call("domain show b.example"), 0, f"{sole}; adopted")
     with rig.traffic(c, DOMAIN) as recipients:
         a.command("config", "adopt", "--yes")
-        wait_for("the check", lambda: selectors(c) == ["s"])
-        wait_for("the note to end", lambda: DOMAIN not in c.notes("dkim_key_single"))
+        wait_for("the check", lambda: c.ask(f"domain show {DOMAIN}") and selectors(c) == ["s"])
     rig.equal("signatures", rig.all_signers(recipients), {f"{DOMAIN}/s"})
-    with rig.case("a key that only another node has"):
-        rig.equal("signatures", rig.signed(c, "b.example"), ["b.example/s"])
-        rig.ends(c.call("cluster remove b"), 75, "config adopt on b")
-        b.ask(f"domain add b.example --key {sole} --selector s")
-        wait_for("the note to end", lambda: not c.notes("dkim_key_single"))
+    with rig.case("an adopted file is deleted"):
+        os.remove(paths[0])
+        a.reload()
+        rig.all_sign(rig.relays, DOMAIN, "s")
     with rig.case("adopted files hide no change"):
         rig.publish(c.ask(f"domain rotate {DOMAIN} --selector t --verified")["records"][0])
         b.restart()
@@ -102,10 +101,11 @@ def test_adoption(rig: DomainRig) -> None:
         rig.ends(rig.local(b, "domain", "check", "b.example"), 66, "domain add")
     with rig.case("a new file wins"):
         path = rig.add_file(a, DOMAIN, "u", Key())
-        wait_for("the note", lambda: f"{DOMAIN}/u of a" in c.notes("dkim_file_wins"))
-        rig.equal("signatures", rig.signed(c, DOMAIN), [f"{DOMAIN}/u"])
+        os.utime(path, (1, 1))
+        a.reload()
+        rig.all_sign(rig.relays, DOMAIN, "u")
+        rig.ends(a.call(f"domain show {DOMAIN}"), 0, path)
         rig.ends(a.call(f"domain rotate {DOMAIN}"), 77, path)
         os.remove(path)
-        wait_for("the note to end", lambda: not any(
-            relay.notes("dkim_file_wins") for relay in rig.relays))
-        rig.equal("signatures", rig.signed(c, DOMAIN), [f"{DOMAIN}/t"])
+        a.reload()
+        rig.all_sign(rig.relays, DOMAIN, "t")

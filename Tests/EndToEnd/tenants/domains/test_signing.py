@@ -3,7 +3,6 @@
 import pytest
 
 from kit.messages import MESSAGE, SENDER, STRANGER, long_text, message
-from kit.node import start_all, stop_all
 from kit.smtp_client import Client
 from kit.system import LOOPBACK, ROOT, wait_for
 from tenants.domains.key_file_rig import KeyFileRig, signers
@@ -101,20 +100,15 @@ def test_keys_change_while_the_node_runs(rig: KeyFileRig) -> None:
     wait_for_signer("old")
 
 
-def test_mail_waits_for_a_key_that_is_damaged_across_a_restart(rig: KeyFileRig) -> None:
-    node, file, to = rig.relay, rig.files / "client.test/s1.pem", rig.recipient()
+def test_a_key_still_signs_if_its_file_is_damaged_across_a_restart(rig: KeyFileRig) -> None:
+    node = rig.relay
     rig.publish_zone(rig.new_key())
-    node.settings["delivery"]["retry"] = ["1s"]
     rig.start()
-    rig.equal("the signers", rig.signers_now(), ["client.test/s1"])
     node.stop()
-    key = file.read_text()
-    file.write_text("")
+    (rig.files / "client.test/s1.pem").write_text("")
     node.start()
-    node.send(to, header=f"From: {SENDER}")
-    node.wait_for_log('"deferred"', "client.test/s1 cannot be read")
-    file.write_text(key)
-    rig.equal("the signers", signers(rig.arrived(to)), ["client.test/s1"])
+    node.wait_for_log("s1.pem holds no complete private key")
+    rig.equal("the signers", rig.signers_now(), ["client.test/s1"])
 
 
 def test_one_signature_serves_100_domains_and_a_retry(rig: KeyFileRig) -> None:
@@ -138,34 +132,6 @@ def test_one_signature_serves_100_domains_and_a_retry(rig: KeyFileRig) -> None:
 
 
 @pytest.mark.slow
-def test_a_peer_signs_for_nodes_without_the_key(rig: KeyFileRig) -> None:
-    rig.publish_zone(rig.new_key())
-    rig.cluster()
-    first, other, holder = rig.relays
-    del first.settings["dkim"], other.settings["dkim"]
-    holder.settings["delivery"]["enabled"] = False
-    for node in rig.relays:
-        node.settings["delivery"]["retry"] = ["1s"]
-    refused: list[bytes] = []
-    rig.host.script = lambda stage, session: (
-        refused.append(session.content) or LATER if stage == "dot" else None)
-    rig.start()
-    first.wait_for_log("DKIM keys of peers")
-    first.send(to := rig.recipient(), header=f"From: {SENDER}")
-    wait_for("an attempt", lambda: refused)
-    # Only their disks tell the restarted nodes that the key exists.
-    stop_all(rig.relays)
-    rig.host.script = lambda *_: None
-    first.settings["delivery"]["enabled"] = False
-    start_all([first, other])
-    other.wait_for_log("DKIM key client.test/s1 (asked: c)")
-    rig.equal("mail without the key", rig.host.arrivals, [])
-    holder.start()
-    rig.equal("the content", rig.arrived(to).content, refused[0])
-    rig.check_verify(rig.arrived(to))
-
-
-@pytest.mark.slow
 def test_mail_is_signed_after_the_node_that_took_it_has_died(rig: KeyFileRig) -> None:
     contents = {rig.recipient(): MESSAGE, rig.recipient(): LARGE}
     rig.publish_zone(rig.new_key())
@@ -175,7 +141,6 @@ def test_mail_is_signed_after_the_node_that_took_it_has_died(rig: KeyFileRig) ->
     rig.host.replies = dict.fromkeys(contents, LATER)
     rig.start()
     rig.relay.command("cluster", "health", "--wait", "60s")
-    rig.relay.wait_for_log("DKIM keys of peers")
     with Client(rig.relay.port) as client:
         for to, content in contents.items():
             rig.accepted(client.submit(content, to))

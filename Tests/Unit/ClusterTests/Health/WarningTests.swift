@@ -64,13 +64,13 @@ import Testing
             ])
         }
         let own = SoleAssets.Holdings(
-            keys: [("one", [1]), ("two", [2])], hasAuthority: true,
+            hasAuthority: true,
             sources: pools(["192.0.2.1"], ["192.0.2.2"]))
         let other = SoleAssets.Holdings(
-            keys: [("one", [1]), ("two", [3])], sources: pools(["192.0.2.3"], []))
+            sources: pools(["192.0.2.3"], []))
         #expect(
             SoleAssets(of: "a", own, remaining: [other]).losses.map { $0.prefix { $0 != ":" } } == [
-                "only a has the DKIM key two", "only a has the authority's key",
+                "only a has the authority's key",
                 "only a has an address of pool bulk",
             ])
         #expect(SoleAssets(of: "a", own, remaining: [other, own]).refusal == nil)

@@ -58,7 +58,7 @@ struct StopCheckTests {
     }
 
     @Test func `a pool's mail needs a node that has an address and delivers`() {
-        let pool = StopCheck.Asset("an address", holders: ["a", "b"], needsDelivery: true)
+        let pool = StopCheck.Asset("an address", holders: ["a", "b"])
         #expect(self.check(assets: [pool]).canLose == 1)
         let check = self.check(assets: [pool]) { $0.handlesMail = $0.name != "b" }
         #expect(self.stoppable(check) == "bc" && check.canLose == 0 && !check.alwaysNeeds("a"))
@@ -73,18 +73,9 @@ struct StopCheckTests {
         #expect(self.stoppable(lost, among: "abcde") == "abcde")
     }
 
-    @Test func `a drained node still signs with its key`() {
-        let key = StopCheck.Asset("the key", holders: ["a"], needsDelivery: false)
-        let check = self.check(assets: [key])
-        #expect(self.stoppable(check) == "bc" && check.canLose == 0 && check.alwaysNeeds("a"))
-        #expect(check.obstacle(toDraining: "a") == nil)
-        #expect(
-            self.stoppable(self.check(assets: [key]) { $0.handlesMail = $0.name != "a" }) == "bc")
-    }
-
     @Test func `a lasting obstacle does not hide a passing one`() {
-        let key = StopCheck.Asset("the key", holders: ["a"], needsDelivery: false)
-        let check = self.check(assets: [key]) { if $0.name == "c" { $0.trouble = "is starting" } }
+        let pool = StopCheck.Asset("an address", holders: ["a"])
+        let check = self.check(assets: [pool]) { if $0.name == "c" { $0.trouble = "is starting" } }
         #expect(!check.alwaysNeeds("a") && check.obstacle(toDraining: "a") == .quorum)
     }
 

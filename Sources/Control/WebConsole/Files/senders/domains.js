@@ -107,11 +107,11 @@ export function showDomain(owner, name) {
         { title: "Name", kind: "text", cell: (/** @type {any} */ one) => h("code", one.name) },
         { title: "Delete it after", kind: "tight", cell: one => time(one.delete_after) },
       ], domain.retired)),
-      domain.files.length > 0 && card({ title: "DKIM keys in files", hint: "These keys override the cluster's keys." },
+      domain.files.length > 0 && card({ title: "DKIM keys in files", hint: "These keys sign in preference to the others." },
         table([
           { title: "Selector", cell: (/** @type {any} */ one) => one.selector },
           { title: "DNS", cell: (/** @type {any} */ one) => dnsBadge(one) },
-          { title: "File", kind: "text", cell: one => one.path ?? `on ${one.peers.join(", ")}` },
+          { title: "File", kind: "text", cell: one => one.path ?? "on another node" },
           { title: "Problem", kind: "text", cell: one => one.problem },
         ], domain.files)));
   });

@@ -19,7 +19,7 @@ package struct SigningDomain: Equatable, Sendable {
 
     package struct Key: Equatable, Sendable {
         package var selector: String
-        /// The raw value of `PublicKey.Kind`.
+        /// The raw value of `PublicKey.Kind`, plus 128 for a spare copy (DKIM/KeySubmission.swift).
         package var kind: UInt8
         package var publicKey: [UInt8]
         /// The private key, as PKCS #8 in DER.
@@ -57,7 +57,7 @@ package struct SigningDomain: Equatable, Sendable {
     package var account: String
     /// In lower case and A-labels.
     package var name: String
-    /// The newest first.
+    /// The keys from files, and then those from commands, each with the newest first.
     package var keys: [Key] = []
     package var retired: [Retired] = []
     /// Whether the domain or its organization has a DMARC record. Kept for accounts only.
@@ -160,7 +160,8 @@ package struct StoredKeys: Sendable {
 
     package func account(named name: String) -> ManagedAccount? { self.accounts[RowKey(name)] }
 
-    package func isAdopted(_ name: String) -> Bool {
-        self.adoptions[AdoptedObject.key(.domain, name)] != nil
+    /// See DKIM/KeyOrigin.swift.
+    package func record(named name: String) -> AdoptedObject? {
+        self.adoptions[AdoptedObject.key(.domain, name)]
     }
 }

@@ -1,0 +1,161 @@
+"""Key files are inputs of the cluster's rows, and every node signs from those rows."""
+
+import os
+import shutil
+import time
+
+import pytest
+
+from kit.dkim_key import Key
+from kit.many_keys import keys
+from kit.node import Node
+from kit.system import wait_for, write_secret
+from tenants.domains.domain_rig import DomainRig
+
+DOMAIN = "a.example"
+
+
+def test_all_nodes_sign_without_the_node_that_has_the_file(rig: DomainRig) -> None:
+    rig.cluster()
+    a, b, c = rig.relays
+    rig.add_file(a, DOMAIN, "s", Key())
+    rig.start()
+    a.kill()
+    rig.all_sign([b, c], DOMAIN, "s")
+    rig.ends(b.call("domain list"), 0, "a file on another node")
+    rig.ends(b.call(f"domain rotate {DOMAIN}"), 77, "config adopt")
+    with rig.case("a node without the file can remove the key, which then stays away"):
+        b.ask(f"domain remove {DOMAIN} --yes")
+        a.start()
+        rig.all_sign(rig.relays, DOMAIN, None)
+
+
+def test_old_files_undo_no_change(rig: DomainRig) -> None:
+    rig.cluster()
+    a, b, c = rig.relays
+    old = Key()
+    paths = [rig.add_file(relay, DOMAIN, "old", old) for relay in (a, b)]
+    rig.start()
+    rig.all_sign(rig.relays, DOMAIN, "old")
+    new = rig.add_file(a, DOMAIN, "new", Key())
+    a.reload()
+    rig.all_sign(rig.relays, DOMAIN, "new")
+    for path in (paths[0], new):
+        os.remove(path)
+    a.reload()
+    rig.all_sign(rig.relays, DOMAIN, None)
+    with rig.case("a restart, also with a newer file time"):
+        os.utime(paths[1])
+        b.restart()
+        b.wait_for_log("a DKIM key file is ignored", paths[1])
+        rig.all_sign(rig.relays, DOMAIN, None)
+        rig.ends(rig.local(b, "domain", "check", DOMAIN), 66, "domain add")
+    with rig.case("a node with an old image submits only what the cluster has never had"):
+        c.stop()
+        rig.add_file(c, DOMAIN, "old", old)
+        rig.add_file(c, "b.example", "s", Key())
+        c.start()
+        rig.all_sign(rig.relays, "b.example", "s")
+        rig.all_sign(rig.relays, DOMAIN, None)
+    with rig.case("a file that is put back on purpose"):
+        rig.add_file(a, DOMAIN, "old", old)
+        a.reload()
+        rig.all_sign(rig.relays, DOMAIN, "old")
+
+
+def test_a_fault_is_no_removal(rig: DomainRig) -> None:
+    relay, away = rig.relay, rig.folder / "away"
+    path = rig.add_file(relay, DOMAIN, "s", Key())
+    rig.start()
+    with rig.case("a missing folder"):
+        rig.keys(relay).rename(away)
+        relay.reload()
+        relay.wait_for_log("a DKIM key cannot be read", "is missing")
+        relay.restart()
+        rig.all_sign([relay], DOMAIN, "s")
+        away.rename(rig.keys(relay))
+    with rig.case("a link to nowhere"):
+        os.remove(path)
+        os.symlink(away, path)
+        relay.restart()
+        rig.all_sign([relay], DOMAIN, "s")
+    with rig.case("a file that is deleted while the node is stopped"):
+        relay.stop()
+        os.remove(path)
+        relay.start()
+        rig.all_sign([relay], DOMAIN, None)
+        rig.equal("the domains", relay.ask("domain list")["domains"], [])
+
+
+def test_queued_mail_waits_for_the_files_of_a_starting_node(rig: DomainRig) -> None:
+    relay = rig.relay
+    relay.settings["delivery"]["enabled"] = False
+    rig.start()
+    recipients = [rig.send(relay, DOMAIN) for _ in range(20)]
+    relay.stop()
+    rig.add_file(relay, DOMAIN, "s", Key())
+    relay.settings["delivery"]["enabled"] = True
+    relay.start()
+    rig.equal("signatures", rig.all_signers(recipients), {f"{DOMAIN}/s"})
+    rig.equal("deferrals", relay.daemon.find('"deferred"'), [])
+
+
+def test_mail_waits_for_a_key_that_cannot_be_stored(rig: DomainRig) -> None:
+    relay, folder = rig.relay, rig.folder / "secrets"
+    rig.add_file(relay, DOMAIN, "s", Key())
+    relay.settings["node"]["seal_key"] = str(folder / "seal.key")
+    rig.start()
+    relay.wait_for_log("the DKIM key files are not stored yet")
+    recipient = rig.send(relay, DOMAIN)
+    rig.contains("the deferral", relay.deferral(recipient), "no node has stored yet")
+    rig.all_sign([relay], "other.example", None)
+    folder.mkdir()
+    relay.wait_for_log("DKIM keys read")
+    relay.retry()
+    rig.equal("signatures", rig.signers(recipient), [f"{DOMAIN}/s"])
+
+
+def test_files_replace_keys_that_a_restore_has_lost(rig: DomainRig) -> None:
+    relay, backup = rig.relay, str(rig.folder / "backup")
+    rig.add_file(relay, DOMAIN, "s", Key())
+    rig.start()
+    relay.command("backup", "save", backup)
+    relay.stop()
+    shutil.rmtree(relay.data)
+    rig.ends(rig.local(relay, "backup", "restore", backup, "--yes"), 0, DOMAIN)
+    relay.start()
+    rig.all_sign([relay], DOMAIN, "s")
+
+
+def test_a_domain_with_more_files_than_its_row_has_room_for(rig: DomainRig) -> None:
+    relay = rig.relay
+    for number in range(17):
+        os.utime(rig.add_file(relay, DOMAIN, f"s{number}", Key()), (number + 1, number + 1))
+    rig.start()
+    rig.all_sign([relay], DOMAIN, "s16")
+    relay.wait_for_log("too many DKIM keys", f"{DOMAIN}/s0 is not stored")
+
+
+def count_stored(relay: Node) -> int:
+    return sum(bool(domain["records"]) for domain in relay.ask("domain list")["domains"])
+
+
+@pytest.mark.measurement
+def test_many_files(rig: DomainRig) -> None:
+    count = rig.options.domains
+    rig.cluster()
+    a, b, c = rig.relays
+    for number, (private, record) in enumerate(keys(count)):
+        rig.dns.put(f"s._domainkey.d{number}.example", "TXT", record)
+        (folder := rig.keys(a) / f"d{number}.example").mkdir(parents=True)
+        write_secret(folder / "s.pem", private.encode())
+    b.settings["dkim"] = a.settings["dkim"]
+    begin = time.monotonic()
+    rig.start()
+    started = time.monotonic()
+    rig.all_sign(rig.relays, f"d{count - 1}.example", "s")
+    wait_for("all keys", lambda: count_stored(c) == count)
+    stopped = time.monotonic()
+    a.restart()
+    rig.figures.append(f"{count} key files: first start {started - begin:.1f} s, "
+                       f"restart {time.monotonic() - stopped:.1f} s")
