@@ -139,7 +139,7 @@ extension Authority {
         if isNewer || isForeign || isLost { try await self.store(own) }
     }
 
-    func store(_ authority: IssuedCertificate) async throws {
+    private func store(_ authority: IssuedCertificate) async throws {
         let key = try await self.node.seal.seal(
             Array(authority.key.utf8), for: AuthorityRow.table, AuthorityRow.nodes)
         var batch = TableBatch(
@@ -150,6 +150,7 @@ extension Authority {
             for member in state.members {
                 batch.put(MemberKey(node: member.name), if: .absent, else: .skip)
             }
+            Self.admitClaims(of: state.tokens.all(), at: state.now, in: &batch)
         }
         let audit = self.node.auditRow(action: "storeAuthority", summary: "authority stored")
         try await self.node.tables.commit(batch, audit: audit)
@@ -158,17 +159,27 @@ extension Authority {
 
     /// Moves the tokens of this node's folder into the cluster.
     func shareTokens() async throws {
-        guard self.state.authority != nil, self.state.isReady else { return }
+        guard self.state.isReady else { return }
         let records = try self.folder.records().prefix(TableBatch.changesMax / 2)
         var batch = TableBatch()
         for record in records where self.state.now < record.expires + JoinTokenRecord.retention {
             batch.put(record, if: record.claim == nil ? .absent : .always, else: .skip)
-            // It has its certificate, and may not have started yet.
-            guard let claim = record.claim, self.state.now < record.expires else { continue }
-            batch.put(MemberKey(node: claim.node), if: .absent, else: .skip)
+        }
+        if self.state.authority != nil {
+            Self.admitClaims(of: Array(records), at: self.state.now, in: &batch)
         }
         if !batch.isEmpty { try await self.node.tables.commit(batch) }
         try self.folder.remove(Array(records))
+    }
+
+    /// A machine that has spent a token has its certificate, and may not have started yet.
+    private static func admitClaims(
+        of tokens: [JoinTokenRecord], at now: WallTime, in batch: inout TableBatch
+    ) {
+        for token in tokens where now < token.expires {
+            guard let claim = token.claim else { continue }
+            batch.put(MemberKey(node: claim.node), if: .absent, else: .skip)
+        }
     }
 }
 

@@ -33,11 +33,7 @@ package final class EnrollmentService: Sendable {
         let token = JoinToken(
             fingerprint: state.certificate.fingerprint.bytes, address: state.address)
         let record = token.record(until: state.now + lifetime)
-        if state.authority == nil {
-            try Self.inFolder { try authority.folder.add(record, now: state.now) }
-        } else {
-            try await self.node.tables.put(record)
-        }
+        try await self.node.tables.put(record)
         return token.document(until: record.expires)
     }
 
@@ -45,7 +41,8 @@ package final class EnrollmentService: Sendable {
     ///
     /// - Returns: how many of the tokens could still be spent, and the names of those machines.
     package func revokeJoinTokens() async throws -> (tokens: Int, nodes: [NodeName]) {
-        if try await self.authority().state.authority != nil { try await self.node.readBarrier() }
+        _ = try await self.authority()
+        try await self.node.readBarrier()
         let authority = try await self.authority()
         let state = authority.state
         let files = try Self.inFolder { try authority.folder.records() }

@@ -17,8 +17,6 @@ import Synchronization
 import Tables
 
 final class Issuer: JoinResponder {
-    /// Held while a token of the folder is checked and spent.
-    private let folderLock = Mutex(())
     /// One upkeep at a time.
     private let upkeep = Mutex<Task<Bool, Never>?>(nil)
     /// The fault that was logged last.
@@ -135,9 +133,7 @@ final class Issuer: JoinResponder {
             let files = try authority.folder.records()
             let rows = await node.enrollmentState()?.tokens.all() ?? []
             if let record = (files + rows).first(where: isIt) { return (record, state) }
-            // A node that is starting may not have applied the authority's row yet.
-            let mayKeep = state.authority != nil || state.cluster.sharesCAKey
-            guard mayKeep, !isLast else { break }
+            guard !isLast else { break }
             // Another node may have made it a moment ago.
             guard state.isReady, await node.sharedReadBarrier() else { throw NodeError.noQuorum }
         }
@@ -160,28 +156,13 @@ final class Issuer: JoinResponder {
         let (found, first) = try await self.find(node) { $0.secretHash == hash }
         _ = try Self.spending(found, request, first)
         guard first.isReady else { throw NodeError.noQuorum }
-        // A cluster that has just been founded may not have stored its authority yet.
+        // A cluster that has just been founded may not have stored its authority or the token.
         _ = await self.keepUp(node)
-        if try await Self.authority(of: node).state.authority != nil {
-            return try await self.grantFromTable(request, hash, client, node)
-        }
-        let authority = try await Self.authority(of: node)
-        return try self.folderLock.withLock { _ in
-            let records = try authority.folder.records()
-            guard let record = records.first(where: { $0.secretHash == hash }) else {
-                throw NodeError.conflict("its token has just been moved or revoked")
-            }
-            let spent = try Self.spending(record, request, authority.state)
-            try Self.checkName(request, records, authority.state)
-            let answer = try Self.issue(request, authority)
-            guard !request.isDryRun else { return answer.preview }
-            try authority.folder.replace(record, with: spent)
-            return answer
-        }
+        return try await self.spend(hash, for: request, client, node)
     }
 
-    private func grantFromTable(
-        _ request: JoinRequest, _ hash: String, _ client: String, _ node: NodeAccess
+    private func spend(
+        _ hash: String, for request: JoinRequest, _ client: String, _ node: NodeAccess
     ) async throws -> JoinAnswer {
         try await node.readBarrier()
         // The versions first, so that they are no newer than what is checked.
@@ -199,18 +180,22 @@ final class Issuer: JoinResponder {
             .keyFingerprint.bytes
         guard token.row.claim == nil else {
             // A repeat records nothing, so it cannot undo a removal.
-            guard let row = state.roster.key(of: request.node, fingerprint: key),
-                !state.roster.isRevoked(row)
-            else { throw Self.used(by: request.node) }
+            let row = state.roster.key(of: request.node, fingerprint: key)
+            guard state.authority == nil || row.map(state.roster.isRevoked) == false else {
+                throw Self.used(by: request.node)
+            }
             return request.isDryRun ? answer.preview : answer
         }
         guard !request.isDryRun else { return answer.preview }
         var batch = TableBatch()
         batch.put(spent, if: .version(token.version))
-        batch.put(
-            state.roster.enrolling(request.node, fingerprint: key),
-            if: .unchanged(known))
-        batch.delete(MemberPass.self, RowKey(request.node))
+        if state.authority == nil {
+            // The certificate alone admits the machine, unless the authority is stored meanwhile.
+            batch.delete(AuthorityRow.self, AuthorityRow.nodes, if: .absent)
+        } else {
+            batch.put(state.roster.enrolling(request.node, fingerprint: key), if: .unchanged(known))
+            batch.delete(MemberPass.self, RowKey(request.node))
+        }
         let audit = node.auditRow(
             action: "join", summary: "machine joined", by: "join token \(JoinToken.id(of: hash))",
             client: client, facts: ["peer": request.node, "address": request.address])

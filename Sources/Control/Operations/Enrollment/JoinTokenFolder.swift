@@ -1,6 +1,7 @@
-// JoinTokenFolder.swift - the join tokens of one node, as empty files in its data directory.
+// JoinTokenFolder.swift - passes join tokens to a node that is not running, as empty files.
 //
-// Why       for a cluster that does not keep its authority, and for a node that is not running.
+// Why       `token create` works before the node starts. The node moves each token into the
+//           cluster's table, and only a token in that table can be spent.
 // Threads   blocks, so it never runs on an event loop.
 
 package import Primitives
@@ -25,11 +26,6 @@ package struct JoinTokenFolder: Sendable {
         try self.files.syncDirectory(self.data)
         try self.remove(self.records().filter { $0.expires + JoinTokenRecord.retention < now })
         try self.files.replace(self.path, record.fileName, with: [])
-    }
-
-    func replace(_ old: JoinTokenRecord, with new: JoinTokenRecord) throws(FileFault) {
-        try self.files.rename("\(self.path)/\(old.fileName)", to: "\(self.path)/\(new.fileName)")
-        try self.files.syncDirectory(self.path)
     }
 
     func remove(_ records: [JoinTokenRecord]) throws(FileFault) {

@@ -168,7 +168,7 @@ def test_tokens(rig: MachineRig) -> None:
             rig.equal("secrets in", found, [])
 
 
-def test_adoption(rig: MachineRig) -> None:
+def test_a_hand_made_cluster_stores_its_authority(rig: MachineRig) -> None:
     a, b, c, d, e, f = rig.machines("abcdef")
     form_cluster([a, b, c, d], rig.folder, voters=3)
     a.settings["cluster"]["ca_key"] = str(rig.folder / "ca/ca.key")
@@ -183,8 +183,11 @@ def test_adoption(rig: MachineRig) -> None:
         rig.exits(e.local(*e.joining(b), content=token), 69, "cluster.ca_key", a.peer)
         e.do(*e.joining(a), content=token)
         rig.check("no renewal", not a.renewed.exists())
-    a.do("config", "adopt", "--yes")
-    wait_for("the move of the tokens", lambda: not list((a.data / "tokens").iterdir()))
+    rig.check("no token in a folder", not (a.data / "tokens").exists())
+    a.settings["cluster"]["share_ca_key"] = True
+    a.stop()
+    a.start()
+    a.wait_for_log("the cluster keeps the authority")
     with rig.case("those that were away, or had not started, stay members"):
         start_all([d, e])
         a.reaches("healthy a:voter b:voter c:voter d:worker e:worker")
