@@ -16,7 +16,7 @@ from kit.node import Node
 from kit.smtp_client import Client
 from kit.system import Failure, in_background, run, wait_for, write_secret
 from operators.settings.settings_rig import (
-    ADOPT, APPLY, ROLLBACK, SettingsRig, change, route, status, verdicts, version)
+    ADOPT, APPLY, ROLLBACK, SettingsRig, change, route, verdicts, version)
 
 
 class Files:
