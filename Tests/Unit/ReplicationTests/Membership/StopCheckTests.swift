@@ -76,7 +76,7 @@ struct StopCheckTests {
     @Test func `a lasting obstacle does not hide a passing one`() {
         let pool = StopCheck.Asset("an address", holders: ["a"])
         let check = self.check(assets: [pool]) { if $0.name == "c" { $0.trouble = "is starting" } }
-        #expect(!check.alwaysNeeds("a") && check.obstacle(toDraining: "a") == .quorum)
+        #expect(!check.alwaysNeeds("a") && check.obstacle(toStopping: "a") == .quorum)
     }
 
     @Test func `one cut among five voters costs one spare node`() {
