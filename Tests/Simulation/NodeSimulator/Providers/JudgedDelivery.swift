@@ -55,8 +55,7 @@ final class JudgedDelivery {
     ///
     /// - Parameter backlog: the mail that has waited on this node, for which a rate may rise.
     func refresh(backlog: [LeasedDelivery] = []) {
-        guard let charges = self.throttle.charges else { return }
-        self.judge.use(charges, at: self.throttle.now)
+        self.judge.use(self.throttle.charges, at: self.throttle.now)
         self.propose()
         for egress in self.egresses {
             egress.refresh(hasBacklog: backlog.contains { $0.destination == egress.key.provider })
