@@ -14,7 +14,7 @@
 // process only, so anything that nodes compare or store, such as the name of a route's next hop,
 // must use `path(of:)`.
 //
-// See       Docs/Internals/Secrets.md#layers.
+// See       Docs/Internals/Secrets.md#parts.
 
 import Synchronization
 
@@ -26,6 +26,8 @@ package final class MemoryFile: Hashable, Sendable {
     /// The name consists of the prefix, the path and, for a later content, a suffix such as "#2".
     package let name: String
     package let bytes: [UInt8]
+    /// The only files to which its content may refer.
+    private let included: [MemoryFile]
 
     private struct Entry { weak var file: MemoryFile? }
 
@@ -37,13 +39,20 @@ package final class MemoryFile: Hashable, Sendable {
 
     private static let registry = Mutex(Registry())
 
-    private init(name: String, bytes: [UInt8]) { (self.name, self.bytes) = (name, bytes) }
+    private init(name: String, bytes: [UInt8], included: [MemoryFile]) {
+        self.name = name
+        self.bytes = bytes
+        self.included = included
+    }
 
     /// The same path and content give the same file while it is held, so a reload sees no change.
-    package static func holding(_ bytes: [UInt8], as path: String) -> MemoryFile {
+    package static func holding(
+        _ bytes: [UInt8], as path: String, including included: [MemoryFile] = []
+    ) -> MemoryFile {
         Self.registry.withLock { registry in
             for name in registry.names[path] ?? [] {
-                if let file = registry.files[name]?.file, file.bytes == bytes { return file }
+                guard let file = registry.files[name]?.file else { continue }
+                if file.bytes == bytes, file.included == included { return file }
             }
             var name = Self.prefix + path
             var number = max(1, registry.names[path]?.count ?? 0)
@@ -51,11 +60,15 @@ package final class MemoryFile: Hashable, Sendable {
                 number += 1
                 name = "\(Self.prefix)\(path)#\(number)"
             }
-            let file = MemoryFile(name: name, bytes: bytes)
+            let file = MemoryFile(name: name, bytes: bytes, included: included)
             registry.files[name] = Entry(file: file)
             registry.names[path, default: []].append(name)
             return file
         }
+    }
+
+    package func included(_ path: String) -> MemoryFile? {
+        self.included.first { Self.path(of: $0.name) == path }
     }
 
     /// Returns nil if `name` is an ordinary path, or if the file has been freed.

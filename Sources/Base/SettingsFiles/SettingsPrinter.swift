@@ -78,10 +78,10 @@ package enum SettingsPrinter {
         overrides and accounts in `posthouse.d` are tried before those in the main file. A table \
         for the domain `"*"` is tried after the tables of all other files.
 
-        The cluster can store settings too; see Docs/Guides/Configure.md. The column *from* shows \
-        which value applies. With `any`, the node's files take precedence over the cluster's \
-        settings. With `cluster`, the cluster's settings take precedence. With `node`, the value \
-        can only be set in the node's files.
+        The column *from* shows which nodes a value applies to. With `cluster`, all nodes have one \
+        value, whether a command or a node's file gives it; see Docs/Guides/Files.md. With `any`, \
+        a node's own files apply to that node, and the other nodes use the cluster's value. With \
+        `node`, the value can only be set in the node's files.
         """
 
     private static func cell(_ text: String) -> String {

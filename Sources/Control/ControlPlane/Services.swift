@@ -113,10 +113,8 @@ package final class Services: Sendable {
         admission.attach(reports: self.reports)
     }
 
-    /// The features whose files `config adopt` moves into the cluster. `any`: each has its type.
-    package var adopters: [any Adopter] {
-        [self.users.adopter, self.domains.adopter, self.enrollment.adopter]
-    }
+    /// What `config adopt` hands over besides the settings. `any`: each has its type.
+    package var adoptables: [any AdoptableInput] { [AdoptableUsers(self.config)] }
 
     /// Begins the periodic work. Call once, before the node starts.
     package func monitor() {

@@ -43,20 +43,20 @@ struct DevCommand: AsyncParsableCommand {
     }
 
     private func serve(_ path: String) async -> ExitStatus {
-        let loaded: LoadedSettings
+        let found: StartingSettings
         do {
-            loaded = try LoadedSettings.atStart(path, ignoresCluster: true).0
+            found = try StartingSettings(alone: path)
         } catch {
             say(error.description, .critical)
             return .configuration
         }
-        var settings = loaded.settings
+        var settings = found.loaded.settings
         self.options.complete(&settings)
         _ = settings.fitFiles()
         let sink = LogSink()
         LoggingSystem.bootstrap { LogLines(label: $0, sink: sink, logLevel: .warning) }
         let start = StartSettings(
-            loaded: loaded, settings: settings, path: path, ignoresCluster: true)
+            found: found, settings: settings, path: path, ignoresCluster: true)
         let status = await Serve.serve(start, sink: sink)
         sink.stop()
         return status

@@ -65,23 +65,23 @@ struct Serve: AsyncParsableCommand {
         }
         Self.warnIfUnoptimized()
         let path = try self.settingsFile()
-        var (loaded, unused) = try self.load(path)
-        try Self.refuseDevData(loaded.settings)
+        var found = try self.load(path)
+        try Self.refuseDevData(found.loaded.settings)
         // A closed peer must fail one write, not terminate the process.
         signal(SIGPIPE, SIG_IGN)
         // Every connection needs a file descriptor.
         if !FileQuota.raise() { say("posthouse: the limit of open files stays low", .warning) }
         if self.untilInputEnds { Self.watchInput() }
-        if loaded.settings.cluster?.joinsBySecret == true {
+        if found.loaded.settings.cluster?.joinsBySecret == true {
             do {
-                try Rejoining.prepare(loaded.settings)
+                try Rejoining.prepare(found.loaded.settings)
             } catch {
                 say("posthouse: \(error.message)", .critical)
                 throw ExitCode(error.status.rawValue)
             }
-            (loaded, unused) = try self.load(path)
+            found = try self.load(path)
         }
-        var settings = loaded.settings
+        var settings = found.loaded.settings
         let shortages = settings.fitFiles()
         let sink = LogSink()
         let level = Logger.Level(rawValue: settings.node.log.rawValue) ?? .info
@@ -89,14 +89,14 @@ struct Serve: AsyncParsableCommand {
             LogLines(label: label, sink: sink, logLevel: level)
         }
         let log = Logger(label: "posthouse")
-        log.warn(of: settings.warnings + shortages)
-        if let unused {
+        log.warn(of: found.warnings + shortages)
+        if let unused = found.unused {
             log.warning(
                 "starting without the stored settings of the cluster",
                 metadata: ["faults": "\(unused)"])
         }
         let start = StartSettings(
-            loaded: loaded, settings: settings, path: path,
+            found: found, settings: settings, path: path,
             ignoresCluster: self.withoutClusterSettings)
         let status = await Self.serve(start, sink: sink)
         StandardError.limitLastWrites(exitingWith: status.rawValue)
@@ -134,9 +134,10 @@ struct Serve: AsyncParsableCommand {
         }
     }
 
-    private func load(_ path: String) throws -> (LoadedSettings, SettingsRefusal?) {
+    private func load(_ path: String) throws -> StartingSettings {
         do {
-            return try LoadedSettings.atStart(path, ignoresCluster: self.withoutClusterSettings)
+            return try self.withoutClusterSettings
+                ? StartingSettings(alone: path) : StartingSettings(path)
         } catch {
             say(error.description, .critical)
             throw ExitCode(ExitStatus.configuration.rawValue)
@@ -191,17 +192,20 @@ struct Serve: AsyncParsableCommand {
         let server: Server
         do {
             server = try await Server.open(start, loops: loops, sink: sink)
+            if !start.ignoresCluster { try await server.checkOwnPorts() }
         } catch {
             sink.flush()
             say("posthouse: \(error.remedy)", .critical)
-            if start.loaded.hasVersion, error.status != .internalFault {
+            if start.found.loaded.hasStoredSettings, error.status != .internalFault {
                 say(
                     "posthouse: if the cluster's settings are at fault, start with "
                         + "--without-cluster-settings")
             }
             return error.status
         }
-        guard await Self.begin(server, sink: sink) else { return .internalFault }
+        guard await Self.begin(server, submits: !start.ignoresCluster, sink: sink) else {
+            return .internalFault
+        }
         opened.isOpen.store(true, ordering: .releasing)
         await server.node.recordStart()
         server.node.note(isListening: true)
@@ -210,7 +214,7 @@ struct Serve: AsyncParsableCommand {
         say("ready")
         for await signal in later {
             if signal == .sighup, !start.settings.isDev {
-                await server.reloader.reload()
+                await server.submitter.reload()
                 continue
             }
             await server.stop()
@@ -219,14 +223,16 @@ struct Serve: AsyncParsableCommand {
         return .ok
     }
 
-    /// Applies the cluster's newest settings. If some count only from a start on, as after `join`,
-    /// the process starts again before it has handled any mail.
+    /// Submits the node's files, and applies the cluster's newest settings. If some count only from
+    /// a start on, as after `join`, the process starts again before it has handled any mail.
     ///
     /// - Returns: false if that has failed.
-    private static func begin(_ server: Server, sink: LogSink) async -> Bool {
-        let keys = Restart.hasHappened ? [] : await server.reloader.prepareRestart(server)
+    private static func begin(_ server: Server, submits: Bool, sink: LogSink) async -> Bool {
+        await server.reloader.attach(server)
+        if submits { await server.submitter.start() }
+        let keys = Restart.hasHappened ? [] : await server.reloader.prepareRestart()
         guard !keys.isEmpty else {
-            await server.reloader.begin(with: server)
+            await server.reloader.begin()
             return true
         }
         server.logger.notice(
@@ -241,8 +247,8 @@ struct Serve: AsyncParsableCommand {
 
 /// What a process starts with.
 struct StartSettings {
-    var loaded: LoadedSettings
-    /// Those of `loaded`, fitted to the limit of open files.
+    var found: StartingSettings
+    /// Those of `found`, fitted to the limit of open files.
     var settings: Settings
     var path: String
     var ignoresCluster: Bool

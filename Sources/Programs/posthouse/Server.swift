@@ -30,6 +30,17 @@ struct StartFailure: Error {
     var status = ExitStatus.configuration
 }
 
+extension StartFailure {
+    fileprivate init(listening error: any Error) {
+        switch error {
+        case let fault as ReceptionFault: self.init(remedy: fault.advice)
+        case let refusal as SettingsRefusal: self.init(remedy: refusal.description)
+        case let failure as ListenFailure: self.init(remedy: failure.advice, status: .inputOutput)
+        case _: self.init(remedy: "cannot listen: \(plainText(of: error))", status: .inputOutput)
+        }
+    }
+}
+
 /// An error that says what is wrong, and what the operator can do about it.
 protocol RemediableError {
     var detail: String { get }
@@ -69,7 +80,8 @@ final class Server: Sendable {
     let resolverSettings: Mutex<Settings>
     /// The settings of the last reload, or of the start.
     let inForce: Mutex<Settings>
-    let reloader: SettingsReloader
+    var reloader: SettingsReloader { self.services.config.reloader }
+    var submitter: InputSubmitter { self.services.config.submitter }
     let logger: Logger
 
     private init(
@@ -77,7 +89,7 @@ final class Server: Sendable {
         resolver: Networking.Resolver,
         delivery: DeliveryService, signer: Signer, reception: Reception,
         webhooks: Webhooks, tokens: AccessTokens,
-        admin: HTTPPort, api: PublicPort, reloader: SettingsReloader, settings: Settings,
+        admin: HTTPPort, api: PublicPort, settings: Settings,
         logger: Logger
     ) {
         self.loops = loops
@@ -97,12 +109,11 @@ final class Server: Sendable {
         self.started = settings
         self.resolverSettings = Mutex(settings)
         self.inForce = Mutex(settings)
-        self.reloader = reloader
         self.logger = logger
         services.content.attach { [pickup = self.pickup] in try await pickup.catchUp() }
     }
 
-    /// If the cluster keeps settings, the listeners wait for `SettingsReloader.begin`.
+    /// The listeners wait for `SettingsReloader.begin`.
     static func open(
         _ start: StartSettings, loops: MultiThreadedEventLoopGroup, sink: LogSink
     ) async throws(StartFailure) -> Server {
@@ -132,9 +143,10 @@ final class Server: Sendable {
         await tokens.attach(services.queue)
         services.domains.start(resolver: resolver, files: signer)
         let reloader = SettingsReloader(
-            start.loaded, path: start.path, ignoresCluster: start.ignoresCluster,
-            node: node.access, adopters: services.adopters)
-        services.config.attach(reloader)
+            start.found.loaded, path: start.path, ignoresCluster: start.ignoresCluster,
+            node: node.access)
+        let submitter = InputSubmitter(start.found, services.config, reloader)
+        services.config.attach(reloader, submitter, adoptables: services.adoptables)
         Self.attachChecks(to: services, resolver: resolver)
         let webhooks = Webhooks(services.webhooks, resolver: resolver, loop: loops.next())
         await webhooks.use(settings)
@@ -167,7 +179,6 @@ final class Server: Sendable {
             loops: loops, node: node, services: services, resolver: resolver,
             delivery: delivery, signer: signer,
             reception: reception, webhooks: webhooks, tokens: tokens, admin: admin, api: api,
-            reloader: reloader,
             settings: settings,
             logger: logger)
         await server.startWatching(settings)
@@ -340,20 +351,29 @@ extension Server {
                 say("listening smtp \(Endpoint(host: "\(place.address)", port: place.port))")
             }
             return reception
-        } catch let fault as ReceptionFault {
-            throw StartFailure(remedy: fault.advice)
-        } catch let failure as ListenFailure {
-            throw StartFailure(
-                remedy: failure.advice, status: .inputOutput)
         } catch {
-            throw StartFailure(
-                remedy: "cannot listen: \(plainText(of: error))", status: .inputOutput)
+            throw StartFailure(listening: error)
+        }
+    }
+
+    /// Fails if a port of the node's own files cannot be opened. A stored one is tried again.
+    func checkOwnPorts() async throws(StartFailure) {
+        guard await !self.reloader.hasStoredSettings() else { return }
+        do {
+            try await self.reception.check(self.started, admission: self.services.admission.rules)
+            _ = try await self.api.prepare(self.started, probes: false)
+            if let listen = self.started.api.listen, let address = IPAddress(listen.host) {
+                try await Listener.probe(address, port: listen.port, on: self.loops.next())
+            }
+        } catch {
+            throw StartFailure(listening: error)
         }
     }
 
     /// Orderly shutdown. Pickup, Reception and Delivery each get `grace`; the disk writes follow.
     func stop() async {
         self.logger.notice("stopping")
+        await self.submitter.stop()
         await self.reloader.stop()
         await self.services.notify.stop()
         await self.webhooks.stop()

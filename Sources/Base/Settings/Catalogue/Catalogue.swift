@@ -65,7 +65,7 @@ package enum Catalogue {
             Key(
                 "log", .choice, \.log,
                 "Minimum log level."
-            ).needsRestart,
+            ).needsRestart.perNode,
             Key(
                 "memory", .size(0...(1 << 46)), \.memoryBytes,
                 "The memory that this node may use. 0B means the cgroup's limit, or else the "
@@ -157,7 +157,7 @@ package enum Catalogue {
                     + "depends on it. 0s means never. If empty, the time is 1h when "
                     + "`join_secret_file` is set, and otherwise never. The leader's value "
                     + "applies."
-            ).ofLeader,
+            ),
         ]
     }
 
@@ -167,7 +167,7 @@ package enum Catalogue {
                 "copies", .optional(.integer(1...9)), \.copies,
                 "The number of nodes that must store a message before it is accepted. If empty, "
                     + "the number is a majority of the voters. The leader's value applies."
-            ).ofLeader,
+            ),
             Key(
                 "commit_timeout", .duration("1s", to: "9m"), \.commitTimeout,
                 "How long to wait for the cluster to commit a message before replying with 451."
@@ -177,27 +177,27 @@ package enum Catalogue {
                 "If a node is silent for this long, its cluster session expires and other nodes "
                     + "take over its deliveries. The leader's value applies. A change affects "
                     + "only new sessions."
-            ).ofLeader,
+            ),
             Key(
                 "hold_down", .duration("0s", to: "1m"), \.holdDown,
                 "After a session expires, wait this long before another node retries its "
                     + "deliveries; they may have succeeded. The leader's value applies, as for "
                     + "session_time."
-            ).ofLeader,
+            ),
             Key(
                 "clock_drift", .integer(1...20), \.clockDrift,
                 "Maximum drift of a node's clock, fast or slow, in percent. The leader's value "
                     + "applies, as for session_time."
-            ).ofLeader,
+            ),
             Key(
                 "renewal", .duration("100ms", to: "10s"), \.renewal,
                 "How often a node renews its cluster session."
-            ).needsRestart.ofLeader,
+            ).needsRestart,
             Key(
                 "dot_guard", .duration("100ms", to: "30s"), \.dotGuard,
                 "Lease time that must remain before the final dot is sent. The connection is "
                     + "closed if TCP does not acknowledge the dot within this time."
-            ).needsRestart.ofLeader,
+            ).needsRestart,
         ]
     }
 
@@ -205,7 +205,7 @@ package enum Catalogue {
         name: "listener", storage: .many(\.listeners), identity: ["address"],
         check: { $0.listeners($1) },
         text: "An address on which the relay accepts mail over SMTP.",
-        keys: listenerKeys + listenerRules)
+        keys: listenerKeys + listenerRules, owner: .any)
 
     private static var listenerKeys: [Key<Settings.Listener>] {
         [
@@ -271,7 +271,7 @@ package enum Catalogue {
                 "Zones that are not validated, with their subdomains. List your private zones "
                     + "here, because the public DNS proves that they do not exist."
             ).adding(to: \.unsignedZones),
-        ])
+        ].map(\.perNode))
 
     static let admin = Section<Settings.Admin>(
         name: "admin", storage: .one(\.admin), check: { $0.admin(&$1.admin) },
@@ -281,7 +281,7 @@ package enum Catalogue {
                 "listen", .listen, \.listen,
                 "The IP address and port. The cluster stores this setting only if the address is "
                     + "0.0.0.0 or [::]."
-            ).needsRestart,
+            ).needsRestart.perNode,
             Key(
                 "token_file", .path, \.tokenFile,
                 "A file whose first line is the bearer token that every client must send. "
@@ -302,7 +302,7 @@ package enum Catalogue {
                 "max_idempotency_keys", .integer(1...50_000_000), \.maxIdempotencyKeys,
                 "The maximum number of idempotency keys from the last 24 hours, for the "
                     + "operators and for each account; see "
-                    + "Docs/Guides/Sending.md#send-over-http. Use the same value on all nodes."
+                    + "Docs/Guides/Sending.md#send-over-http."
             ).needsRestart,
         ])
 }

@@ -26,7 +26,7 @@ extension Catalogue {
         text: "The thresholds at which Posthouse warns about an account or pauses it; see "
             + "Docs/Guides/AutomaticPause.md. An empty string disables a threshold. "
             + "The leader's values apply.",
-        keys: (brakeKeys + abuseKeys).map(\.ofLeader))
+        keys: brakeKeys + abuseKeys)
 
     private static var brakeKeys: [Key<Settings.Brake>] {
         [

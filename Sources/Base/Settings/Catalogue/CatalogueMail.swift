@@ -111,10 +111,12 @@ extension Catalogue {
             Key(
                 "max_sessions", .integer(1...1_000_000), \.maxSessions,
                 "Maximum concurrent SMTP sessions; more are refused with 421. Each needs a file "
-                    + "descriptor, so a low system limit (LimitNOFILE) allows fewer."),
+                    + "descriptor, so a low system limit (LimitNOFILE) allows fewer."
+            ).perNode,
             Key(
                 "max_sessions_per_address", .integer(1...1_000_000), \.maxSessionsPerAddress,
-                "Maximum concurrent sessions from one IP address."),
+                "Maximum concurrent sessions from one IP address."
+            ).perNode,
             Key(
                 "max_messages_per_session", .integer(1...1_000_000_000), \.maxMessagesPerSession,
                 "Maximum messages per session; then the relay closes the session with 421."),
@@ -201,7 +203,8 @@ extension Catalogue {
             ).ofMachine,
             Key(
                 "ipv6", .flag, \.ipv6,
-                "Whether to deliver over IPv6 as well as IPv4."),
+                "Whether to deliver over IPv6 as well as IPv4."
+            ).perNode,
             Key(
                 "postmaster", .mailbox, \.postmaster,
                 "The address that receives mail for the relay's postmaster, and bounces that "
@@ -224,31 +227,32 @@ extension Catalogue {
                 \.retry,
                 "The intervals between delivery attempts. The last interval repeats, and each "
                     + "interval varies by up to 10 %."
-            ).ofLeader,
+            ),
             Key(
                 "expire", .duration("1s", to: "60d"), \.expire,
                 "A message that is still undelivered after this time is bounced to its sender."
-            ).ofLeader,
+            ),
             Key(
                 "delay_notice", .duration("0s", to: "60d"), \.delayNotice,
                 "The sender receives one delay notification after this time. 0s disables the "
                     + "notification."
-            ).ofLeader,
+            ),
             Key(
                 "connections_per_destination", .integerOrAuto(1...10_000),
                 \.statedConnections,
                 "The maximum number of concurrent connections to one provider, across all nodes, "
                     + "unless a [[provider]] table overrides it. \"auto\" means 20, but large "
                     + "providers start lower and may reach 100."
-            ).ofLeader,
+            ),
             Key(
                 "cells", .integer(1...100), \.cells,
                 "The number of clusters that send from the same IP addresses. Each cluster uses "
                     + "an equal share of each provider's connection and rate limits."
-            ).ofLeader,
+            ),
             Key(
                 "connections", .integer(1...100_000), \.connections,
-                "Maximum concurrent connections from this node to all destinations."),
+                "Maximum concurrent connections from this node to all destinations."
+            ).perNode,
             Key(
                 "recipients_per_transaction", .integer(1...1000), \.recipientsPerTransaction,
                 "Maximum recipients per transaction. Hosts may refuse more than 100 (RFC 5321 "

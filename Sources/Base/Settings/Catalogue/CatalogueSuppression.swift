@@ -16,7 +16,7 @@ extension Catalogue {
         name: "suppression", storage: .one(\.suppression),
         text: "The list of addresses to which no mail is sent; see Docs/Guides/Suppression.md. "
             + "The leader's values apply.",
-        keys: suppressionKeys.map(\.ofLeader))
+        keys: suppressionKeys)
 
     private static var suppressionKeys: [Key<Settings.Suppression>] {
         [

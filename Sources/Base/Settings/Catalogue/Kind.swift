@@ -13,7 +13,7 @@ struct Kind<Value: Sendable>: Sendable {
     var parse: @Sendable (RawNode) throws(ValueFault) -> Value
     /// As TOML.
     var print: @Sendable (Value) -> String
-    var owner = KeyOwner.any
+    var owner = KeyOwner.cluster
     var content = KeyContent.plain
 }
 
@@ -274,7 +274,7 @@ extension Kind where Value == String {
     /// A file that the cluster keeps together with the setting.
     static var file: Kind {
         var kind = Kind.path
-        (kind.owner, kind.content) = (.any, .file)
+        (kind.owner, kind.content) = (.cluster, .file)
         return kind
     }
 

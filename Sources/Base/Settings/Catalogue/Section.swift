@@ -17,12 +17,12 @@ package struct SettingsFeature: Hashable, Sendable {
 
 /// Where a setting may come from.
 package enum KeyOwner: String {
-    /// A node's own files, else the cluster.
+    /// All nodes have one value, which the cluster stores. Files submit their values to it.
+    case cluster
+    /// It describes a machine. A node's own files apply, and otherwise the cluster's value.
     case any
     /// Only a node's own files.
     case machine = "node"
-    /// The leader decides for all nodes: once the cluster has it, own files do not count.
-    case leader = "cluster"
 }
 
 /// What a value is, besides its kind. All but the first are strings.
@@ -92,7 +92,8 @@ struct Key<Table: SettingsTable>: Sendable {
 
     var needsRestart: Key { self.changed { $0.effect = .restart } }
     var ofMachine: Key { self.changed { $0.owner = .machine } }
-    var ofLeader: Key { self.changed { $0.owner = .leader } }
+    /// Nodes may differ in the key, and the cluster may store a value for those that state none.
+    var perNode: Key { self.changed { if $0.owner == .cluster { $0.owner = .any } } }
     var secret: Key { self.changed { $0.content = .secret } }
     var secretIfURL: Key { self.changed { $0.content = .secretIfURL } }
 
@@ -186,8 +187,8 @@ struct Section<Table: SettingsTable>: Sendable {
     /// Names that people try, and the keys to suggest for them.
     var synonyms: [String: String] = [:]
     var nested: Nesting<Table>?
-    /// Where an array of tables may be set. Such an array comes from one layer as a whole.
-    var owner = KeyOwner.any
+    /// Where an array of tables may be set.
+    var owner = KeyOwner.cluster
     var tablesMax = Catalogue.listLimit
 
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")

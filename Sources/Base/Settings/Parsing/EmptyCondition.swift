@@ -50,7 +50,7 @@ package struct EmptyCondition: Hashable, Sendable {
                 "fill it in, or remove the key or the \(subject)")
             return Self(
                 name: name, fault: fault, path: "\(path).\(entry.key)",
-                isStored: table.document.storedSources != nil)
+                isStored: table.document.isOfCommands)
         }
     }
 

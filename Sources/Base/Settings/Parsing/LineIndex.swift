@@ -10,6 +10,8 @@ struct LineIndex {
     private var lines: [String: Int] = [:]
     private var arrays: [String: Int] = [:]
 
+    init(lines: [String: Int]) { self.lines = lines }
+
     init(_ text: String) {
         var scanner = TOMLScanner(Array(text.utf8))
         var prefix = ""

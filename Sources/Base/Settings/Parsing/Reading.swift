@@ -12,10 +12,12 @@ package struct SettingsDocument {
     package var entries: [RawNode.Entry]
     var lines: LineIndex
 
-    /// Only in the text of a bundle: where its lines were written, if messages should say so.
+    /// Only in the commands' part: where its lines were written, if messages should say so.
     package var storedSources: [Place]?
 
-    func place(_ path: String) -> Place {
+    package var isOfCommands: Bool { self.storedSources != nil }
+
+    package func place(_ path: String) -> Place {
         let line = self.lines.line(of: path)
         guard let sources = self.storedSources, sources.indices.contains(line - 1) else {
             return Place(file: self.file, line: line)
@@ -23,10 +25,17 @@ package struct SettingsDocument {
         return sources[line - 1]
     }
 
-    /// Whether its lists are added to the earlier values, as those of posthouse.d are.
-    var addsToLists: Bool { self.file != nil && self.storedSources == nil }
+    /// Whether its lists are added even to a default, as those of posthouse.d are.
+    var addsToDefaults: Bool { self.file != nil && !self.isOfCommands }
 
     package subscript(name: String) -> RawNode? { self.entries.first { $0.key == name }?.value }
+}
+
+extension SettingsDocument {
+    /// - Parameter lines: by path, such as `route[0].via`.
+    package init(file: String?, entries: [RawNode.Entry], lines: [String: Int]) {
+        self.init(file: file, entries: entries, lines: LineIndex(lines: lines))
+    }
 }
 
 package struct Reading {
@@ -65,7 +74,7 @@ package struct Reading {
         (self.documents, self.isLayer) = (documents, isLayer)
         self.places = Places(mainFile: mainFile, otherFiles: documents.compactMap(\.file))
         self.places.storedTables =
-            documents.filter { $0.storedSources != nil }.flatMap(\.entries).map(\.key)
+            documents.filter(\.isOfCommands).flatMap(\.entries).map(\.key)
         self.unknownTables()
         if !isLayer, documents.allSatisfy({ $0["node"] == nil }) {
             self.fault(
@@ -140,7 +149,10 @@ package struct Reading {
         var values: [T] = []
         if section.isArray {
             // The first match wins, so the general rules of the main file come last.
-            if !section.conditions.isEmpty { documents.append(documents.removeFirst()) }
+            if !section.conditions.isEmpty {
+                documents =
+                    documents.filter { $0.file != nil } + documents.filter { $0.file == nil }
+            }
             for table in self.tables(section.name, from: documents, limit: section.tablesMax) {
                 let path = "\(section.name)[\(values.count)]"
                 var value = self.merge([table], section, as: path)
@@ -210,9 +222,9 @@ package struct Reading {
             }
             for entry in entries where entry.key != section.nested?.key {
                 let place = table.document.place("\(table.path).\(entry.key)")
-                self.read(
-                    entry, at: place, adds: table.document.addsToLists, section,
-                    as: "\(path).\(entry.key)", into: &value)
+                let keyPath = "\(path).\(entry.key)"
+                let adds = table.document.addsToDefaults || self.places.written[keyPath] != nil
+                self.read(entry, at: place, adds: adds, section, as: keyPath, into: &value)
             }
         }
         if self.isLayer { self.record(value, section, as: path) }

@@ -1,8 +1,7 @@
 // WrittenSetting.swift - splits a settings file into comparable units, and hashes them.
 //
-// A node combines its own files with the cluster's settings unit by unit (see Layers). A unit is
-// one key of a single table, such as `relay.allow`, or all tables of a repeated one, such as every
-// `[[route]]`.
+// A unit is one key of a single table, such as `relay.allow`, or all tables of a repeated one, such
+// as every `[[route]]`.
 //
 // After `config adopt` has moved a unit into the cluster, each node must recognize and ignore the
 // copy in its own files. The cluster stores two hashes for that purpose, and a match of either is
@@ -57,11 +56,11 @@ package struct WrittenTable: Sendable {
     var isNested: Bool { self.section.contains(".") }
 }
 
-/// One key of a single table, or all tables of a repeated one. A layer replaces it whole.
+/// One key of a single table, or all tables of a repeated one.
 package struct WrittenSetting: Sendable {
     /// The setting's name, such as "relay.allow" or "route".
     package var name: String
-    var isRepeated: Bool
+    package var isRepeated: Bool
     package var owner: KeyOwner
     package var place: Place
     /// A setting that is not repeated has one table with one value.

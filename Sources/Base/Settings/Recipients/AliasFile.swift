@@ -18,9 +18,13 @@ package struct AliasFile {
     package private(set) var isComplete = true
 
     private let files: FileAccess
-    /// Whether the cluster stores the file.
-    private let isStored: Bool
+    /// The value is nil unless the cluster stores the file.
+    private let stored: MemoryFile?
     private var included: [String: Result<[AliasLine], FileAccess.Failure>] = [:]
+
+    private var isStored: Bool { self.stored != nil }
+
+    package var includedPaths: [String] { self.included.keys.sorted() }
 
     /// - Parameters:
     ///   - domains: where names without a domain apply; "" stands for the name alone.
@@ -29,7 +33,7 @@ package struct AliasFile {
         _ path: String, domains: [String], hasOnlyNames: Bool = false, files: FileAccess
     ) throws(FileAccess.Failure) {
         self.files = files
-        self.isStored = MemoryFile.named(path) != nil
+        self.stored = MemoryFile.named(path)
         var places: [String: Place] = [:]
         var wide: [AliasRule] = []
         for line in try AliasLine.aliases(in: path, files) {
@@ -114,7 +118,7 @@ package struct AliasFile {
         _ file: String, of name: String, in rule: inout AliasRule, _ includes: inout Includes
     ) throws(ValueFault) {
         // Whoever may change the cluster's settings must not thereby read the nodes' files.
-        guard !self.isStored else {
+        guard let source = self.isStored ? self.stored?.included(file)?.name : file else {
             throw ValueFault(
                 what: "a file that the cluster keeps cannot include \(file)",
                 remedy: "write its addresses here")
@@ -129,7 +133,7 @@ package struct AliasFile {
         let lines =
             self.included[file]
             ?? Result { () throws(FileAccess.Failure) in
-                try AliasLine.targets(in: file, self.files)
+                try AliasLine.targets(in: source, self.files)
             }
         self.included[file] = lines
         do throws(FileAccess.Failure) {

@@ -52,31 +52,33 @@ extension Catalogue {
                 \.names,
                 "The host names in the certificate. Connections to port 80 of each name must "
                     + "reach `listen` on one of the nodes. An empty list disables ACME."
-            ).ofLeader,
+            ),
             Key(
                 "agree", .flag, \.agree,
                 "Set this to true to agree to the CA's terms of service. Until then, the CA is "
                     + "not contacted."
-            ).ofLeader,
+            ),
             Key(
                 "admin", .flag, \.admin,
                 "If true, the admin port presents the ACME certificate even for names that are "
                     + "in the node's own certificate, such as `node.hostname`. Clients that use "
-                    + "such a name and trust only the cluster's CA can then no longer connect."),
+                    + "such a name and trust only the cluster's CA can then no longer connect."
+            ).perNode,
             Key(
                 "directory", Self.directoryURL, \.directory,
                 "The CA's ACME directory. The default is Let's Encrypt."
-            ).ofLeader,
+            ),
             Key(
                 "ca", .file, \.ca,
                 "For a private CA, a PEM file with the CA certificate that verifies the "
                     + "directory's HTTPS server. If empty, the system's CAs are used."
-            ).ofLeader,
+            ),
             Key(
                 "listen", .listen, \.listen,
                 "The address on which the node answers HTTP-01 challenges. 0.0.0.0 includes "
                     + "IPv6. The cluster stores this setting only if the address is 0.0.0.0, "
-                    + "[::] or 127.0.0.1."),
+                    + "[::] or 127.0.0.1."
+            ).perNode,
         ]
     }
 }

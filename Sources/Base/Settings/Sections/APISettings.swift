@@ -84,7 +84,7 @@ extension Catalogue {
                 "client_timeout", .duration("1s", to: "2m"), \.clientTimeout,
                 "How long a new connection may take to send its first request header. A request "
                     + "body may also fall this far behind a rate of 1 KiB per second."),
-        ])
+        ].map(\.perNode))
 
     private static var baseURL: Kind<String> {
         .text(

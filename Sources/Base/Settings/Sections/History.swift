@@ -74,10 +74,10 @@ extension Catalogue {
     static let history = Section<Settings.History>(
         name: "history", storage: .one(\.history),
         text: "The history records what happened to each recipient; see "
-            + "Docs/Guides/Troubleshooting.md#did-my-message-arrive. Use the same values on all "
-            + "nodes.",
+            + "Docs/Guides/Troubleshooting.md#did-my-message-arrive.",
         keys: [
-            Key("enabled", .flag, \.enabled, "Whether this node stores events.").needsRestart,
+            Key("enabled", .flag, \.enabled, "Whether this node stores events.").needsRestart
+                .perNode,
             Key(
                 "keep", .duration("1s", to: "3650d"), \.keep,
                 "How long events are retained."),
@@ -90,7 +90,8 @@ extension Catalogue {
             Key(
                 "size", .size(100_000...1_000_000_000_000), \.bytes,
                 "The maximum disk space for events. At the limit, the oldest events are deleted "
-                    + "early."),
+                    + "early."
+            ).perNode,
             Key(
                 "subjects", .flag, \.subjects,
                 "Whether the subjects of new messages are recorded. Viewing and searching "
@@ -101,14 +102,14 @@ extension Catalogue {
                 "How long a message's content is retained after the message has left the queue. "
                     + "0s disables retention. Unless the cluster's settings specify a value, "
                     + "the longest time on any node applies."
-            ).ofLeader,
+            ),
             Key(
                 "content_size", .size(10_000...100_000_000_000_000), \.contentBytes,
                 "The maximum size of all retained content, counting one compressed copy. At the "
                     + "limit, the oldest content of the accounts that use the most space is "
                     + "deleted. Unless the cluster's settings specify a value, the largest size "
                     + "on any node applies."
-            ).ofLeader,
+            ),
         ])
 
     static let webhook = Section<Settings.Webhook>(
@@ -116,7 +117,7 @@ extension Catalogue {
         check: { $0.webhooks(&$1) },
         text: "An HTTP endpoint that receives events; see Docs/Guides/Webhooks.md. The leader "
             + "sends the events, so configure the same webhooks on all voters.",
-        keys: webhookKeys, synonyms: ["secret": "secret_file"], owner: .leader)
+        keys: webhookKeys, synonyms: ["secret": "secret_file"])
 
     private static var webhookKeys: [Key<Settings.Webhook>] {
         let example = "\"https://app.example/hooks/mail\""

@@ -36,24 +36,24 @@ extension Catalogue {
                 "url", .plain("URL", like: example), \.url,
                 "Notifications are posted to this URL, such as an incoming webhook of Slack or "
                     + "Mattermost. The URL is a secret, so prefer url_file."
-            ).secret.ofLeader,
+            ).secret,
             Key(
                 "url_file", .file, \.urlFile,
                 "A file whose first line is the URL."
-            ).ofLeader,
+            ),
             Key(
                 "ca", .file, \.ca,
                 "A PEM file with the CA that verifies the server's certificate. If empty, the "
                     + "system's CAs are used."
-            ).ofLeader,
+            ),
             Key(
                 "mail", addresses, \.mail,
                 "Notifications are mailed to these addresses, bypassing the queue."
-            ).ofLeader,
+            ),
             Key(
                 "from", .mailbox, \.from,
                 "The sender of notification mail. If empty, delivery.postmaster is used."
-            ).ofLeader,
+            ),
         ]
     }
 }

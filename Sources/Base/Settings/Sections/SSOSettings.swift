@@ -47,7 +47,7 @@ extension Catalogue {
                 "roles", Self.rolesOfGroups, \.roles,
                 "The role of each group, as in { mail-admins = \"admin\" }: admin, operate, "
                     + "support or read. A user has the permissions of all of the user's groups."),
-        ])
+        ].map(\.perNode))
 
     private static var httpFieldName: Kind<String> {
         .text(

@@ -76,6 +76,8 @@ extension RawNode {
 
 /// The catalogue's tables and keys by their names.
 struct CatalogueIndex {
+    static let shared = CatalogueIndex()
+
     private(set) var sections: [String: SectionText] = [:]
     private(set) var keys: [String: SectionText.KeyText] = [:]
     let sectionNames: [String]

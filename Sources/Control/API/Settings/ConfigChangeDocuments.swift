@@ -64,6 +64,16 @@ package struct ConfigRollbackRequest: Document {
     }
 }
 
+package struct ConfigSubmitRequest: Document {
+    package var options = ConfigChangeOptions()
+
+    package init() {}
+
+    package mutating func visitMembers(_ visitor: inout MemberVisitor) {
+        self.options.visitMembers(&visitor)
+    }
+}
+
 package struct ConfigAdoptRequest: Document {
     package var again: Bool?
     package var options = ConfigChangeOptions()
@@ -86,6 +96,7 @@ package struct ConfigChangeDocument: Document {
         package var new: String?
         package var note = ""
         package var needsRestart = false
+        package var file: String?
 
         package init() {}
 
@@ -95,6 +106,7 @@ package struct ConfigChangeDocument: Document {
             visitor.visit("new", &self.new)
             visitor.visit("note", &self.note, "Such as that a secret or a file has changed.")
             visitor.visit("needs_restart", &self.needsRestart)
+            visitor.visitIfPresent("file", &self.file, "The settings file whose part changes.")
         }
     }
 

@@ -50,9 +50,18 @@ extension API {
         details: "A certificate or secret file that was renewed since keeps its newer content, "
             + "unless `force` is true, or the rollback undoes only that renewal.")
 
+    package static let submitConfig = HTTPEndpoint(
+        .post, "/v1/config/submit", name: "submitConfig", topic: "Settings",
+        permission: .administer,
+        summary: "Makes this node's settings files count for all nodes, as they are now.",
+        request: ConfigSubmitRequest.self, answer: ConfigChangeDocument.self,
+        errors: [.badSettings] + .ofChanging,
+        details: "A start or a reload submits only what has changed in the node's files. This "
+            + "also undoes the changes that other nodes have made to files of the same names.")
+
     package static let adoptConfig = HTTPEndpoint(
         .post, "/v1/config/adopt", name: "adoptConfig", topic: "Settings", permission: .administer,
-        summary: "Moves this node's settings, users, DKIM keys and CA into the cluster.",
+        summary: "Hands the settings, users and DKIM keys of the files over to the commands.",
         request: ConfigAdoptRequest.self, answer: ConfigChangeDocument.self,
         errors: [.badSettings] + .ofChanging,
         details: "After a failure, repeat the request: it does what is left.")

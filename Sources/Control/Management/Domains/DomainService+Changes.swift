@@ -235,3 +235,7 @@ extension SigningDomain {
         throw .conflict("\(self.name) would have more than \(Self.keysMax) DKIM keys; delete some")
     }
 }
+
+extension KnownKey {
+    var digest: UInt64 { self.fingerprint.prefix(8).reduce(0) { $0 << 8 | UInt64($1) } }
+}

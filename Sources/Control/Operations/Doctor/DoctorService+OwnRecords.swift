@@ -75,7 +75,7 @@ extension DoctorService {
         }
         let cluster = ClusterDocument(await self.status.status())
         // A node that has just joined lacks the cluster's routes, which may name a smart host.
-        guard cluster.queue != nil, await self.node.managedSettings().newest == current.version?.row
+        guard cluster.queue != nil, await self.node.managedSettings() == current.version?.row
         else { return nil }
         let nodes = await self.senders(settings, cluster)
         guard nodes.nodes.count > 1 else { return nodes.silent.isEmpty ? [] : nil }

@@ -11,14 +11,15 @@ package import Cluster
 import Networking
 import NodeAPI
 import Primitives
+import QueueModel
 package import Settings
-package import SettingsFiles
+import SettingsFiles
 import Synchronization
 
 /// The checks that a node shares with the commands.
 package protocol DoctorChecks: Sendable {
     /// The settings, certificates and routes of this node.
-    func machine(_ layers: LayeredSettings, mayRepeatLogins: Bool) async -> [DoctorDocument.Check]
+    func machine(_ settings: Settings, mayRepeatLogins: Bool) async -> [DoctorDocument.Check]
     /// The DNS records of the sending domains.
     func senders(_ settings: Settings, _ nodes: SendersDocument) async -> DoctorDocument
     /// - Parameter nodes: asks all nodes; call it only once the request is admitted.
@@ -80,10 +81,8 @@ package final class DoctorService: Sendable {
             guard await self.node.isFromMember(request) else {
                 return []
             }
-            let reloader = self.config.reloader
-            let current = await reloader.current
-            let faults = await BlockingWork.run { Self.faults(in: reloader.path, current) }
-            let found = await checks.machine(current.layered, mayRepeatLogins: request.bytes == [1])
+            let (settings, faults) = await self.checkFiles()
+            let found = await checks.machine(settings, mayRepeatLogins: request.bytes == [1])
                 .filter { faults.isEmpty || $0.check != "settings" || $0.remedy != nil }
             return DoctorDocument(checks: faults + found).json.bytes
         }
@@ -125,17 +124,26 @@ package final class DoctorService: Sendable {
         return document
     }
 
-    /// The files may have changed since the node has read them.
-    private static func faults(in path: String, _ current: LoadedSettings) -> [Check] {
-        do {
-            _ = try LoadedSettings(path, over: current.version)
-            return []
+    /// Reads the files, which may have changed since the node has read them.
+    ///
+    /// - Returns: the running settings, with the warnings about this machine's files.
+    private func checkFiles() async -> (settings: Settings, faults: [Check]) {
+        let current = await self.config.reloader.current
+        var settings = current.settings
+        do throws(SettingsRefusal) {
+            let files = try await self.config.submitter.read()
+            let checked = try await BlockingWork.run {
+                Result { () throws(SettingsFaults) in
+                    try files.checked(
+                        over: current.bundle ?? SettingsBundle(),
+                        version: current.version?.row.number)
+                }
+            }.mapError(SettingsRefusal.init).get()
+            settings.warnings = checked.settings.settings.warnings
+            return (settings, [])
         } catch {
-            return error.faults.map {
-                let remedy =
-                    "correct the file before the next start, and run posthouse check config"
-                return Check(.error, "settings", $0, remedy: remedy)
-            }
+            let remedy = "correct the file before the next start, and run posthouse check config"
+            return (settings, error.faults.map { Check(.error, "settings", $0, remedy: remedy) })
         }
     }
 

@@ -1,4 +1,4 @@
-// ConfigChanges.swift - stores a new version of the cluster's settings: apply, rollback, adopt.
+// ConfigChanges.swift - checks and stores a new version of the cluster's settings.
 //
 // All nodes follow the cluster's settings, so one bad change could stop all of them. The node that
 // receives a change therefore has it tested before it is stored:
@@ -37,10 +37,20 @@ enum ConfigChange: Sendable {
     /// - Parameter isExact: whether renewed certificates and secrets are reverted too.
     case rollBack(to: UInt64, isExact: Bool)
     /// - Parameter again: whether to include the objects that were adopted before.
-    case adopt(again: Bool)
+    case adopt(Submission, again: Bool)
+    /// A node's files change their parts.
+    case submit(Submission)
 
     /// It returns to a stored version as that version was.
     fileprivate var isExact: Bool { if case .rollBack(_, true) = self { true } else { false } }
+
+    /// The node's files that the change stores.
+    var submission: Submission? {
+        switch self {
+        case .adopt(let submission, _), .submit(let submission): submission
+        case .apply, .refresh, .rollBack: nil
+        }
+    }
 }
 
 struct ConfigPlan: Sendable {
@@ -51,9 +61,10 @@ struct ConfigPlan: Sendable {
     fileprivate var earlier: [SettingsVersion] = []
     /// The bundle is nil if the settings are unchanged.
     fileprivate var bundle: SettingsBundle?
-    fileprivate var adoption: Adoption?
-    /// What each node has said of the adopted objects.
-    fileprivate var objectVerdicts: [NodeVerdict] = []
+    /// The value is set if the change is an adoption, and tells whether that is a repeated one.
+    fileprivate var adoptsAgain: Bool?
+    /// What other parts still give to the lists that the change narrows.
+    fileprivate(set) var narrowingNotes: [String] = []
 }
 
 extension ConfigService {
@@ -76,55 +87,80 @@ extension ConfigService {
                 "the files and secrets of version \(plan.document.base) are lost; give them again "
                     + "with posthouse config apply FILE, and then repeat this command")
         }
-        let bundle = try self.bundle(for: change, over: present?.bundle, &plan)
+        let old = try await self.withParts(present?.bundle, plan.earlier)
+        let bundle = try await self.bundle(for: change, over: old, &plan)
         if case .apply(let given) = change, options.base == nil, let present {
             try self.checkAge(of: given.written ?? "", bundle, over: present.bundle, plan.earlier)
         }
         if !change.isExact { try Self.checkConditions(of: bundle, over: present?.bundle) }
-        try self.compare(bundle, with: present?.bundle, for: change, &plan)
-        if !Set(present?.bundle.adoptedHashes ?? []).isSubset(of: bundle.adoptedHashes) {
-            plan.document.opensRelaying.append(
-                "adopted settings count from the nodes' files again, and may let more clients relay"
-            )
-        }
-        if !plan.document.changes.isEmpty || present?.bundle.adoptedHashes != bundle.adoptedHashes
-            || present?.isWhole != true
-        {
+        if case .submit(let submission) = change {
+            guard self.isWorthStoring(bundle, of: submission, over: present?.bundle) else {
+                plan.document.isUnchanged = true
+                return plan
+            }
+            try self.compare(bundle, with: present?.bundle, for: change, &plan)
             plan.bundle = bundle
+        } else {
+            try self.compare(bundle, with: old, for: change, &plan)
+            let isSame =
+                plan.document.changes.isEmpty && old.adoptedHashes == bundle.adoptedHashes
+                && old.parts == bundle.parts
+            if !isSame || present?.isWhole != true { plan.bundle = bundle }
+        }
+        try await self.check(bundle, over: present?.bundle, for: change, options, &plan)
+        if case .adopt(_, let again) = change { try await self.planAdoption(again: again, &plan) }
+        plan.document.warnings += plan.narrowingNotes
+        plan.document.isUnchanged = plan.bundle == nil && plan.document.adopted.isEmpty
+        plan.summary = Self.summary(of: change, plan.document)
+        return plan
+    }
+
+    /// Applies the guards, and asks all nodes.
+    private func check(
+        _ bundle: SettingsBundle, over present: SettingsBundle?, for change: ConfigChange,
+        _ options: ConfigChangeOptions, _ plan: inout ConfigPlan
+    ) async throws {
+        let isForced = options.force == true
+        guard bundle.encoded.count <= SettingsBundle.bytesMax else {
+            throw APIError(
+                .badSettings, "the settings and their files are too large for the cluster")
         }
         // This node's warnings represent all nodes. The check below reports a failure to load.
-        let own = try? SettingsParser.load(self.reloader.path, over: bundle, version: nil).settings
+        let own = try? await self.reloader.current.combined(with: bundle).settings
         if let own { try self.checkNewFiles(in: bundle, own.warnings, plan.earlier) }
         let settings = await self.settings
-        var inUse = (present?.bundle ?? SettingsBundle()).features(on: settings)
-        if case .adopt = change { inUse = [] }
+        let inUse = (present ?? SettingsBundle()).features(on: settings)
         try await self.checkLevel(of: bundle.features(on: own ?? settings), known: inUse)
-        if let own, options.force != true { try Self.checkTables(of: own, over: settings) }
+        // A file may name a table that its node loads next.
+        if let own, !isForced, change.submission == nil {
+            try Self.checkTables(of: own, over: settings)
+        }
         plan.document.nodes = try await self.check(
-            bundle, isFirst: newest == nil, isForced: options.force == true)
+            bundle, isFirst: plan.earlier.isEmpty, isForced: isForced,
+            mayForce: change.submission == nil)
         let known = Set(settings.warnings.map(\.what))
         plan.document.warnings += (own?.warnings ?? []).filter { !known.contains($0.what) }
             .map { $0.text(in: self.reloader.path) }
         if let own { try await self.noteConsequences(from: settings, to: own, &plan.document) }
-        if options.force != true, own?.cluster?.copies != settings.cluster?.copies {
+        if !isForced, own?.cluster?.copies != settings.cluster?.copies {
             try Self.check(copies: own?.cluster?.copies ?? 0, nodes: plan.document.nodes.count)
         }
-        if case .adopt(let again) = change {
-            // Settings that already apply on all nodes do not let any new client relay.
-            if plan.document.nodes.allSatisfy({ $0.kind == .accepts }) {
-                plan.document.opensRelaying = plan.document.nodes.flatMap { node in
-                    node.opensRelaying.map { "on \(node.name), \($0)" }
-                }
+    }
+
+    private func planAdoption(again: Bool, _ plan: inout ConfigPlan) async throws {
+        plan.adoptsAgain = again
+        plan.document.changes.removeAll { $0.file != nil }
+        // Settings that already apply on all nodes do not let any new client relay.
+        if plan.document.nodes.allSatisfy({ $0.kind == .accepts }) {
+            plan.document.opensRelaying = plan.document.nodes.flatMap { node in
+                node.opensRelaying.map { "on \(node.name), \($0)" }
             }
-            let adoption = try await Adoption(own ?? settings, by: self.reloader, again: again)
-            (plan.adoption, plan.document.adopted) = (adoption, adoption.lists)
-            plan.document.warnings += adoption.warnings
-            plan.objectVerdicts = await adoption.verdicts()
-            plan.document.add(plan.objectVerdicts)
         }
-        plan.document.isUnchanged = plan.bundle == nil && plan.document.adopted.isEmpty
-        plan.summary = Self.summary(of: change, plan.document)
-        return plan
+        for input in self.adoptables {
+            let list = try await input.adoptable(again: again)
+            if list.count > 0 { plan.document.adopted.append(list) }
+            plan.document.warnings += try await input.adoptionWarnings(again: again)
+        }
     }
 
     private func noteConsequences(
@@ -155,13 +191,13 @@ extension ConfigService {
     }
 
     func store(_ plan: ConfigPlan, by: String, audit: AuditRow) async throws {
-        guard let adoption = plan.adoption, !plan.document.adopted.isEmpty else {
+        guard let again = plan.adoptsAgain, !plan.document.adopted.isEmpty else {
             return try await self.storeVersion(plan, by: by, audit: audit)
         }
         // The audit row is stored first, since an adoption can be interrupted after any entry.
         await self.node.record(audit)
         do {
-            try await adoption.store()
+            for input in self.adoptables { try await input.adopt(again: again) }
             try await self.storeVersion(plan, by: by, audit: audit)
         } catch NodeError.conflict(let reason) {
             throw NodeError.conflict(
@@ -195,7 +231,6 @@ extension ConfigService {
         var number = ByteWriter()
         number.varint(document.version)
         document.nodes = await self.node.verdicts(on: .awaitSettings, number.bytes)
-        document.add(plan.objectVerdicts)
         return document
     }
 
@@ -219,22 +254,33 @@ extension ConfigService {
     }
 
     private func bundle(
-        for change: ConfigChange, over present: SettingsBundle?, _ plan: inout ConfigPlan
-    ) throws -> SettingsBundle {
+        for change: ConfigChange, over present: SettingsBundle, _ plan: inout ConfigPlan
+    ) async throws -> SettingsBundle {
+        let path = self.reloader.path
         do {
+            let bundle: SettingsBundle
             switch change {
-            case .apply(let given): return try given.completed(from: present)
+            case .apply(let given): bundle = try given.completed(from: present)
             case .refresh(let given):
-                return try self.withoutOldCopies(given, over: present, &plan).completed(
+                bundle = try self.withoutOldCopies(given, over: present, &plan).completed(
                     from: present)
             case .rollBack(let number, let isExact):
-                let old = try self.bundle(of: Self.find(number, in: plan.earlier))
-                return isExact ? old : self.renewing(old, version: number, &plan)
-            case .adopt:
-                let draft = try SettingsBundle.adopting(self.reloader.path, over: present)
+                let old = try await self.restored(
+                    Self.find(number, in: plan.earlier), after: present,
+                    renews: !isExact && plan.document.base > number + 1)
+                bundle = isExact ? old : self.renewing(old, version: number, &plan)
+            case .adopt(let submission, _):
+                let draft = try await self.applying(submission, to: present).adopting(submission)
                 plan.document.left = draft.left
                 return draft.bundle
+            case .submit(let submission):
+                let submitted = try await self.applying(submission, to: present)
+                plan.narrowingNotes = try submission.narrowingNotes(in: submitted)
+                return submitted
             }
+            try bundle.refuseContradictions(mainFile: path)
+            plan.narrowingNotes = try bundle.narrowingNotes(since: present, mainFile: path)
+            return bundle
         } catch let faults as SettingsFaults {
             throw APIError(.badSettings, faults.description)
         }
@@ -295,7 +341,7 @@ extension ConfigService {
     }
 
     private func check(
-        _ bundle: SettingsBundle, isFirst: Bool, isForced: Bool
+        _ bundle: SettingsBundle, isFirst: Bool, isForced: Bool, mayForce: Bool
     ) async throws(APIError) -> [NodeVerdict] {
         let verdicts = await self.node.verdicts(on: .checkSettings, bundle.encoded)
         let refusals = verdicts.filter { $0.kind == .refuses }
@@ -315,7 +361,7 @@ extension ConfigService {
         let others = isFirst ? "stop handling mail" : "keep the version before"
         let force =
             " With --force, the nodes that accept the settings use them; the others \(others)."
-        lines.append("Nothing was stored." + (isAccepted ? force : ""))
+        lines.append("Nothing was stored." + (isAccepted && mayForce ? force : ""))
         throw APIError(.badSettings, lines.joined(separator: "\n"))
     }
 
@@ -333,6 +379,7 @@ extension ConfigService {
             case .refresh: "refresh"
             case .rollBack(let number, _): "rollback to \(number)"
             case .adopt: "adopt"
+            case .submit: "files"
             }
         let keys = found.changes.map { StoredNames.current($0.key) }
         let items = found.adopted.map { "\($0.count) × \($0.kind)" } + keys
@@ -345,26 +392,11 @@ extension ConfigService {
     }
 }
 
-extension ConfigChangeDocument {
-    fileprivate mutating func add(_ objectVerdicts: [NodeVerdict]) {
-        for verdict in objectVerdicts {
-            guard let index = self.nodes.firstIndex(where: { $0.name == verdict.name }) else {
-                continue
-            }
-            self.nodes[index].differing += verdict.differing
-            self.nodes[index].overrides += verdict.overrides
-            if verdict.kind == .unreached, self.nodes[index].kind != .unreached {
-                let warning = "the users and keys of \(verdict.name) were not compared"
-                if !self.warnings.contains(warning) { self.warnings.append(warning) }
-            }
-        }
-    }
-}
-
 extension ConfigChangeDocument.Change {
     init(_ change: SettingsDifference.Change) {
         self.init()
         (self.key, self.old, self.new) = (change.key, change.old, change.new)
         (self.note, self.needsRestart) = (change.note, change.needsRestart)
+        self.file = change.file
     }
 }

@@ -45,14 +45,28 @@ extension RouteList<ConfigService> {
                 call, .rollBack(to: input.body.version, isExact: isExact), input.body.options)
         }
         routes.add(API.adoptConfig) { service, call, input in
-            try await service.make(
-                call, .adopt(again: input.body.again == true), input.body.options)
+            let files = try await service.readFiles(basis: nil)
+            return try await service.make(
+                call, .adopt(files, again: input.body.again == true), input.body.options)
+        }
+        routes.add(API.submitConfig) { service, call, input in
+            let files = try await service.readFiles(basis: .operatorsWish)
+            return try await service.make(call, .submit(files), input.body.options)
         }
         return routes
     }
 }
 
 extension ConfigService {
+    /// - Parameter basis: nil for the node's last submission.
+    fileprivate func readFiles(basis: Submission.Basis?) async throws(APIError) -> Submission {
+        do {
+            return try await self.submitter.read(basis: basis)
+        } catch {
+            throw APIError(.badSettings, error.description)
+        }
+    }
+
     fileprivate func make(
         _ call: Call, _ change: ConfigChange, _ options: ConfigChangeOptions
     ) async throws -> ConfigChangeDocument {
@@ -62,6 +76,9 @@ extension ConfigService {
         let plan = try await self.plan(change, options)
         guard options.dryRun != true, !plan.document.isUnchanged else {
             call.changedNothing()
+            if options.dryRun != true, let files = change.submission {
+                await self.submitter.note(stored: files)
+            }
             return plan.document
         }
         let facts: Logger.Metadata = [
@@ -71,6 +88,7 @@ extension ConfigService {
         try await call.audit("settings changed by an operator", facts) { row in
             try await self.store(plan, by: await call.caller.name, audit: row)
         }
+        if let files = change.submission { await self.submitter.note(stored: files) }
         return await self.outcome(of: plan)
     }
 }

@@ -14,19 +14,35 @@ import Synchronization
 
 package final class ConfigService: Sendable {
     let node: NodeAccess
-    private let attached = Mutex<SettingsReloader?>(nil)
+    private let attached = Mutex<Attached?>(nil)
+
+    private struct Attached {
+        let reloader: SettingsReloader
+        let submitter: InputSubmitter
+        let adoptables: [any AdoptableInput]  // `any`: one type for each feature
+    }
 
     package init(_ node: NodeAccess) { self.node = node }
 
     /// Call once, before requests are served.
-    package func attach(_ reloader: SettingsReloader) { self.attached.withLock { $0 = reloader } }
+    package func attach(
+        _ reloader: SettingsReloader, _ submitter: InputSubmitter, adoptables: [any AdoptableInput]
+    ) {
+        self.attached.withLock {
+            $0 = Attached(reloader: reloader, submitter: submitter, adoptables: adoptables)
+        }
+    }
 
-    var reloader: SettingsReloader {
-        guard let reloader = self.attached.withLock({ $0 }) else {
+    private var parts: Attached {
+        guard let parts = self.attached.withLock({ $0 }) else {
             unreachable("the reloader is attached before a port opens")
         }
-        return reloader
+        return parts
     }
+
+    package var reloader: SettingsReloader { self.parts.reloader }
+    package var submitter: InputSubmitter { self.parts.submitter }
+    var adoptables: [any AdoptableInput] { self.parts.adoptables }
 
     /// The settings that this node uses now.
     var settings: Settings {
@@ -52,7 +68,10 @@ package final class ConfigService: Sendable {
     package func export(_ number: UInt64?) async throws -> ConfigDocument {
         let row = try Self.find(number, in: try await self.recentVersions())
         var document = ConfigDocument(row)
-        document.bundle = Base64.text(try self.bundle(of: row).encoded)
+        var bundle = try self.bundle(of: row)
+        // The files' parts have secrets of the nodes, and `config apply` would not take them.
+        bundle.parts = nil
+        document.bundle = Base64.text(bundle.encoded)
         return document
     }
 
@@ -108,7 +127,7 @@ package final class ConfigService: Sendable {
         document.node = self.reloader.started.node.name
         document.version = current.version?.row.number ?? 0
         document.restart = current.settings.keysNeedingRestart(since: self.reloader.started)
-        document.values = current.layered.values.map { found in
+        document.values = current.combined.values.map { found in
             var value = EffectiveConfigDocument.Value()
             (value.key, value.value, value.origin) = (found.key, found.value, found.origin)
             if !seesSecrets { value.value = AddedHeaderMask.value(found.value, of: found.key) }

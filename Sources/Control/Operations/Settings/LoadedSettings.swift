@@ -1,84 +1,188 @@
-// LoadedSettings.swift - a node's files over one version, and those that a process starts with.
+// LoadedSettings.swift - a machine's keys with one version, and those that a process starts with.
 
 import QueueModel
 package import Settings
 import SettingsFiles
 
 package struct LoadedSettings: Sendable {
-    /// Nil: the node's own files alone.
+    /// The value is nil if the cluster has no version, or if the node lacks it.
     let version: OpenVersion?
-    private(set) var layered: LayeredSettings
+    /// That version with its parts. It is nil if the node runs with its files alone.
+    let bundle: SettingsBundle?
+    let own: NodeFiles
+    private(set) var combined: CombinedSettings
     let files: ReadFiles
-    private var lacksVersion = false
 
-    package var settings: Settings { self.layered.settings }
+    package var settings: Settings { self.combined.settings }
 
-    package var hasVersion: Bool { self.version != nil }
+    /// Whether the commands have stored any of these settings.
+    package var hasStoredSettings: Bool { self.version?.row.text.isEmpty == false }
 
+    /// - Parameter bundle: that of `version`, converted if it has no parts.
     init(
-        _ path: String, over version: OpenVersion?, files: ReadFiles = ReadFiles()
+        _ own: NodeFiles, _ files: ReadFiles, over bundle: SettingsBundle, of version: OpenVersion?
     ) throws(SettingsRefusal) {
+        self.own = own
         self.files = files
         self.version = version
-        do {
-            self.layered = try SettingsParser.load(
-                path, over: version?.bundle, version: version?.row.number, files: files.access)
-        } catch {
-            throw SettingsRefusal(error)
+        self.bundle = bundle
+        self.combined = try SettingsRefusal.wrap { () throws(SettingsFaults) in
+            try CombinedSettings(own, over: bundle, version: version?.row.number ?? 0)
         }
     }
 
     /// The files alone, for a node that handles no mail until it has the cluster's settings. They
     /// may have left all listeners to the cluster.
-    init(lackingVersion path: String, files: ReadFiles = ReadFiles()) throws(SettingsRefusal) {
+    init(alone path: String, files: ReadFiles = ReadFiles()) throws(SettingsRefusal) {
         self.files = files
-        self.lacksVersion = true
         self.version = nil
+        self.bundle = nil
+        self.own = try SettingsRefusal.wrap { () throws(SettingsFaults) in
+            try NodeFiles(path, files.access)
+        }
         do {
-            self.layered = try SettingsParser.load(
-                path, over: nil, version: nil, files: files.access)
+            self.combined = try CombinedSettings(alone: path, files.access)
         } catch {
-            let standIn = SettingsBundle(text: "[[listener]]\naddress = \"127.0.0.1:25\"\n")
+            let standIn = "[[listener]]\naddress = \"127.0.0.1:25\"\n"
             // If that does not help, the first faults are the right ones.
-            let found = try? SettingsParser.load(
-                path, over: standIn, version: nil, files: files.access)
-            guard var layered = found else { throw SettingsRefusal(error) }
-            layered.settings.listeners = []
-            self.layered = layered
+            guard var combined = try? CombinedSettings(alone: path, files.access, adding: standIn)
+            else { throw SettingsRefusal(error) }
+            combined.settings.listeners = []
+            self.combined = combined
         }
     }
 
-    /// The same settings, but for the content of one file.
-    func replacing(
-        _ file: String, with content: ReadFiles.Content, mainFile path: String
-    ) throws(SettingsRefusal) -> LoadedSettings {
-        let files = self.files.replacing(file, with: content)
-        if self.lacksVersion { return try Self(lackingVersion: path, files: files) }
-        return try Self(path, over: self.version, files: files)
-    }
-
-    /// The files over the last version that the node has applied. If only they can be used, the
-    /// node starts with them alone, so that it can vote and fetch the version again.
+    /// Reads the machine's keys again, and combines them with another version.
     ///
-    /// - Returns: also why the version is not used, if that is so.
-    package static func atStart(
-        _ path: String, ignoresCluster: Bool
-    ) throws(SettingsRefusal) -> (LoadedSettings, unused: SettingsRefusal?) {
-        if ignoresCluster { return (try Self(lackingVersion: path), nil) }
-        // The full load below reports the faults of the files.
-        guard let machine = try? SettingsParser.machine(in: path),
-            StoredSettings.exists(machine)
-        else { return (try Self(path, over: nil), nil) }
-        do {
-            return (try Self(path, over: StoredSettings.open(machine)), nil)
+    /// - Parameter insists: faulty files are refused, instead of being left as they were.
+    func moved(to version: OpenVersion?, insists: Bool) throws(SettingsRefusal) -> LoadedSettings {
+        let bundle = try self.withParts(version?.bundle ?? SettingsBundle())
+        do throws(SettingsRefusal) {
+            let files = ReadFiles()
+            let own = try SettingsRefusal.wrap { () throws(SettingsFaults) in
+                try NodeFiles(self.own.path, files.access)
+            }
+            return try Self(own, files, over: bundle, of: version)
         } catch {
-            // Without the version, faults may show that are none.
-            guard let alone = try? Self(lackingVersion: path) else { throw error }
-            return (alone, error)
+            // A file that somebody is editing must not keep a change from this node.
+            guard !insists, let loaded = try? Self(self.own, self.files, over: bundle, of: version)
+            else { throw error }
+            return loaded
         }
+    }
+
+    /// Tests a candidate for the next version, in the same way.
+    func combined(with candidate: SettingsBundle) throws(SettingsRefusal) -> CombinedSettings {
+        let bundle = try self.withParts(candidate)
+        do throws(SettingsFaults) {
+            return try CombinedSettings(NodeFiles(self.own.path), over: bundle, version: nil)
+        } catch {
+            // The faults of the present files are the ones that the operator can correct.
+            guard let combined = try? CombinedSettings(self.own, over: bundle, version: nil) else {
+                throw SettingsRefusal(error)
+            }
+            return combined
+        }
+    }
+
+    /// A version of 0.6.0 takes the parts that the node uses now, until one with parts is stored.
+    private func withParts(_ bundle: SettingsBundle) throws(SettingsRefusal) -> SettingsBundle {
+        guard bundle.parts == nil else { return bundle }
+        let earlier = self.bundle ?? SettingsBundle()
+        return try SettingsRefusal.wrap { () throws(SettingsFaults) in
+            try bundle.converted(with: earlier.parts ?? self.own.readInputs(), after: earlier)
+        }
+    }
+
+    /// The same settings, but for the content of one of the machine's files.
+    func replacing(_ file: String, with content: ReadFiles.Content) throws(SettingsRefusal) -> Self
+    {
+        let files = self.files.replacing(file, with: content)
+        guard let bundle else { return try Self(alone: self.own.path, files: files) }
+        let own = NodeFiles(self.own.path, machine: self.own.machine, files.access)
+        return try Self(own, files, over: bundle, of: self.version)
     }
 }
 
-extension LayeredSettings.Note {
-    var text: String { "\(self.key) (\(self.place))" }
+/// What a process finds when it starts.
+package struct StartingSettings: Sendable {
+    package let loaded: LoadedSettings
+    /// Why the saved version is not used, if that is so.
+    package private(set) var unused: SettingsRefusal?
+    /// Those of the node's files. Some concern the permissions of files on this machine.
+    package private(set) var warnings: [SettingsFault] = []
+    /// The value is nil if the node submits nothing.
+    private(set) var basis: Submission.Basis?
+    private(set) var record: InputRecord?
+    /// The files as they were read. The value is nil if they could not be read.
+    private(set) var submission: Submission?
+
+    /// The files alone, without the cluster's settings.
+    package init(alone path: String) throws(SettingsRefusal) {
+        self.loaded = try LoadedSettings(alone: path)
+        self.warnings = self.loaded.settings.warnings
+    }
+
+    /// The machine's keys with the last version that the node has applied.
+    package init(_ path: String) throws(SettingsRefusal) {
+        let files = ReadFiles()
+        let own = Result { () throws(SettingsFaults) in try NodeFiles(path, files.access) }
+        // A faulty file is reported below.
+        let machine = try? own.get().machineSettings()
+        let saved = SavedSettings(machine: machine, path: path)
+        self.basis = saved.basis
+        self.record = saved.record
+        self.unused = saved.fault
+        do throws(SettingsFaults) {
+            let submission = Submission(try own.get(), basis: saved.basis)
+            self.submission = submission
+            let present = saved.version?.bundle ?? SettingsBundle()
+            let (bundle, checked) = try submission.checked(
+                over: present, version: saved.version?.row.number)
+            self.warnings = checked.settings.warnings
+            // The saved version may need a listener that the files have given up with their rule.
+            let last =
+                present.parts == nil
+                ? nil
+                : try? LoadedSettings(submission.files, files, over: present, of: saved.version)
+            guard
+                let loaded = last
+                    ?? (try? LoadedSettings(
+                        submission.files, files, over: bundle, of: saved.version))
+            else {
+                throw SettingsFaults(
+                    path: path,
+                    faults: [Place().fault("the files have just changed", "start again")])
+            }
+            self.loaded = loaded
+        } catch {
+            let (loaded, isAlone) = try Self.despite(
+                SettingsRefusal(error), try? own.get(), files, saved, path)
+            self.loaded = loaded
+            if isAlone { self.unused = saved.fault ?? SettingsRefusal(error) }
+        }
+    }
+
+    /// A member starts with its last version whatever its files say. A single relay does so unless
+    /// its files are faulty by themselves, since no other node would reveal that they do not apply.
+    /// If only the files can be used, the node starts with them, votes, and fetches a version.
+    private static func despite(
+        _ refusal: SettingsRefusal, _ own: NodeFiles?, _ files: ReadFiles, _ saved: SavedSettings,
+        _ path: String
+    ) throws(SettingsRefusal) -> (LoadedSettings, isAlone: Bool) {
+        // Each attempt that fails leaves the first faults as the right ones.
+        let alone = try? LoadedSettings(alone: path, files: files)
+        let recorded = saved.record.map { NodeFiles(path, machine: $0.machine, files.access) }
+        let isMember = (recorded ?? own)?.isClustered == true
+        let bundle = saved.version?.bundle ?? SettingsBundle()
+        let hasWorked = bundle.parts != nil || saved.record?.inputs?.isEmpty == true
+        if hasWorked, saved.fault == nil, isMember || alone != nil {
+            for machine in [own, recorded].compactMap(\.self) {
+                let loaded = try? LoadedSettings(machine, files, over: bundle, of: saved.version)
+                if let loaded { return (loaded, false) }
+            }
+        }
+        guard let alone, saved.version != nil || saved.fault != nil else { throw refusal }
+        return (alone, true)
+    }
 }

@@ -18,8 +18,6 @@ extension PeerTopic {
     static let checkSettings = PeerTopic("settings.check")
     /// Takes a version's number. The answer comes when the node has tried that version.
     static let awaitSettings = PeerTopic("settings.await")
-    /// Takes `ObjectDigests`.
-    static let compareFiles = PeerTopic("settings.compare")
 }
 
 extension NodeVerdict {
@@ -59,22 +57,22 @@ extension NodeAccess {
     static let verdictTimeout = Duration.seconds(10)
 
     /// One for each member, in the order of their names.
-    func verdicts(
-        on topic: PeerTopic, _ bytes: [UInt8], timeout: Duration = Self.verdictTimeout
-    ) async -> [NodeVerdict] {
+    func verdicts(on topic: PeerTopic, _ bytes: [UInt8]) async -> [NodeVerdict] {
         let isSecret = topic == .checkSettings
-        return await self.askMembers(topic, bytes, timeout: timeout, isSecret: isSecret).map {
-            name, answer in
-            var verdict =
-                switch answer {
-                case .success(let bytes): NodeVerdict(encoded: bytes)
-                case .failure(.timedOut): NodeVerdict(.unreached, faults: ["it has not answered"])
-                case .failure(.tooLarge): NodeVerdict(.unreached, faults: ["too much to send"])
-                case .failure(.unreachable), .failure(.notServed): NodeVerdict(.unreached)
-                }
-            verdict.name = name
-            return verdict
-        }
+        return await self.askMembers(topic, bytes, timeout: Self.verdictTimeout, isSecret: isSecret)
+            .map {
+                name, answer in
+                var verdict =
+                    switch answer {
+                    case .success(let bytes): NodeVerdict(encoded: bytes)
+                    case .failure(.timedOut):
+                        NodeVerdict(.unreached, faults: ["it has not answered"])
+                    case .failure(.tooLarge): NodeVerdict(.unreached, faults: ["too much to send"])
+                    case .failure(.unreachable), .failure(.notServed): NodeVerdict(.unreached)
+                    }
+                verdict.name = name
+                return verdict
+            }
     }
 }
 
@@ -82,7 +80,6 @@ extension SettingsReloader {
     nonisolated func servePeers() {
         let answers: [(PeerTopic, @Sendable ([UInt8]) async throws -> NodeVerdict)] = [
             (.checkSettings, { await self.verdict(on: try SettingsBundle(encoded: $0)) }),
-            (.compareFiles, { await self.verdict(on: try ObjectDigests(encoded: $0)) }),
             (
                 .awaitSettings,
                 { bytes in
@@ -112,23 +109,15 @@ extension SettingsReloader {
         switch await self.check(bundle) {
         case nil: return NodeVerdict(.unreached, faults: ["it is starting or stopping"])
         case .failure(let refusal)?: return NodeVerdict(.refuses, faults: refusal.faults)
-        case .success(let layered)?:
+        case .success(let combined)?:
             var verdict = NodeVerdict(.accepts)
-            verdict.restart = layered.settings.keysNeedingRestart(since: self.started)
-            verdict.overrides = layered.overrides.map { StoredNames.stored($0.text) }
-            verdict.differing = layered.differing.map { StoredNames.stored($0.text) }
+            verdict.restart = combined.settings.keysNeedingRestart(since: self.started)
+            verdict.overrides = combined.overrides.map { StoredNames.stored($0.text) }
             verdict.opensRelaying =
-                SettingsDifference(relayingFrom: self.current.settings, to: layered.settings)
+                SettingsDifference(relayingFrom: self.current.settings, to: combined.settings)
                 .opensRelaying
             return verdict
         }
-    }
-
-    private func verdict(on adopted: ObjectDigests) async -> NodeVerdict {
-        let found = await FileComparison(self.current.settings, self.adopters) { adopted[$0, $1] }
-        var verdict = NodeVerdict(.accepts)
-        (verdict.differing, verdict.overrides) = (found.differing, found.further)
-        return verdict
     }
 
     private func verdict(after number: UInt64) async -> NodeVerdict {
@@ -149,7 +138,6 @@ extension SettingsReloader {
             faults: ignored + (standing.refusal?.faults ?? []))
         verdict.restart = standing.restart
         verdict.overrides = standing.overrides.map { StoredNames.stored($0) }
-        verdict.differing = standing.differing.map { StoredNames.stored($0) }
         return verdict
     }
 }

@@ -3,7 +3,7 @@
 // The cluster stores its settings as numbered versions. A version can work on most nodes and fail
 // on one, and that node should continue to work. Each node handles a new version in four steps:
 //
-// 1. It loads the version together with its own files, which it rereads, and checks the result.
+// 1. It loads the version together with its machine's keys, which it rereads, and checks the result.
 // 2. It applies the settings, with the same code as for SIGHUP.
 // 3. It writes the version to its data directory (see StoredSettings). This follows step 2, so a
 //    restart does not begin with a version that has failed here. After a crash before this step,
@@ -42,9 +42,6 @@ package protocol SettingsConsumer: AnyObject, Sendable {
 }
 
 package actor SettingsReloader {
-    /// Files are compared after this delay, so that a burst of changes causes one comparison.
-    private static let comparisonDelay: Duration = .milliseconds(500)
-
     package enum Cause: Sendable { case signal, version, secret }
 
     /// A version that has failed is tried again after these pauses, which double.
@@ -52,7 +49,6 @@ package actor SettingsReloader {
 
     let path: String
     let node: NodeAccess
-    let adopters: [any Adopter]  // `any`: one type for each feature
     let started: Settings
     private let ignoresCluster: Bool
     private var consumer: (any SettingsConsumer)?  // `any`: the server is in the program's target
@@ -60,24 +56,21 @@ package actor SettingsReloader {
     private(set) var current: LoadedSettings
     /// This is false until the listeners of `current` are open.
     private var isInUse = false
+    /// The node handles no mail until its files are submitted; see InputSubmitter.
+    private var holdsMail: Bool
+    private var hasBegun = false
+    private var onNewVersion: (@Sendable () -> Void)?
     private(set) var status = SettingsStatus()
     /// What this process has last written to the disk.
     private var saved: (version: SettingsVersion?, keyring: SealKeyringRow?)?
-    /// The most recent job. Each job waits for the previous one, because actors are reentrant.
-    private var last: Task<Void, Never>?
+    private let jobs = JobQueue()
     private var retry: Task<Void, any Error>?
-    /// The digest of the adoption records that the files were last compared with.
-    private var comparedAdoptions: UInt64? = 0
-    private var comparison: Task<Void, any Error>?
     private var secretWatch = SecretWatch()
     private var secretTimer: Task<Void, Never>?
 
     /// Call before the node starts.
-    package init(
-        _ loaded: LoadedSettings, path: String, ignoresCluster: Bool, node: NodeAccess,
-        adopters: [any Adopter]
-    ) {
-        self.adopters = adopters
+    package init(_ loaded: LoadedSettings, path: String, ignoresCluster: Bool, node: NodeAccess) {
+        self.holdsMail = !ignoresCluster
         (self.path, self.node, self.ignoresCluster) = (path, node, ignoresCluster)
         (self.started, self.current) = (loaded.settings, loaded)
         let wake: @Sendable () -> Void = { [weak self] in Task { await self?.follow() } }
@@ -88,20 +81,35 @@ package actor SettingsReloader {
 
     /// Whether the listeners must wait for `begin`. Ask once the node has caught up.
     package func takesListeners() async -> Bool {
-        self.isInUse =
-            await self.node.managedSettings().newest == nil && self.current.version == nil
+        self.isInUse = await self.node.managedSettings() == nil && self.ignoresCluster
         return !self.isInUse
+    }
+
+    /// Whether the commands have stored settings, which may include listeners.
+    package func hasStoredSettings() async -> Bool {
+        await self.node.managedSettings()?.text.isEmpty == false
+    }
+
+    /// From now on, the node checks candidates. It applies none before `begin`.
+    package func attach(_ consumer: any SettingsConsumer) { self.consumer = consumer }
+
+    func onNewVersion(_ action: @escaping @Sendable () -> Void) { self.onNewVersion = action }
+
+    func releaseMail() async {
+        guard self.holdsMail else { return }
+        self.holdsMail = false
+        await self.follow()
     }
 
     /// Saves the newest version to disk if some of its settings require a restart.
     ///
     /// - Returns: the keys for which the process should start again, before it serves any mail.
-    package func prepareRestart(_ consumer: any SettingsConsumer) async -> [String] {
-        guard !self.ignoresCluster, let row = await self.node.managedSettings().newest,
+    package func prepareRestart() async -> [String] {
+        guard !self.ignoresCluster, let consumer, let row = await self.node.managedSettings(),
             row != self.current.version?.row
         else { return [] }
         do {
-            let settings = try LoadedSettings(self.path, over: self.node.open(row)).settings
+            let settings = try self.current.moved(to: self.node.open(row), insists: false).settings
             let keys = settings.keysNeedingRestart(since: self.started)
             guard !keys.isEmpty else { return [] }
             try await consumer.check(settings)
@@ -113,13 +121,13 @@ package actor SettingsReloader {
     }
 
     /// Returns when the node has tried the newest version.
-    package func begin(with consumer: any SettingsConsumer) async {
-        self.consumer = consumer
+    package func begin() async {
+        self.hasBegun = true
         await self.follow()
     }
 
-    /// Rereads the node's files, in response to SIGHUP.
-    package func reload() async { await self.inTurn { await self.settle(rereads: true) } }
+    /// Rereads the machine's keys, in response to SIGHUP.
+    func reload() async { await self.inTurn { await self.settle(rereads: true) } }
 
     /// Waits for a change in progress, and prevents further changes.
     package func stop() async {
@@ -132,23 +140,17 @@ package actor SettingsReloader {
     func follow() async { await self.inTurn { await self.settle(rereads: false) } }
 
     /// Tests a candidate without applying it. Returns nil while the node starts or stops.
-    func check(_ bundle: SettingsBundle) async -> Result<LayeredSettings, SettingsRefusal>? {
+    func check(_ bundle: SettingsBundle) async -> Result<CombinedSettings, SettingsRefusal>? {
         guard let consumer else { return nil }
-        return await self.inTurn { [path] in
+        return await self.inTurn {
             do throws(SettingsRefusal) {
-                let layered: LayeredSettings
-                do throws(SettingsFaults) {
-                    layered = try SettingsParser.load(path, over: bundle, version: nil)
-                } catch {
-                    throw SettingsRefusal(error)
-                }
-                try await self.refuseHiding(by: layered)
+                let combined = try await self.current.combined(with: bundle)
                 do throws(SettingsRefusal) {
-                    try await consumer.check(layered.settings)
+                    try await consumer.check(combined.settings)
                 } catch {
-                    throw SettingsRefusal(faults: error.faults.map(layered.settings.withPaths))
+                    throw SettingsRefusal(faults: error.faults.map(combined.settings.withPaths))
                 }
-                return .success(layered)
+                return .success(combined)
             } catch {
                 return .failure(error)
             }
@@ -156,12 +158,7 @@ package actor SettingsReloader {
     }
 
     private func inTurn<T: Sendable>(_ job: @escaping @Sendable () async -> T) async -> T {
-        let task = Task { [last] in
-            await last?.value
-            return await job()
-        }
-        self.last = Task { _ = await task.value }
-        return await task.value
+        await self.jobs.run(job)
     }
 
     // MARK: Applying.
@@ -170,8 +167,8 @@ package actor SettingsReloader {
     ///   - rereads: the node's files may have changed.
     ///   - retries: what has failed is tried again.
     private func settle(rereads: Bool, retries: Bool = false) async {
-        guard let consumer else { return }
-        let (newest, _, adoptions) = await self.node.managedSettings()
+        guard let consumer, self.hasBegun else { return }
+        let newest = await self.node.managedSettings()
         let old = self.status
         let isNew = newest != old.tried || !old.hasTried
         if isNew || rereads || (old.refusal != nil && (retries || old.awaitsKey)) {
@@ -186,10 +183,12 @@ package actor SettingsReloader {
         self.status.ignoresCluster = self.ignoresCluster
         self.status.describe(self.isInUse ? self.current : nil, since: self.started)
         self.status.publish(after: old, on: self.node, name: self.started.node.name)
-        if !self.status.awaitsKey { await self.node.note(tried: newest, applied: applied) }
+        if !self.status.awaitsKey, !self.holdsMail {
+            await self.node.note(tried: newest, applied: applied)
+        }
         self.planRetry(isNeeded: self.status.refusal != nil || !isSaved, backsOff: retries)
         self.watchSecrets()
-        if rereads || adoptions != self.comparedAdoptions { self.compareFilesSoon(with: adoptions) }
+        if isNew || old.awaitsKey != self.status.awaitsKey { self.onNewVersion?() }
     }
 
     private func move(to row: SettingsVersion?, _ consumer: any SettingsConsumer, rereads: Bool)
@@ -200,7 +199,7 @@ package actor SettingsReloader {
         if row != self.current.version?.row || !self.isInUse {
             do throws(SettingsRefusal) {
                 awaitsKey = row.map(self.node.lacksKey) ?? false
-                let loaded = try LoadedSettings(self.path, over: row.map(self.node.open))
+                let loaded = try self.current.moved(to: row.map(self.node.open), insists: rereads)
                 try await consumer.check(loaded.settings)
                 if !self.ignoresCluster {
                     try await self.use(loaded, consumer, rereads ? .signal : .version)
@@ -213,9 +212,9 @@ package actor SettingsReloader {
         if !isDone, rereads || !self.isInUse {
             do throws(SettingsRefusal) {
                 let loaded =
-                    row != nil && self.current.version == nil
-                    ? try LoadedSettings(lackingVersion: self.path)
-                    : try LoadedSettings(self.path, over: self.current.version)
+                    self.ignoresCluster || row != nil && self.current.version == nil
+                    ? try LoadedSettings(alone: self.path)
+                    : try self.current.moved(to: self.current.version, insists: rereads)
                 try await self.use(loaded, consumer, rereads ? .signal : .version)
             } catch {
                 refusal = self.isInUse ? refusal : refusal ?? error
@@ -234,7 +233,7 @@ package actor SettingsReloader {
     private func use(
         _ loaded: LoadedSettings, _ consumer: any SettingsConsumer, _ cause: Cause
     ) async throws(SettingsRefusal) {
-        try self.refuseHiding(by: loaded.layered)
+        if cause == .signal { try self.refuseClosingListeners(by: loaded.combined) }
         try await consumer.use(loaded.settings, because: cause)
         if cause == .signal, loaded.settings != self.current.settings {
             self.node.annotateReload(of: self.started.node.name)
@@ -244,16 +243,14 @@ package actor SettingsReloader {
         if cause != .secret { self.node.report(symptoms: [], from: "reload") }
     }
 
-    /// Refuses files that would turn off stored entries which are in effect. A start refuses none,
-    /// so that an upgrade keeps its settings.
-    private func refuseHiding(by new: LayeredSettings) throws(SettingsRefusal) {
-        let stored = self.current.settings.origins.ofCluster
-        let faults = new.hidingFaults(where: stored.contains)
-        guard self.isInUse, !faults.isEmpty else { return }
-        // The files are not the cause if a rollback ends their adoption.
-        let reread = try LoadedSettings(self.path, over: self.current.version).layered
-        guard reread.overrides.contains(where: { stored.contains($0.key) }) else { return }
-        throw SettingsRefusal(SettingsFaults(path: self.path, faults: faults))
+    /// Refuses files that would close stored listeners. A start refuses none.
+    private func refuseClosingListeners(by new: CombinedSettings) throws(SettingsRefusal) {
+        guard self.isInUse, self.current.combined.hasStoredListeners else { return }
+        let faults = new.faults(
+            closingListeners: self.current.settings.listeners.map(\.address.description))
+        guard faults.isEmpty else {
+            throw SettingsRefusal(SettingsFaults(path: self.path, faults: faults))
+        }
     }
 
     private func report(refusedReload refusal: SettingsRefusal, from source: String = "reload") {
@@ -310,7 +307,7 @@ package actor SettingsReloader {
             let found = ReadFiles.read(file)
             guard self.secretWatch.isDue(file, used: used, found: found) else { continue }
             do throws(SettingsRefusal) {
-                loaded = try loaded.replacing(file, with: found, mainFile: self.path)
+                loaded = try loaded.replacing(file, with: found)
                 renewed.append(file)
             } catch {
                 self.logOldSecret(of: file, error)
@@ -332,26 +329,6 @@ package actor SettingsReloader {
         self.node.logger.warning(
             "secret not read again: the old one stays in use",
             metadata: ["file": "\(file)", "faults": "\(refusal)"])
-    }
-
-    // MARK: Adopted objects.
-
-    /// Compares the node's files with the adopted objects. This runs in the background, since there
-    /// may be thousands of key files, and many batches of adoption records.
-    private func compareFilesSoon(with adoptions: UInt64) {
-        self.comparedAdoptions = adoptions
-        self.comparison?.cancel()
-        guard adoptions != 0 else { return }
-        self.comparison = Task {
-            try await Task.sleep(for: Self.comparisonDelay)
-            let adopted = await self.node.managedSettings().adopted
-            let found = await FileComparison(self.current.settings, self.adopters) { kind, name in
-                adopted?[AdoptedObject.key(kind, name)]?.digest
-            }
-            try Task.checkCancellation()
-            self.status.differingObjects = found.differing
-            await self.follow()
-        }
     }
 }
 

@@ -1,6 +1,5 @@
 // SettingsStatus.swift - what a node says of its settings in the status, the log and metrics.
 //
-// Never     says anything while the cluster keeps no settings and has adopted nothing.
 // See       Docs/Reference/Status.md.
 
 import Cluster
@@ -23,18 +22,15 @@ struct SettingsStatus: Sendable {
     /// The seal key is on its way. Its own notice speaks if it does not come.
     var awaitsKey = false
     var ignoresCluster = false
-    var differingObjects: [String] = []
     /// The version in use; nil if none is.
     private(set) var applied: UInt64?
     private(set) var restart: [String] = []
     private(set) var overrides: [String] = []
-    private(set) var differing: [String] = []
 
     /// - Parameter loaded: nil if the node could not use any settings.
     mutating func describe(_ loaded: LoadedSettings?, since started: Settings) {
         self.applied = loaded?.version?.row.number
-        self.overrides = loaded?.layered.overrides.map(\.text) ?? []
-        self.differing = loaded?.layered.differing.map(\.text) ?? []
+        self.overrides = loaded?.combined.overrides.map(\.text) ?? []
         self.restart = loaded?.settings.keysNeedingRestart(since: started) ?? []
     }
 
@@ -54,16 +50,11 @@ struct SettingsStatus: Sendable {
         }
         if !self.overrides.isEmpty, self.overrides != old.overrides {
             node.logger.warning(
-                "this node's files or variables win over the cluster's settings",
+                "this machine's own keys replace the stored ones",
                 metadata: [
                     "settings": "\(Self.list(self.overrides))",
                     "remedy": "remove them here; for all nodes, use posthouse config set KEY VALUE",
                 ])
-        }
-        if !self.differing.isEmpty, self.differing != old.differing {
-            node.logger.warning(
-                "this node's files or variables differ from the cluster, and do not count",
-                metadata: ["settings": "\(Self.list(self.differing))"])
         }
         if let refusal, !self.awaitsKey, (refusal, self.tried) != (old.refusal, old.tried) {
             node.logger.error(
@@ -75,26 +66,11 @@ struct SettingsStatus: Sendable {
     var isOutdated: Bool { self.refusal != nil || (self.ignoresCluster && self.tried != nil) }
 
     func notices(of name: NodeName) -> [StatusReason] {
-        func note(
-            _ label: ProblemKind, _ start: String, _ items: [String], _ remedy: String? = nil
-        ) -> [StatusReason] {
-            let sentence = "\(start): \(Self.list(items))"
-            return items.isEmpty ? [] : [StatusReason(label, sentence, remedy: remedy)]
-        }
-        let keepsSettings = self.tried != nil
-        return self.versionNotices(of: name)
-            + note(
-                .settingsOverridden, "the files of \(name) override the cluster's settings",
-                self.overrides)
-            + note(
-                .filesIgnored,
-                "the files of \(name) differ from the cluster's settings, and are ignored",
-                self.differing + self.differingObjects,
-                "make the change in the cluster, or remove these settings from the files and reload"
-            )
-            + note(
-                .restartNeeded, "\(name) needs a restart for", keepsSettings ? self.restart : [],
-                "restart \(name); in a cluster, one node at a time")
+        guard self.tried != nil, !self.restart.isEmpty else { return self.versionNotices(of: name) }
+        let restart = StatusReason(
+            .restartNeeded, "\(name) needs a restart for: \(Self.list(self.restart))",
+            remedy: "restart \(name); in a cluster, one node at a time")
+        return self.versionNotices(of: name) + [restart]
     }
 
     private func versionNotices(of name: NodeName) -> [StatusReason] {
@@ -123,4 +99,8 @@ struct SettingsStatus: Sendable {
                 "\(name) stays on version \(applied), since it cannot apply \(wanted): \(reason)")
         ]
     }
+}
+
+extension CombinedSettings.Override {
+    var text: String { "\(self.key) (\(self.place))" }
 }

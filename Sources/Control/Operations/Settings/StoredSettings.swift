@@ -7,11 +7,11 @@
 //
 // A node starts in stages:
 //
-// 1. It reads its own files leniently, to find the data directory and the seal key.
+// 1. It reads the machine's keys in its files, to find the data directory and the seal key.
 // 2. It opens the file `settings`. If the file or the key is missing, it uses only its own files.
 // 3. It opens the log and the admin port, and waits for a leader. It needs no quorum up to here.
-// 4. When it has caught up, it applies the newest version, or else the version that it started
-//    with. Only then does it open its listeners.
+// 4. When it has caught up, it submits its changed files. It then applies the newest version, or
+//    else the version that it started with. Only then does it open its listeners.
 //
 // For example, the saved version 7 has a listener on a port that is now occupied, and version 8
 // moves that listener. The node starts with version 7, but opens only the port of version 8.
@@ -20,11 +20,12 @@
 // Threads   all calls block on file I/O.
 
 import Cluster
+import NodeAPI
 import OpenSSL
 import Primitives
 import QueueModel
-package import Settings
-package import SettingsFiles
+import Settings
+import SettingsFiles
 import Storage
 import Tables
 
@@ -39,6 +40,13 @@ package struct SettingsRefusal: Error, Equatable, CustomStringConvertible {
     init(_ faults: SettingsFaults) { self.faults = faults.faults.map { $0.text(in: faults.path) } }
 
     package var description: String { self.faults.joined(separator: "\n") }
+
+    /// The text for a status.
+    var shortened: String { String(self.description.prefix(2 * StatusReason.errorCharactersMax)) }
+
+    static func wrap<Value>(_ body: () throws(SettingsFaults) -> Value) throws(Self) -> Value {
+        do { return try body() } catch { throw Self(error) }
+    }
 }
 
 /// A version with its secrets opened.
@@ -73,28 +81,22 @@ extension SettingsBundle {
     }
 }
 
-package enum StoredSettings {
+enum StoredSettings {
     private static let name = "settings"
     private static let format: UInt8 = 1
     private static let bytesMax = 2 * TableBatch.bytesMax
 
-    /// Returns the saved version, or nil if the node has applied none.
-    ///
-    /// - Parameter machine: the result of `SettingsParser.machine`.
-    package static func read(
-        machine: Settings
-    ) throws(SettingsRefusal) -> (bundle: SettingsBundle, version: UInt64)? {
-        try Self.open(machine).map { ($0.bundle, $0.row.number) }
+    private static func exists(_ machine: Settings) -> Bool {
+        DiskFiles().exists(Self.path(machine))
     }
 
-    static func exists(_ machine: Settings) -> Bool { DiskFiles().exists(Self.path(machine)) }
-
-    static func open(_ machine: Settings) throws(SettingsRefusal) -> OpenVersion? {
+    /// Returns the saved version with its keyring, or nil for both if the node has applied none.
+    static func open(_ machine: Settings) throws(SettingsRefusal) -> (OpenVersion?, SealKeyring?) {
         let path = Self.path(machine)
         let stored: (version: SettingsVersion, keyring: SealKeyringRow?)
         do {
             guard let bytes = try DiskFiles().contents(path, limit: Self.bytesMax) else {
-                return nil
+                return (nil, nil)
             }
             stored = try Self.decode(bytes)
         } catch let fault as FileFault {
@@ -105,7 +107,7 @@ package enum StoredSettings {
         let (row, keyring) = (stored.version, try Self.keyring(stored.keyring, machine))
         // The keyring is open, so a failure means that the secret is lost.
         let rest = try? keyring?.open(row.rest, for: SettingsVersion.table, row.key)
-        return try OpenVersion(row, rest: rest)
+        return (try OpenVersion(row, rest: rest), keyring)
     }
 
     /// A nil `version` removes the file.

@@ -28,7 +28,7 @@ package import QueueModel
 import Raft
 import Replication
 import Synchronization
-package import Tables
+import Tables
 
 struct ManagedSettings {
     /// After a version, the leader's values and the peers' reports follow within this time.
@@ -38,7 +38,8 @@ struct ManagedSettings {
     fileprivate var newest: SettingsVersion? { didSet { self.compare() } }
     fileprivate var applied: SettingsVersion? { didSet { self.compare() } }
     fileprivate var tried: SettingsVersion? { didSet { self.compare() } }
-    fileprivate var adopted: ResidentRows<AdoptedObject>?
+    /// A starting node has not yet submitted its files, which may make another version.
+    fileprivate var isStarting = false { didSet { self.compare() } }
     fileprivate var adoptedDigest: UInt64 = 0
     fileprivate var changedAt: Instant?
     /// The node may set cluster-wide values only while it runs with the newest version.
@@ -48,7 +49,7 @@ struct ManagedSettings {
     /// Rows are compared, not numbers: a restored cluster uses a number again.
     private mutating func compare() {
         self.isCurrent = self.applied == self.newest
-        self.isPending = self.tried != self.newest
+        self.isPending = self.isStarting || self.tried != self.newest
     }
 
     /// Nodes with the same basis differ only by their own files. It is `.max` during a change.
@@ -74,32 +75,27 @@ extension NodeAccess {
     ///
     /// - Parameters:
     ///   - started: the version that the process was started with.
-    ///   - onChange: called on the node's loop after a new version, and after an adoption.
+    ///   - onChange: called on the node's loop after a new version.
     package func followSettings(
         from started: SettingsVersion?, onChange: @escaping @Sendable () -> Void
     ) {
         self.node.onLoop { node in
             (node.context.kept.applied, node.context.kept.tried) = (started, started)
+            node.context.kept.isStarting = true
             node.tables.watch(SettingsVersion.table) { [unowned node] view in
                 node.context.kept.newest = ResidentRows<SettingsVersion>(view).all().last
                 node.reviewSettings()
                 onChange()
             }
-            node.tables.watch(AdoptedObject.table) { [unowned node] view in
-                node.noteAdopted(ResidentRows(view))
-                onChange()
+            node.tables.watch(AdoptedObject.table) { [unowned node] _ in
+                node.noteAdopted()
             }
         }
     }
 
-    /// Returns the newest version and the adoption records that this node has applied from the log.
-    package func managedSettings() async -> (
-        newest: SettingsVersion?, adopted: ResidentRows<AdoptedObject>?, adoptedDigest: UInt64
-    ) {
-        await self.onLoop { node in
-            let kept = node.context.kept
-            return (kept.newest, kept.adopted, kept.adoptedDigest)
-        }
+    /// Returns the newest version that this node has applied from the log.
+    package func managedSettings() async -> SettingsVersion? {
+        await self.onLoop { $0.context.kept.newest }
     }
 
     /// The node has tried one version, and now runs with that or an earlier one.
@@ -107,6 +103,7 @@ extension NodeAccess {
         await self.onLoop { node in
             let isNew = node.context.kept.applied != applied
             (node.context.kept.tried, node.context.kept.applied) = (tried, applied)
+            node.context.kept.isStarting = false
             node.reviewSettings()
             guard isNew else { return }
             node.context.kept.changedAt = SystemClock.bootTime()
@@ -144,9 +141,8 @@ extension Node {
         self.withholdMail(true, for: Self.pendingLabel)
     }
 
-    fileprivate func noteAdopted(_ rows: ResidentRows<AdoptedObject>) {
+    fileprivate func noteAdopted() {
         let digest = self.context.machine.queue.records.tables.digest(of: AdoptedObject.table)
-        self.context.kept.adopted = rows
         guard digest != self.context.kept.adoptedDigest else { return }
         self.context.kept.adoptedDigest = digest
         self.inventories.tellChanges()

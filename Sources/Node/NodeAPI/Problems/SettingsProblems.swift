@@ -7,7 +7,6 @@ extension ProblemKind {
         .noSettings,
         .reloadRefused,
         .settingsRefused,
-        .settingsOverridden,
         .filesIgnored,
         .restartNeeded,
         .settingsDiffer,
@@ -34,8 +33,8 @@ extension ProblemKind {
     package static let reloadRefused = ProblemKind(
         "reload_refused", .warning, about: .node, traits: [.needsAttention],
         meaning: """
-            A node could not load changed settings, a changed secret or a changed certificate. \
-            The node continues with the previous ones, but may fail to start the next time.
+            A node has refused changed settings files, a changed secret or a changed certificate, \
+            or the cluster cannot store them. The node continues with the previous ones.
             """,
         remedy: "correct the node's files (`posthouse check config`), and reload the node")
 
@@ -72,22 +71,17 @@ extension ProblemKind {
         remedy:
             "fix the error on NODE, which keeps trying; or use `posthouse config rollback VERSION`")
 
-    package static let settingsOverridden = ProblemKind(
-        "settings_overridden", .note, about: .node,
-        meaning: """
-            A node's own files contain settings that are also stored in the cluster. On that \
-            node, the values in the files apply.
-            """,
-        remedy: "to use the cluster's values, remove these settings from the files and reload")
-
     package static let filesIgnored = ProblemKind(
         "files_ignored", .note, about: .node,
         meaning: """
-            A node's files differ from the cluster's settings, but the node ignores the \
-            difference, because it concerns something that was adopted or a setting that the \
-            leader decides.
+            A node's [files](../Guides/Files.md) differ from the cluster's settings, which apply. \
+            Usually another node has submitted a newer file, or another part still has entries \
+            that this node has removed from a list.
             """,
-        remedy: "remove these settings from the files of NODE, or store them in the cluster")
+        remedy: """
+            copy the newer files to NODE and reload it, or run `posthouse config submit` on NODE \
+            to make its files count for all nodes
+            """)
 
     package static let restartNeeded = ProblemKind(
         "restart_needed", .note, about: .node, traits: [.warnsInDoctor],

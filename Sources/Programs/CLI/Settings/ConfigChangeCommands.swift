@@ -1,4 +1,4 @@
-// ConfigChangeCommands.swift - posthouse config apply, rollback and adopt.
+// ConfigChangeCommands.swift - posthouse config apply, rollback, submit and adopt.
 //
 // Order     the nodes check; the difference is shown; the operator agrees; the version is stored,
 //           unless another was stored since the check.
@@ -74,13 +74,40 @@ struct ConfigRollbackCommand: CLICommand {
     }
 }
 
+struct ConfigSubmitCommand: CLICommand {
+    static let configuration = CommandConfiguration(
+        commandName: "submit",
+        abstract: "Make a node's settings files count for all nodes, as they are now.",
+        discussion: """
+            A start or a reload submits only what has changed in the node's files. Use this \
+            command if the status says that a node's files differ from the cluster's settings, and \
+            the files are right. Files that the node does not have stay as they are.
+            """)
+    @OptionGroup var change: ConfigChange
+
+    func perform(_ terminal: Terminal) throws(CommandFailure) {
+        var request = ConfigSubmitRequest()
+        let result = try self.change.run(terminal) { client, options throws(CommandFailure) in
+            request.options = options
+            return try client.call(API.submitConfig, body: request)
+        }
+        guard result.isUnchanged, !self.change.dryRun else { return }
+        // An upgraded node may be waiting for this decision, even if no version results from it.
+        request.options.dryRun = nil
+        request.options.base = result.base
+        _ = try APISession(self.change.server, terminal).client.call(
+            API.submitConfig, body: request)
+    }
+}
+
 struct ConfigAdoptCommand: CLICommand {
     static let configuration = CommandConfiguration(
         commandName: "adopt",
-        abstract: "Move a node's settings, users and DKIM keys into the cluster.",
+        abstract: "Hand the settings, users and DKIM keys of the files over to the commands.",
         discussion: """
-            All nodes then ignore the adopted values in their own files. The files are not \
-            modified. If the command fails, run it again.
+            You can then change them with commands such as `config set`, and all nodes ignore the \
+            adopted lines in their files. The files are not modified. If the command fails, run it \
+            again.
             """)
     @Flag(help: "Adopt users and keys again if their secrets were lost with the seal key.")
     var again = false

@@ -17,7 +17,7 @@ package struct ConfigCommand: ParsableCommand {
             ConfigAddCommand.self, ConfigEditCommand.self,
             ConfigApplyCommand.self, ConfigShowCommand.self, ConfigHistoryCommand.self,
             ConfigDiffCommand.self, ConfigRollbackCommand.self, ConfigAdoptCommand.self,
-            ConfigExportCommand.self, ConfigRefreshCommand.self,
+            ConfigSubmitCommand.self, ConfigExportCommand.self, ConfigRefreshCommand.self,
         ])
     package init() {}
 
@@ -42,7 +42,8 @@ extension ConfigCommand: CommandWithExamples {
         CommandExample("List the versions.", "config history"),
         CommandExample("See what version 4 has changed.", "config diff 4"),
         CommandExample("Restore the settings of version 3.", "config rollback 3"),
-        CommandExample("Move this node's settings into the cluster.", "config adopt"),
+        CommandExample("Make this node's files count as they are.", "config submit"),
+        CommandExample("Change the files' settings by commands from now on.", "config adopt"),
         CommandExample("Save the settings with their secrets.", "config export /root/settings"),
     ]
 }

@@ -61,8 +61,9 @@ struct ConfigReport {
 
     private static func lines(_ change: ConfigChangeDocument.Change) -> [String] {
         let key = StoredNames.current(change.key)
-        guard change.old != change.new else { return ["~ \(key): \(change.note)"] }
-        let restart = change.needsRestart ? "  (after a restart)" : ""
+        let file = change.file.map { "  # \($0)" } ?? ""
+        guard change.old != change.new else { return ["~ \(key): \(change.note)\(file)"] }
+        let restart = (change.needsRestart ? "  (after a restart)" : "") + file
         let whole = [("-", change.old), ("+", change.new)].compactMap { sign, value in
             value.map { "\(sign) \(StoredNames.assignment(key, $0))\(restart)" }
         }

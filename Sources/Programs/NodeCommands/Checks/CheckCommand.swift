@@ -48,37 +48,47 @@ struct CheckConfigCommand: CLICommand {
     var withoutClusterSettings = false
 
     func perform(_ terminal: Terminal) throws(CommandFailure) {
-        let (layers, version, access) = try NodeSettings.forCheck(
+        let (node, access) = try NodeSettings.forCheck(
             self.config, withCluster: !self.withoutClusterSettings, terminal)
-        let check = ConfigCheck(layers, now: terminal.wallTime)
+        let check = ConfigCheck(node.settings, now: terminal.wallTime)
         let certificates = check.certificates
-        layers.settings.lookups.attach(RemoteTables(config: self.config))
-        let upgrade = UpgradeCheck(layers.settings, running: AdminClient.running(self.config))
+        node.settings.lookups.attach(RemoteTables(config: self.config))
+        let upgrade = UpgradeCheck(node.settings, running: AdminClient.running(self.config))
         let faults =
-            access.faults + certificates.faults + layers.hidingFaults(where: self.isFromCluster)
+            access.faults + certificates.faults + self.closingFaults(of: node.combined)
             + upgrade.faults
         for fault in faults { terminal.tell(fault.text(in: self.config)) }
         if !faults.isEmpty { throw CommandFailure(.configuration) }
         // Without a node, there is no status that would show the waiting mail.
         let hasNode = AdminClient.running(self.config) != nil
-        let unverified = hasNode ? [] : VerificationCheck.faults(layers.settings)
+        let unverified = hasNode ? [] : VerificationCheck.faults(node.settings)
         for warning in access.warnings + check.warnings + certificates.warnings + unverified {
             terminal.tell(warning.text(in: self.config, note: "warning: "))
         }
-        for note in layers.overrides {
+        for text in node.narrowingNotes { terminal.tell("\(self.config): warning: \(text)") }
+        if !node.differing.isEmpty {
+            terminal.tell(
+                "\(self.config): warning: the cluster's settings apply where the files differ in "
+                    + "\(node.differing.joined(separator: ", ")); copy the newer files to this "
+                    + "node, or run posthouse config submit to make these files count")
+        }
+        for note in node.combined.overrides {
             terminal.tell("\(note.place): note: \(note.key) replaces the cluster's")
         }
-        let under = version.map { ", over version \($0) of the cluster's settings" } ?? ""
+        let under = node.version.map { ", over version \($0) of the cluster's settings" } ?? ""
         terminal.write("\(self.config): no faults\(under)\n")
     }
 
-    /// Whether the running node uses the cluster's value, so that a reload would refuse to hide it.
-    private func isFromCluster(_ setting: String) -> Bool {
+    /// A reload refuses files that would close the stored listeners of the running node.
+    private func closingFaults(of combined: CombinedSettings) -> [SettingsFault] {
+        guard !combined.overrides.isEmpty else { return [] }
         // Without a running node, the next step is a start, which refuses no override.
         let running = try? AdminClient.running(self.config)?.call(API.effectiveConfig).value
-        let value = running?.values.first {
-            $0.key.prefix { $0 != "[" } == StoredNames.stored(setting)
+        let stored = (running?.values ?? []).filter {
+            $0.key.hasPrefix("listener[") && $0.key.hasSuffix(".address")
+                && $0.origin.hasPrefix("cluster version")
         }
-        return value?.origin.hasPrefix("cluster version") == true
+        return combined.faults(
+            closingListeners: stored.map { String($0.value.dropFirst().dropLast()) })
     }
 }

@@ -69,8 +69,8 @@ struct CheckRelayCommand: CLICommand {
             throw CommandFailure(.usage, "name one recipient at least")
         }
         try self.checkOptions()
-        let (layers, version) = try NodeSettings.layered(self.config, terminal)
-        let settings = layers.settings
+        let node = try NodeSettings(self.config, terminal)
+        let (settings, version) = (node.settings, node.version)
         let (sender, recipients) = (
             try Self.address(self.sender), try self.recipients.map(Self.address)
         )

@@ -11,20 +11,12 @@ struct ConfigCheck {
     let warnings: [SettingsFault]
 
     /// - Parameter isNode: see `KeyCheck`.
-    init(_ layers: LayeredSettings, now: WallTime, isNode: Bool = false) {
-        let settings = layers.settings
+    init(_ settings: Settings, now: WallTime, isNode: Bool = false) {
         self.certificates = CertificateCheck(settings, now: now)
-        let ignored = layers.differing.map {
-            SettingsFault(
-                file: $0.place, line: 0,
-                what: "\($0.key) differs from the cluster's, and does not count",
-                remedy: "store it with posthouse config set, or remove it")
-        }
         self.warnings = [
             settings.warnings, UsageWarnings.users(settings),
             NextHostCheck(settings: settings).warnings(),
-            ProxyCheck.warnings(settings), KeyCheck.warnings(settings, isNode: isNode), ignored,
-            layers.hidingFaults { _ in true },
+            ProxyCheck.warnings(settings), KeyCheck.warnings(settings, isNode: isNode),
         ].flatMap(\.self)
     }
 

@@ -10,7 +10,6 @@ import NodeAPI
 package import Operations
 import Primitives
 package import Settings
-package import SettingsFiles
 import Synchronization
 
 package final class Checkup: DoctorChecks {
@@ -62,11 +61,10 @@ package final class Checkup: DoctorChecks {
         self.domains = domains
     }
 
-    package func machine(_ layers: LayeredSettings, mayRepeatLogins: Bool) async -> [Check] {
-        let settings = layers.settings
+    package func machine(_ settings: Settings, mayRepeatLogins: Bool) async -> [Check] {
         let routes = Task { await self.wayOut(settings, mayRepeatLogins: mayRepeatLogins) }
         let found = await Self.threads.run { () -> [Check] in
-            let config = ConfigCheck(layers, now: SystemClock.wallTime(), isNode: true)
+            let config = ConfigCheck(settings, now: SystemClock.wallTime(), isNode: true)
             let loss = Volume.warning(for: settings.node.data).map {
                 Check(.warning, "disk", $0.what, remedy: $0.remedy)
             }

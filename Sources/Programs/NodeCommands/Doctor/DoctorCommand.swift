@@ -55,13 +55,13 @@ struct DoctorCommand: APICommand, CommandWithExamples {
                 remedy: "run \(start)")
         ]
         do {
-            let (layers, _, access) = try NodeSettings.forCheck(file, terminal)
+            let (node, access) = try NodeSettings.forCheck(file, terminal)
             let now = terminal.wallTime
             let denied =
                 access.faults.map { Check(.error, "settings", $0.what, remedy: $0.remedy) }
                 + access.warnings.map { Check(.warning, "settings", $0.what, remedy: $0.remedy) }
             checks += denied
-            checks += ConfigCheck(layers, now: now).checks(layers.settings)
+            checks += ConfigCheck(node.settings, now: now).checks(node.settings)
                 .filter { denied.isEmpty || $0.check != "settings" || $0.remedy != nil }
         } catch {
             let remedy = "to list them, run posthouse check config --config \(shellWord(file))"

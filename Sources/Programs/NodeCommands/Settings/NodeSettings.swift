@@ -1,6 +1,6 @@
-// NodeSettings.swift - a node's settings as it would load them now, for commands that need no node.
+// NodeSettings.swift - a node's settings as they would be after a reload, for commands without a node.
 //
-// Takes     the node's files; the cluster's last version that the node has stored beside its data.
+// Takes     the node's files; the last version and the last submission in its data directory.
 
 import CommandIO
 import Glibc
@@ -8,79 +8,94 @@ import Operations
 import Settings
 import SettingsFiles
 
-enum NodeSettings {
+struct NodeSettings {
+    let combined: CombinedSettings
+    /// The version that the files are combined with, if the commands have stored settings in it.
+    let version: UInt64?
+    /// The newest version that the node has applied.
+    let newest: UInt64?
+    /// The settings in which the files differ from the cluster's, and would not be submitted.
+    let differing: [String]
+    /// What other parts still give to the lists that the files narrow.
+    let narrowingNotes: [String]
+
+    var settings: Settings { self.combined.settings }
+
+    private init(_ path: String, over saved: SavedSettings, _ access: FileAccess)
+        throws(SettingsFaults)
+    {
+        let submission = Submission(try NodeFiles(path, access), basis: saved.basis)
+        let (bundle, combined) = try submission.checked(
+            over: saved.bundle ?? SettingsBundle(), version: saved.number)
+        self.combined = combined
+        self.version = saved.bundle?.text.isEmpty == false ? saved.number : nil
+        self.newest = saved.number
+        self.differing = try submission.differences(from: bundle)
+        self.narrowingNotes = try submission.narrowingNotes(in: bundle)
+    }
+
     /// Faults go to standard error.
+    init(_ path: String, _ terminal: Terminal) throws(CommandFailure) {
+        self = try Self.load(path, over: Self.saved(path, terminal), .system, terminal)
+        self.settings.lookups.attach(RemoteTables(config: path))
+    }
+
     static func load(_ path: String, _ terminal: Terminal) throws(CommandFailure) -> Settings {
-        try Self.layered(path, terminal).layers.settings
+        try Self(path, terminal).settings
     }
 
     /// For recovery, when nobody can change a stored version that does not fit the files any more.
     static func loadForRecovery(
         _ path: String, _ terminal: Terminal
     ) throws(CommandFailure) -> Settings {
-        if let stored = Self.stored(path, terminal) {
+        let saved = Self.saved(path, terminal)
+        if saved.bundle != nil {
             do {
-                return try SettingsParser.load(path, over: stored.bundle, version: stored.version)
-                    .settings
+                return try Self(path, over: saved, .system).settings
             } catch {
                 terminal.tell("note: the cluster's settings are left out: \(error)")
             }
         }
-        return try Self.layered(path, withCluster: false, terminal).layers.settings
+        return try Self.load(path, over: SavedSettings(), .system, terminal).settings
     }
 
+    /// Also tells which files the relay's user could not read.
+    ///
     /// - Parameter withCluster: false to read only the files.
-    /// - Returns: also the cluster's version that lies under the files, if any.
-    static func layered(
-        _ path: String, withCluster: Bool = true, _ terminal: Terminal
-    ) throws(CommandFailure) -> (layers: LayeredSettings, version: UInt64?) {
-        let stored = withCluster ? Self.stored(path, terminal) : nil
-        let layers = try Self.load(path, over: stored, .system, terminal)
-        layers.settings.lookups.attach(RemoteTables(config: path))
-        return (layers, stored?.version)
-    }
-
-    /// Like `layered`, and also tells which files the relay's user could not read.
     static func forCheck(
         _ path: String, withCluster: Bool = true, _ terminal: Terminal
-    ) throws(CommandFailure) -> (layers: LayeredSettings, version: UInt64?, RelayUserCheck.Result) {
-        let stored = withCluster ? Self.stored(path, terminal) : nil
+    ) throws(CommandFailure) -> (NodeSettings, RelayUserCheck.Result) {
+        let saved = withCluster ? Self.saved(path, terminal) : SavedSettings()
         let check = RelayUserCheck()
-        let layers = try Self.load(path, over: stored, check.files, terminal)
-        let access = check.result(layers.settings, at: path) { files throws(SettingsFaults) in
-            _ = try SettingsParser.load(
-                path, over: stored?.bundle, version: stored?.version, files: files)
+        let node = try Self.load(path, over: saved, check.files, terminal)
+        let access = check.result(node.settings, at: path) { files throws(SettingsFaults) in
+            _ = try Self(path, over: saved, files)
         }
-        return (layers, stored?.version, access)
+        return (node, access)
     }
 
     private static func load(
-        _ path: String, over stored: (bundle: SettingsBundle, version: UInt64)?,
-        _ files: FileAccess, _ terminal: Terminal
-    ) throws(CommandFailure) -> LayeredSettings {
+        _ path: String, over saved: SavedSettings, _ files: FileAccess, _ terminal: Terminal
+    ) throws(CommandFailure) -> NodeSettings {
         do {
-            return try SettingsParser.load(
-                path, over: stored?.bundle, version: stored?.version, files: files)
+            return try Self(path, over: saved, files)
         } catch {
             terminal.tell(error.description)
             throw CommandFailure(.configuration)
         }
     }
 
-    private static func stored(
-        _ path: String, _ terminal: Terminal
-    ) -> (bundle: SettingsBundle, version: UInt64)? {
+    private static func saved(_ path: String, _ terminal: Terminal) -> SavedSettings {
         // Loading reports these faults again.
-        guard let machine = try? SettingsParser.machine(in: path) else { return nil }
+        guard let machine = try? NodeFiles(path).machineSettings() else { return SavedSettings() }
         if machine.isClustered, access(machine.node.data, X_OK) != 0, errno == EACCES {
             terminal.tell("note: settings that the cluster keeps are left out; run this as root")
-            return nil
+            return SavedSettings()
         }
-        do {
-            return try StoredSettings.read(machine: machine)
-        } catch {
-            terminal.tell("note: the cluster's settings are left out: \(error)")
-            return nil
+        let saved = SavedSettings(machine: machine, path: path)
+        if let fault = saved.fault {
+            terminal.tell("note: the cluster's settings are left out: \(fault)")
         }
+        return saved
     }
 }

@@ -46,7 +46,7 @@ struct SetupPlan {
     private(set) var isNew = true
 
     /// The values that are not defaults.
-    private var stated: [LayeredSettings.Value] = []
+    private var stated: [CombinedSettings.Value] = []
     /// The version of the cluster's settings that this plan was made for.
     private var version: UInt64?
 
@@ -64,11 +64,11 @@ struct SetupPlan {
         self.terminal = terminal
         self.hostname = machine.settings.node.hostname
         if machine.hasFile {
-            let (layers, version) = try NodeSettings.layered(machine.file, terminal)
-            self.stated = layers.values.filter { $0.origin != "default" }
-            self.version = version
+            let node = try NodeSettings(machine.file, terminal)
+            self.stated = node.combined.values.filter { $0.origin != "default" }
+            self.version = node.newest
             let isClosed = self.settings.listeners.allSatisfy(\.isOnLoopback)
-            self.isNew = version == nil && isClosed
+            self.isNew = node.version == nil && isClosed
         }
         try self.chooseRoute()
         try self.chooseMachine()
@@ -98,7 +98,7 @@ struct SetupPlan {
     }
 
     /// A table or key of the node's own files hides the one that the cluster keeps.
-    func own(_ table: String) -> [LayeredSettings.Value] {
+    func own(_ table: String) -> [CombinedSettings.Value] {
         self.stated.filter { $0.key.hasPrefix(table) && $0.origin.hasPrefix("/") }
     }
 

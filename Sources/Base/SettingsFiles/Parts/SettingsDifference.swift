@@ -17,6 +17,8 @@ package struct SettingsDifference: Hashable, Sendable {
         /// What changed where `old` and `new` look the same.
         package var note = ""
         package var needsRestart = false
+        /// The name of a file's part, or nil for the commands' part.
+        package var file: String?
     }
 
     package private(set) var changes: [Change] = []
@@ -27,30 +29,59 @@ package struct SettingsDifference: Hashable, Sendable {
 
     /// - Parameter old: nil if the cluster keeps no settings yet.
     package init(from old: SettingsBundle?, to new: SettingsBundle) {
-        let (before, after) = (Side(old ?? SettingsBundle()), Side(new))
-        let names = after.names + before.names.filter { after.values[$0] == nil }
-        for name in names { self.compare(before.values[name] ?? [], after.values[name] ?? []) }
-        if !self.isEmpty { self.relaying(before.settings, after.settings) }
+        let old = old ?? SettingsBundle()
+        self.compare(Side(commandsOf: old), Side(commandsOf: new))
+        let (before, after) = (old.parts ?? FileParts(), new.parts ?? FileParts())
+        for name in (after.names + before.names).distinct where before[name] != after[name] {
+            let first = self.changes.count
+            self.compare(Side(before[name]), Side(after[name]))
+            for index in first..<self.changes.count { self.changes[index].file = name }
+            if before[name].included != after[name].included {
+                self.changes.append(
+                    Change(key: "alias", note: "an included file changed", file: name))
+            }
+        }
+        // What this release cannot read is left out. Loading the bundle reports it.
+        guard !self.isEmpty, let was = try? OpenParts(old), let now = try? OpenParts(new) else {
+            return
+        }
+        self.relaying(was.reading.settings, now.reading.settings)
     }
 
     /// Only `opensRelaying`, for what counts on one node before and after a change.
     package init(relayingFrom old: Settings, to new: Settings) { self.relaying(old, new) }
 
+    /// The values of one part.
     private struct Side {
-        var settings = Settings()
         var names: [String] = []
         var values: [String: [ShownValue]] = [:]
 
-        init(_ bundle: SettingsBundle) {
+        init(commandsOf bundle: SettingsBundle) {
             // What this release cannot read is left out. Loading the bundle reports it.
             guard let document = try? bundle.document(version: nil) else { return }
-            let reading = Reading([document], mainFile: "", isLayer: true)
-            self.settings = reading.settings
-            for setting in WrittenSetting.all(of: reading) {
-                self.names.append(setting.name)
-                self.values[setting.name] = setting.shown(bundle.content)
+            self.add(document, bundle.content)
+        }
+
+        init(_ part: FilePart) {
+            self.add(PartEntry.document(of: part.entries, file: nil)) { value in
+                value.held.flatMap { value.key.content == .file ? part.files[$0] : Array($0.utf8) }
             }
         }
+
+        private mutating func add(
+            _ document: SettingsDocument, _ content: (WrittenValue) -> [UInt8]?
+        ) {
+            for setting in WrittenSetting.all(of: Reading([document], mainFile: "", isLayer: true))
+            {
+                self.names.append(setting.name)
+                self.values[setting.name] = setting.shown(content)
+            }
+        }
+    }
+
+    private mutating func compare(_ before: Side, _ after: Side) {
+        let names = after.names + before.names.filter { after.values[$0] == nil }
+        for name in names { self.compare(before.values[name] ?? [], after.values[name] ?? []) }
     }
 
     /// The values of one setting.

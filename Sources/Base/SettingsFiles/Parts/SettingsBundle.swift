@@ -13,7 +13,10 @@
 // are in `written`, which nodes never load. The bundle also records the file and line of each
 // value, so that an error found by a node points into the operator's file.
 //
-// See       BundleBuilder, which creates bundles; Layers; Docs/Internals/Secrets.md#layers.
+// All this is the commands' part of the version. The parts that nodes have submitted from their
+// files are in `parts`.
+//
+// See       BundleBuilder, which creates bundles; OpenParts; Docs/Internals/Secrets.md#parts.
 
 package import Primitives
 package import Settings
@@ -45,6 +48,8 @@ package struct SettingsBundle: Hashable, Sendable {
     /// of the present version.
     package var written: String?
     package var files: [String: [UInt8]] = [:]
+    /// The value is nil if release 0.6.0 has made the version; see Conversion.swift.
+    package var parts: FileParts?
     /// The hashes of adopted settings, in ascending order. Some are hashes of secrets.
     package var adoptedHashes: [UInt64] = []
     /// Where the operator wrote each line of `text`, for the faults that nodes find.
@@ -60,9 +65,12 @@ package struct SettingsBundle: Hashable, Sendable {
         (self.text, self.files) = (text, files)
     }
 
+    init(parts: FileParts) { self.parts = parts }
+
     private static let format: UInt8 = 1
-    /// `written` is encoded as a file that no setting can name.
+    /// `written` and `parts` are encoded as files that no setting can name.
     private static let writtenName = "\0written"
+    private static let partsName = "\0parts"
 
     package var encoded: [UInt8] {
         var writer = ByteWriter()
@@ -70,6 +78,7 @@ package struct SettingsBundle: Hashable, Sendable {
         writer.string(self.text)
         var files = self.files.sorted { $0.key < $1.key }
         if let written { files.append((Self.writtenName, Array(written.utf8))) }
+        if let parts { files.append((Self.partsName, parts.encoded)) }
         let small = files.filter { $0.value.count <= Self.plainFileBytesMax }
         writer.varint(small.count)
         for (name, bytes) in small {
@@ -137,6 +146,8 @@ package struct SettingsBundle: Hashable, Sendable {
         try self.readLargeFiles(&reader)
         self.written = self.files.removeValue(forKey: Self.writtenName)
             .map { String(decoding: $0, as: UTF8.self) }
+        self.parts = try self.files.removeValue(forKey: Self.partsName).map(
+            FileParts.init(encoded:))
     }
 
     /// Sets `written`, unless the bundle would then be too large.
@@ -183,18 +194,52 @@ package struct SettingsBundle: Hashable, Sendable {
     ///
     /// - Parameter onlyCredentials: certificates, keys and secrets; no lists, aliases or users.
     package func namedFiles(onlyCredentials: Bool = false) throws(SettingsFaults) -> [String] {
-        let settings = try SettingsParser.written(in: [self.document(version: nil)], path: "")
-        let values = settings.flatMap(\.values).filter {
+        let values = try self.writtenSettings().flatMap(\.values).filter {
             onlyCredentials ? Self.isCredentialFile($0) : $0.key.content == .file
         }
         return Set(values.compactMap(\.reference)).sorted()
     }
 
     static func isCredentialFile(_ value: WrittenValue) -> Bool {
-        value.key.content == .file
-            && Self.credentialEndings.contains { value.key.name.hasSuffix($0) }
+        value.key.content == .file && Self.isCredential(key: value.key.name)
+    }
+
+    /// - Parameter key: one that names a file.
+    static func isCredential(key: String) -> Bool {
+        Self.credentialEndings.contains(where: key.hasSuffix)
+    }
+
+    /// What the commands' part states.
+    func writtenSettings() throws(SettingsFaults) -> [WrittenSetting] {
+        try SettingsParser.written(
+            in: [self.document(version: nil)], path: Self.name(ofVersion: nil))
+    }
+
+    /// Returns this earlier version, to be stored again after `newest`.
+    ///
+    /// - Parameter renews: see `FileParts.restored`.
+    package func restoringParts(after newest: SettingsBundle, renews: Bool) -> SettingsBundle {
+        var bundle = self
+        bundle.parts = self.parts?.restored(after: newest.parts ?? FileParts(), renews: renews)
+        return bundle
     }
 
     /// The file or secret that a value of `text` refers to.
     func content(of value: WrittenValue) -> [UInt8]? { value.reference.flatMap { self.files[$0] } }
+}
+
+extension SettingsBundle {
+    package var emptyConditions: [EmptyCondition] {
+        // Loading the bundle reports a text that cannot be read.
+        guard let document = try? self.document(version: nil) else { return [] }
+        return Reading([document], mainFile: "", isLayer: true).emptyConditions
+    }
+
+    /// Lists the keys and forms that the bundle uses, on a node that has the given settings.
+    package func features(on node: Settings) -> [SettingsFeature] {
+        // Loading the bundle reports a text that cannot be read.
+        guard let document = try? self.document(version: nil) else { return [] }
+        let layer = Reading([document], mainFile: "", isLayer: true)
+        return Catalogue.all.flatMap { $0.features(layer, node) }
+    }
 }

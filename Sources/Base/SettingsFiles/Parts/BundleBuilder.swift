@@ -15,10 +15,10 @@
 // 2. The node that receives the request calls `completed`, which does not trust the first build. It
 //    takes files only from the request and the current version, never from the node's disk.
 //
-// `config adopt` calls `adopting` instead, which builds a bundle from the node's own files.
+// `config adopt` calls `adopting` instead, which moves the files' parts into the commands' part.
 //
 // The builder reports missing files and exceeded size limits. It does not check values against each
-// other, because a node's own files may supply one of them. Each node does that in `Layers`.
+// other, because files may supply one of them. Each node does that in `CombinedSettings`.
 
 import MemoryFiles
 import Primitives
@@ -75,29 +75,55 @@ extension SettingsBundle {
         }
         var bundle = try builder.build(settings, adoptedHashes: current?.adoptedHashes ?? [])
         bundle.takeLayout(of: self.written ?? current?.written)
+        bundle.parts = current?.parts
         return bundle
     }
 
-    /// Bundles this node's effective settings, with hashes by which nodes recognize their copies.
-    package static func adopting(
-        _ path: String, over current: SettingsBundle?, files: FileAccess = .system
-    ) throws(SettingsFaults) -> Draft {
-        let layers = try Layers(path, over: current, version: nil, files: files)
-        let adopted = layers.own.filter(\.isAdoptable)
-        let names = Set(adopted.map(\.name))
-        // Where this node keeps its own value, the others go on with the cluster's.
-        let stored = layers.allStored.filter { !names.contains($0.name) }
-        var builder = BundleBuilder(path: path) { name, isKept throws(FileAccess.Failure) in
-            isKept ? current?.files[name] : try files.read(name)
+    /// Moves the files' parts, and this machine's storable keys, into the commands' part. The
+    /// bundle gets hashes by which nodes recognize the copies in their files.
+    package func adopting(_ submission: Submission) throws(SettingsFaults) -> Draft {
+        let files = submission.files
+        let open = try OpenParts(self, mainFile: files.path)
+        let machine = MachineKeys(files, over: open, adopted: self.adoptedHashes).settings
+        let own = machine.filter(\.isAdoptable)
+        let parts = self.parts ?? FileParts()
+        let left = parts.settings.intersection(["relay.users"])
+        var hashes = Set(self.adoptedHashes)
+        hashes.formUnion(own.flatMap { [$0.writtenHash, $0.meaningHash(files.access.content)] })
+        for source in [parts, submission.inputs] {
+            let alone = try OpenParts(SettingsBundle(parts: source))
+            for setting in WrittenSetting.all(of: alone.reading) where setting.isAdoptable {
+                hashes.formUnion([setting.writtenHash, setting.meaningHash(alone.content)])
+            }
         }
-        let adoptedHashes = Set(
-            adopted.flatMap(layers.adoptedHashes) + (current?.adoptedHashes ?? []))
-        var bundle = try builder.build(adopted + stored, adoptedHashes: adoptedHashes.sorted())
-        bundle.takeLayout(of: current?.written)
+        // Where this node keeps its own value, the others go on with the cluster's.
+        let replaced = left.union(own.map(\.name))
+        let shared = WrittenSetting.all(of: open.reading).filter { !replaced.contains($0.name) }
+        let ownPaths = Set(own.flatMap(\.values).compactMap(\.held))
+        var bundle = try self.rebuilt(from: own + shared, adoptedHashes: hashes.sorted()) {
+            // The builder reports a file that cannot be read.
+            ownPaths.contains($0) ? try? files.access.read($0) : open.content(ofFile: $0)
+        }
+        bundle.parts = parts.removing(parts.settings.subtracting(left))
         return Draft(
-            bundle: bundle,
-            left: layers.own.map(\.name).filter { !names.contains($0) },
-            paths: layers.documents.map { $0.file ?? path })
+            bundle: bundle, left: machine.filter { !$0.isAdoptable }.map(\.name) + left, paths: [])
+    }
+
+    /// Builds the commands' part anew, with the present comments.
+    ///
+    /// - Parameter content: returns a file, or a secret that the settings refer to, by its name.
+    func rebuilt(
+        from settings: [WrittenSetting], adoptedHashes: [UInt64],
+        _ content: @escaping (String) -> [UInt8]?
+    ) throws(SettingsFaults) -> SettingsBundle {
+        var builder = BundleBuilder(path: Self.name(ofVersion: nil)) {
+            name, _ throws(FileAccess.Failure) in
+            guard let bytes = content(name) else { throw .missing }
+            return bytes
+        }
+        var bundle = try builder.build(settings, adoptedHashes: adoptedHashes)
+        bundle.takeLayout(of: self.written)
+        return bundle
     }
 }
 

@@ -1,0 +1,132 @@
+// FilePart.swift - what one settings file gives to the cluster: its shared entries and their files.
+//
+// For example, posthouse.d/office.toml has a route with a `password_file`, and a listener. Its part
+// has the route and the content of the password file. The listener stays with the machine.
+//
+// Format    a count of entries (see PartEntry); then `files` and `included`, each as a count of
+//           paths with their contents.
+// See       FileParts; Docs/Internals/Secrets.md#parts.
+
+import Primitives
+import Settings
+
+struct FilePart: Hashable, Sendable {
+    typealias Contents = [String: [UInt8]]
+
+    /// The files of these keys have lines that begin with a name and a colon.
+    private static let keysOfNamedLines = ["relay.users", "alias.file"]
+
+    var entries: [PartEntry] = []
+    /// The content of each file that an entry names, by its path. An unreadable file is absent.
+    var files: Contents = [:]
+    /// The files that its alias files name with `:include:`.
+    var included: Contents = [:]
+
+    var namedFiles: [(key: String, path: String)] { self.entries.flatMap(\.namedFiles) }
+
+    /// Returns the part without some settings, and without the files that only they name.
+    func removing(where isRemoved: (PartEntry) -> Bool) -> FilePart {
+        let entries = self.entries.filter { !isRemoved($0) }
+        let named = entries.flatMap(\.namedFiles)
+        let paths = Set(named.map(\.path))
+        let hasAliasFile = named.contains { $0.key == "alias.file" }
+        return FilePart(
+            entries: entries, files: self.files.filter { paths.contains($0.key) },
+            included: hasAliasFile ? self.included : [:])
+    }
+
+    /// Applies the edits from `base` to `ours` to this part, which is the cluster's.
+    func merging(from base: FilePart, to ours: FilePart) -> FilePart {
+        let entries = ThreeWayMerge(base: base.entries, ours: ours.entries, theirs: self.entries)
+        var part = FilePart(entries: entries.result(by: \.identity))
+        for (key, path) in part.namedFiles {
+            part.files[path] = Self.content(
+                of: key, base: base.files[path], ours: ours.files[path], theirs: self.files[path])
+        }
+        for path in Set(self.included.keys).union(ours.included.keys) {
+            part.included[path] = Self.content(
+                of: "", base: base.included[path], ours: ours.included[path],
+                theirs: self.included[path])
+        }
+        part.included = part.included.filter { path, _ in
+            ours.included[path] != nil || part.includes(path)
+        }
+        return part.removing { _ in false }
+    }
+
+    private func includes(_ path: String) -> Bool {
+        [self.files, self.included].flatMap(\.values).contains {
+            SavedText.readLeniently($0).contains(path)
+        }
+    }
+
+    /// Merges three contents of a file. A certificate or a secret changes as a whole, and any
+    /// other file line by line.
+    static func content(of key: String, base: [UInt8]?, ours: [UInt8]?, theirs: [UInt8]?)
+        -> [UInt8]?
+    {
+        guard let ours, let theirs else { return theirs ?? ours }
+        if ours == base { return theirs }
+        guard let base, theirs != base, theirs != ours, !SettingsBundle.isCredential(key: key)
+        else { return ours }
+        let hasNames = Self.keysOfNamedLines.contains(key)
+        let lines = [base, ours, theirs].map {
+            Self.lines(of: $0, hasContinuations: key == "alias.file")
+        }
+        let merged = ThreeWayMerge(base: lines[0], ours: lines[1], theirs: lines[2])
+            .result { hasNames && !$0.hasPrefix("#") ? $0.prefix { $0 != ":" } : $0[...] }
+        return merged == lines[1] ? ours : Array(merged.map { $0 + "\n" }.joined().utf8)
+    }
+
+    /// - Parameter hasContinuations: an indented line belongs to the line before it.
+    private static func lines(of bytes: [UInt8], hasContinuations: Bool) -> [String] {
+        var lines: [String] = []
+        for line in SavedText.lines(of: SavedText.readLeniently(bytes), edges: .lineEnds) {
+            if hasContinuations, line.text.first?.isWhitespace == true, !lines.isEmpty {
+                lines[lines.count - 1] += "\n" + line.text
+            } else if !line.text.isEmpty {
+                lines.append(line.text)
+            }
+        }
+        return lines
+    }
+}
+
+extension FilePart {
+    /// Reads the files that the entries name. An unreadable file is a fault only if its entry
+    /// applies, and `Check` then reports it.
+    init(reading entries: [PartEntry], _ access: FileAccess) {
+        self.entries = entries
+        for (key, path) in self.namedFiles where self.files[path] == nil {
+            self.files[path] = try? access.read(path)
+            guard key == "alias.file",
+                let aliases = try? AliasFile(path, domains: [""], files: access)
+            else { continue }
+            for name in aliases.includedPaths { self.included[name] = try? access.read(name) }
+        }
+    }
+
+    func encode(into writer: inout ByteWriter) {
+        writer.varint(self.entries.count)
+        for entry in self.entries { entry.encode(into: &writer) }
+        for contents in [self.files, self.included] {
+            writer.varint(contents.count)
+            for (path, bytes) in contents.byName {
+                writer.string(path)
+                writer.blob(bytes)
+            }
+        }
+    }
+
+    init(from reader: inout ByteReader) throws(CodecError) {
+        for _ in 0..<(try reader.count(atMost: reader.remaining)) {
+            self.entries.append(try PartEntry(from: &reader))
+        }
+        for contents in [\Self.files, \.included] {
+            for _ in 0..<(try reader.count(atMost: reader.remaining)) {
+                let path = try reader.string()
+                self[keyPath: contents][path] = try reader.blob(atMost: reader.remaining)
+            }
+        }
+    }
+}

@@ -1,0 +1,349 @@
+// InputSubmitter.swift - submits the changes of a node's files to the cluster's settings.
+//
+// A node's files are inputs: a shared entry applies only after the cluster has stored it. The node
+// submits its files at a start and at a reload, and a secret's file when that has changed:
+//
+// 1. It computes the next version from the edits since its last submission (see Submission).
+// 2. The version is checked by all nodes and stored, like an operator's (see ConfigChanges).
+// 3. It saves what it has submitted (see InputRecord).
+//
+// If step 2 fails, the last version goes on applying, and the status gives the reason. The node
+// tries again for as long as the files stay as they are, because the cause may lie elsewhere.
+//
+// A starting node handles no mail until its files are stored or refused. An upgraded node whose
+// settings differ from those of other nodes handles none until they agree.
+//
+// See       Docs/Internals/Secrets.md#inputs.
+
+import API
+import Cluster
+import Logging
+import Networking
+import NodeAPI
+import Primitives
+import QueueModel
+import Settings
+import SettingsFiles
+
+package actor InputSubmitter {
+    /// Each round is won by one node, so this many can submit at the same moment.
+    private static let attemptsMax = 20
+
+    private let config: ConfigService
+    private let reloader: SettingsReloader
+    private var node: NodeAccess { self.config.node }
+    private var name: NodeName { self.reloader.started.node.name }
+
+    private(set) var basis: Submission.Basis
+    private var record: InputRecord?
+    /// The files as they were last read. The value is nil if they could not be read.
+    private var latest: Submission?
+    /// Whether `latest` still has to be submitted.
+    private var isDue = true
+    private var isRunning = false
+    private var status: InputStatus
+    private var narrowingNotes: [String] = []
+    private var backoff = Backoff(from: .seconds(1), to: .seconds(30))
+    private var retry: Task<Void, any Error>?
+    private var secretWatch = SecretWatch()
+    private var secretTimer: Task<Void, Never>?
+    private let jobs = JobQueue()
+
+    package init(_ start: StartingSettings, _ config: ConfigService, _ reloader: SettingsReloader) {
+        self.config = config
+        self.reloader = reloader
+        self.basis = start.basis ?? .newNode
+        self.record = start.record
+        self.latest = start.submission
+        self.status = InputStatus(config.node, name: reloader.started.node.name)
+    }
+
+    /// Call once the node has caught up, and before it applies the newest version.
+    package func start() async {
+        // Nobody can finalize a cluster that has a node of 0.6.0. This node has been restored.
+        if self.basis == .upgradedNode, await self.node.peekLevel() > FeatureLevel.oldestServed {
+            self.basis = .newNode
+        }
+        // A new node fetches the seal key within moments. If it does not, the attempt reports it.
+        if self.node.seal.keyringRow != nil { _ = try? await self.node.seal.keyring() }
+        self.isRunning = true
+        await self.jobs.run {
+            if await self.latest == nil {
+                _ = await self.submitFiles()
+            } else {
+                await self.submitLatest(isDeliberate: false)
+            }
+        }
+        await self.reloader.onNewVersion { [jobs] in Task { await jobs.run { await self.follow() } }
+        }
+        self.secretTimer = Task {
+            while await Periodic.wait(SecretWatch.interval) {
+                await self.jobs.run { await self.renewSecrets() }
+            }
+        }
+    }
+
+    /// Submits the files and applies the machine's keys, in response to SIGHUP.
+    package func reload() async {
+        await self.jobs.run {
+            guard await self.isRunning else { return await self.reloader.reload() }
+            guard let refusal = await self.submitFiles() else {
+                return await self.reloader.reload()
+            }
+            self.config.node.logger.error(
+                "settings not reloaded: the old ones stay", metadata: ["faults": "\(refusal)"])
+        }
+    }
+
+    package func stop() {
+        self.isRunning = false
+        self.retry?.cancel()
+        self.secretTimer?.cancel()
+    }
+
+    /// Reads the files as they are now.
+    func read(basis: Submission.Basis? = nil) async throws(SettingsRefusal) -> Submission {
+        let (path, basis) = (self.reloader.path, basis ?? self.basis)
+        return try await BlockingWork.run {
+            Result { () throws(SettingsFaults) in
+                Submission(try NodeFiles(path, ReadFiles().access), basis: basis)
+            }
+        }.mapError(SettingsRefusal.init).get()
+    }
+
+    /// An operator's command has stored these files.
+    func note(stored submission: Submission) async {
+        await self.jobs.run {
+            await self.take(submission)
+            await self.conclude(.accepted)
+        }
+    }
+
+    // MARK: Submitting.
+
+    private func take(_ submission: Submission?) {
+        self.latest = submission
+        self.narrowingNotes = []
+    }
+
+    /// - Returns: why the files are refused, if they are.
+    private func submitFiles() async -> SettingsRefusal? {
+        do {
+            self.take(try await self.read())
+        } catch {
+            self.take(nil)
+            await self.conclude(self.basis == .upgradedNode ? .differs(error) : .refused(error))
+            return error
+        }
+        switch await self.submitLatest(isDeliberate: true) {
+        case .refused(let refusal), .differs(let refusal): return refusal
+        case .accepted, .notStored: return nil
+        }
+    }
+
+    @discardableResult
+    private func submitLatest(isDeliberate: Bool) async -> SubmissionOutcome {
+        guard let latest else { return .accepted }
+        let outcome = await self.submit(latest, isDeliberate: isDeliberate)
+        await self.conclude(outcome)
+        return outcome
+    }
+
+    private func submit(_ files: Submission, isDeliberate: Bool) async -> SubmissionOutcome {
+        var submission = files
+        submission.basis = self.basis
+        for _ in 0..<Self.attemptsMax {
+            if let outcome = await self.attempt(submission, isDeliberate: isDeliberate) {
+                return outcome
+            }
+        }
+        return .notStored(reason: "other changes have kept coming first")
+    }
+
+    /// Returns nil if another version has come first.
+    private func attempt(_ given: Submission, isDeliberate: Bool) async -> SubmissionOutcome? {
+        var submission = given
+        let newest = await self.node.managedSettings()
+        if await self.hasNothingNew(given, over: newest) { return .accepted }
+        guard await self.node.tryReadBarrier() else {
+            return .notStored(reason: "the node has no quorum")
+        }
+        do {
+            if !isDeliberate {
+                submission.basis = try await self.basisWithoutStoredEdits(of: given)
+            }
+            let plan = try await self.config.plan(.submit(submission), ConfigChangeOptions())
+            if !plan.narrowingNotes.isEmpty { self.narrowingNotes = plan.narrowingNotes }
+            guard !plan.document.isUnchanged else { return .accepted }
+            let by = "the files of \(self.name)"
+            let action = "settings changed by a node's files"
+            let audit = self.node.auditRow(
+                action: "submitConfig", summary: action, by: by, facts: ["change": plan.summary])
+            try await self.config.store(plan, by: by, audit: audit)
+            self.node.logger.notice("\(action)", metadata: ["change": "\(plan.summary)"])
+            return .accepted
+        } catch let error as UpgradeRefusal {
+            return .differs(error.refusal)
+        } catch let error as APIError where error.code == .badSettings {
+            let refusal = SettingsRefusal(
+                faults: error.reason.split(separator: "\n").map(String.init))
+            return .refused(refusal)
+        } catch {
+            if await self.node.managedSettings() != newest { return nil }
+            return .notStored(
+                reason: (error as? any APIErrorConvertible)?.apiError.reason ?? "\(error)")
+        }
+    }
+
+    private func hasNothingNew(_ submission: Submission, over newest: SettingsVersion?) async
+        -> Bool
+    {
+        guard submission.basis == .lastSubmission(submission.inputs) else { return false }
+        guard let newest else { return submission.inputs.isEmpty }
+        // A version that cannot be opened is reported by itself.
+        return (try? self.config.bundle(of: newest)).map { $0.parts != nil } ?? true
+    }
+
+    /// Another node may have stored the same edit, and somebody may have undone it since. Only a
+    /// reload submits such an edit again.
+    private func basisWithoutStoredEdits(of submission: Submission) async throws -> Submission.Basis
+    {
+        guard case .lastSubmission(var last) = submission.basis else { return submission.basis }
+        let since = self.record?.version ?? 0
+        for row in try await self.config.versions()
+        where row.number > since && last != submission.inputs {
+            // A version whose secrets are lost has no parts to compare.
+            guard let parts = try? self.config.bundle(of: row).parts else { continue }
+            last.skipChanges(to: submission.inputs, storedIn: parts)
+        }
+        return .lastSubmission(last)
+    }
+
+    private func conclude(_ outcome: SubmissionOutcome) async {
+        var holdsMail = false
+        self.isDue = true
+        switch outcome {
+        case .accepted:
+            self.isDue = false
+            if let latest { await self.save(latest) }
+        case .refused: break
+        case .differs: holdsMail = true
+        case .notStored: holdsMail = await !self.couldHandleMail()
+        }
+        self.status.report(outcome, from: "inputs")
+        if !holdsMail { await self.reloader.releaseMail() }
+        self.planRetry()
+        await self.compareFiles()
+    }
+
+    /// If not, nothing is gained by releasing the mail before the files are stored.
+    private func couldHandleMail() async -> Bool {
+        let lacksKey = await self.node.managedSettings().map(self.node.lacksKey) ?? false
+        return await self.node.inspect { _, state in state.hasQuorum } && !lacksKey
+    }
+
+    private func save(_ submission: Submission) async {
+        let (inputs, machine) = (submission.inputs, submission.files.machine)
+        self.basis = .lastSubmission(inputs)
+        guard self.record?.inputs != inputs || self.record?.machine != machine else { return }
+        let version = await self.node.managedSettings()?.number ?? 0
+        let record = InputRecord(version: version, machine: machine, inputs: inputs)
+        do {
+            let keyring = inputs.isEmpty ? nil : try await self.node.seal.keyring()
+            let directory = self.reloader.started.node.data
+            try await BlockingWork.run { Result { try record.write(to: directory, keyring) } }.get()
+            self.record = record
+        } catch {
+            self.node.logger.warning(
+                "the submitted files are not recorded", metadata: ["reason": "\(error)"])
+        }
+    }
+
+    private func compareFiles() async {
+        var differing: [String] = []
+        // A version that cannot be opened or read is reported by itself.
+        if !self.isDue, let latest, let row = await self.node.managedSettings(),
+            let bundle = try? self.config.bundle(of: row), bundle.parts != nil
+        {
+            differing = await BlockingWork.run { (try? latest.differences(from: bundle)) ?? [] }
+        }
+        self.status.report(differing: differing, narrowed: self.narrowingNotes)
+    }
+
+    // MARK: Later attempts.
+
+    private func planRetry() {
+        self.retry?.cancel()
+        guard self.isDue, self.isRunning, self.latest != nil else { return self.backoff.reset() }
+        let pause = self.backoff.next()
+        self.retry = Task {
+            try await Task.sleep(for: pause)
+            await self.jobs.run { await self.tryAgain() }
+        }
+    }
+
+    /// The new version may remove the cause of a refusal, or an entry that a note has named.
+    private func follow() async {
+        guard self.isRunning else { return }
+        if !self.narrowingNotes.isEmpty,
+            self.record?.version != (await self.node.managedSettings())?.number
+        {
+            self.narrowingNotes = []
+        }
+        await self.tryAgain()
+    }
+
+    private func tryAgain() async {
+        guard self.isRunning, let latest else { return }
+        // A file that has been edited again waits for the next reload.
+        if self.isDue, (try? await self.read())?.inputs != latest.inputs { return }
+        await self.submitLatest(isDeliberate: false)
+    }
+
+    // MARK: Secret files.
+
+    /// Submits each certificate and secret that has changed, and no other edit of the files.
+    private func renewSecrets() async {
+        guard self.isRunning, case .lastSubmission(let last) = self.basis else { return }
+        let found = last.credentials.filter { FileAccess.isRegular($0.path) }.map {
+            (
+                path: $0.path, used: ReadFiles.Content.success($0.content),
+                now: ReadFiles.read($0.path)
+            )
+        }
+        if found.allSatisfy({ $0.used == $0.now }) {
+            self.status.report(.accepted, from: "input secrets")
+        }
+        let due = found.filter { self.secretWatch.isDue($0.path, used: $0.used, found: $0.now) }
+            .compactMap { file in (try? file.now.get()).map { (path: file.path, content: $0) } }
+        // Secrets that change together take effect together, but a faulty one holds up no other.
+        guard !due.isEmpty, await !self.renew(due), due.count > 1 else { return }
+        for secret in due { _ = await self.renew([secret]) }
+    }
+
+    private func renew(_ secrets: [(path: String, content: [UInt8])]) async -> Bool {
+        guard case .lastSubmission(var inputs) = self.basis,
+            let machine = self.record?.machine ?? self.latest?.files.machine
+        else { return false }
+        for (path, content) in secrets { inputs.replace(path, with: content) }
+        let submission = Submission(
+            NodeFiles(self.reloader.path, machine: machine), inputs: inputs, basis: self.basis)
+        let outcome = await self.submit(submission, isDeliberate: true)
+        if let problem = outcome.problem(of: self.name) {
+            self.status.report(outcome, from: "input secrets")
+            for (path, _) in secrets {
+                self.node.logger.warning(
+                    "secret not read again: the old one stays in use",
+                    metadata: ["file": "\(path)", "faults": "\(problem.sentence)"])
+            }
+            return false
+        }
+        await self.save(submission)
+        await self.reloader.follow()
+        for (path, content) in secrets {
+            self.latest?.inputs.replace(path, with: content)
+            self.node.logger.notice("secret read again", metadata: ["file": "\(path)"])
+        }
+        return true
+    }
+}

@@ -1,0 +1,271 @@
+"""A node's files are inputs of the cluster's settings, which all nodes obey."""
+
+import shutil
+from pathlib import Path
+
+from kit.messages import PASSWORD
+from kit.node import Node, Table, start_all, stop_all, toml
+from kit.smtp_client import Client, encoded
+from kit.system import LOOPBACK, wait_for
+
+from .settings_rig import SettingsRig, route, status, version
+
+REFUSED = "settings not reloaded"
+
+
+def block(*names: str) -> list[Table]:
+    return [{"from": [f"*@{name}.test"], "do": "refuse"} for name in names]
+
+
+class InputsRig(SettingsRig):
+    """Each node has a folder of its own, and a route in its file."""
+
+    def configure(self, relay: Node) -> None:
+        relay.path = self.folder / f"etc-{relay.name}" / "posthouse.toml"
+        relay.path.with_name("posthouse.d").mkdir(parents=True)
+
+    def start_cluster(self, **shared: object) -> list[Node]:
+        self.cluster()
+        for node in self.relays:
+            node.settings.update(shared)
+        self.start()
+        return self.relays
+
+    def blocks(self, *names: str, among: str = "old one two three") -> None:
+        """Every running node refuses exactly these senders."""
+        def refused(node: Node) -> set[str] | None:
+            codes = {}
+            for name in among.split():
+                with Client(node.port) as client:
+                    reply = client.envelope([self.recipient()], sender=f"app@{name}.test")
+                    codes[name] = reply.code // 100
+            return None if 4 in codes.values() else {n for n, code in codes.items() if code == 5}
+
+        self.settle()
+        newest = self.leader().get("/v1/config")["version"]
+        for node in self.running:
+            wait_for(f"version {newest} on {node.name}", lambda n=node: version(n) == newest)
+            found = wait_for("a ready node", lambda n=node: (r := refused(n)) is not None and [r])
+            self.equal(f"the senders that {node.name} refuses", found[0], set(names))
+
+
+def drop_in(node: Node, name: str) -> Path:
+    return node.path.with_name("posthouse.d") / name
+
+
+def test_old_files_undo_nothing(rig: InputsRig) -> None:
+    a, b, c = rig.start_cluster(access=block("old"))
+    with rig.case("one node's file"):
+        a.settings["access"] = block("one")
+        a.reload()
+        rig.blocks("one")
+        rig.says(a, "files_ignored", "the files of b differ", "access")
+    with rig.case("a restart with the old file"):
+        b.restart()
+        rig.blocks("one")
+    with rig.case("another edit of the old file"):
+        b.settings["access"] = block("old", "two")
+        b.reload()
+        rig.blocks("one", "two")
+    with rig.case("an emptied node with the old file"):
+        c.stop()
+        (c.data / "inputs").unlink()
+        c.start()
+        rig.blocks("one", "two")
+    with rig.case("a deliberate return to the old file"):
+        a.settings["access"] = block("old")
+        a.reload()
+        rig.blocks("old", "two")
+    with rig.case("config submit"):
+        rig.contains("the change", c.command("config", "submit", "--yes"), "two.test",
+                     "# posthouse.toml")
+        rig.blocks("old")
+        b.settings["access"] = block("old")
+        b.reload()
+        wait_for("the end of the notes", lambda: "files_ignored" not in status(a))
+
+
+def test_start_repeats_no_edit_that_was_undone(rig: InputsRig) -> None:
+    a, b, _ = rig.start_cluster()
+    for node in (a, b):
+        node.settings["access"] = block("one")
+    a.reload()
+    a.command("config", "rollback", "1", "--yes")
+    b.restart()
+    rig.blocks()
+
+
+def test_deleted_file_stays_deleted(rig: InputsRig) -> None:
+    rig.cluster()
+    a, b, _ = rig.relays
+    for node in rig.relays:
+        drop_in(node, "old.toml").write_text(toml({"access": block("old")}))
+    rig.start()
+    with rig.case("a missing folder removes nothing"):
+        shutil.rmtree(drop_in(a, ""))
+        a.reload(REFUSED)
+        rig.says(a, "reload_refused", "posthouse.d", "does not exist")
+        rig.blocks("old")
+    with rig.case("a deleted file"):
+        drop_in(a, "").mkdir()
+        a.reload()
+        rig.blocks()
+    with rig.case("a new node has the file, and a further one"):
+        b.stop()
+        (b.data / "inputs").unlink()
+        drop_in(b, "two.toml").write_text(toml({"access": block("two")}))
+        b.start()
+        rig.blocks("two")
+
+
+def test_files_and_commands_combine(rig: InputsRig) -> None:
+    node = rig.relay
+    node.settings["access"] = block("old")
+    node.settings["relay"]["max_recipients"] = 50
+    node.start()
+    node.command("config", "add", "-", content=toml(
+        {"access": block("one"), "relay": {"max_message": "10MB", "allow": ["10.0.0.0/8"]}}))
+    with rig.case("a new file at a restart"):
+        drop_in(node, "local.toml").write_text(toml({"access": block("two")}))
+        node.restart()
+        rig.blocks("old", "one", "two")
+    with rig.case("a command names the file"):
+        rig.exits(node.run("config", "set", "relay.max_recipients", "60"), 78, f"{node.path}:")
+    with rig.case("a file names the commands"):
+        node.settings["relay"]["max_message"] = "20MB"
+        rig.exits(node.offline("check", "config"), 78, f"{node.path}:", "config commands")
+        node.reload(REFUSED)
+        node.restart()
+        rig.equal("the value", node.command("config", "get", "relay.max_message"), "10MB\n")
+        rig.says(node, "reload_refused", "relay.max_message")
+        node.command("config", "unset", "relay.max_message")
+        wait_for("the file's value",
+                 lambda: node.command("config", "get", "relay.max_message") == "20MB\n")
+    with rig.case("a narrowed list"):
+        node.settings["relay"]["allow"] = [LOOPBACK, "10.1.0.0/16"]
+        node.reload()
+        node.settings["relay"]["allow"] = [LOOPBACK]
+        node.reload()
+        rig.says(node, "files_ignored", "relay.allow still has", "10.0.0.0/8")
+    with rig.case("config adopt"):
+        node.command("config", "adopt", "--yes")
+        node.command("config", "set", "relay.max_recipients", "60")
+        node.command("config", "unset", "access[1]")
+        node.restart()
+        rig.blocks("old", "two")
+        rig.equal("the value", node.command("config", "get", "relay.max_recipients"), "60\n")
+
+
+def test_faulty_files_stop_no_member(rig: InputsRig) -> None:
+    a, _, _ = rig.start_cluster(access=block("old"))
+    faults = {
+        "a bad value": {"access": [{"from": ["*@one.test"], "do": "explode"}]},
+        "a missing list": {"access": [{"from_file": str(rig.folder / "none"), "do": "refuse"}]},
+        "an unknown table": {"acces": block("one")}}
+    good = dict(a.settings)
+    for name, settings in faults.items():
+        with rig.case(name):
+            a.settings = good | settings
+            a.restart()
+            rig.says(a, "reload_refused", "a has refused", "posthouse.toml:")
+            rig.blocks("old")
+    with rig.case("no TOML"):
+        a.settings = good
+        drop_in(a, "half.toml").write_text('[[access]]\nfrom = ["*@one.te')
+        a.restart()
+        rig.says(a, "reload_refused", "half.toml:2: not TOML")
+        rig.blocks("old")
+        drop_in(a, "half.toml").unlink()
+        a.reload()
+        wait_for("the end of the problem", lambda: "reload_refused" not in status(a))
+
+
+def test_starting_node_delivers_by_its_new_files(rig: InputsRig) -> None:
+    node, recipients = rig.relay, [rig.recipient() for _ in range(20)]
+    node.settings["delivery"]["enabled"] = False
+    node.start()
+    for to in recipients:
+        node.send(to)
+    node.stop()
+    node.settings["delivery"]["enabled"] = True
+    node.settings.update(route(rig.other))
+    node.start()
+    rig.other.wait_for(recipients)
+    rig.equal("mail at the old host", list(rig.host.mails), [])
+
+
+def test_change_without_a_quorum(rig: InputsRig) -> None:
+    a, b, c = rig.start_cluster(access=block("old"))
+    stop_all([b, c])
+    a.settings["access"] = block("one")
+    a.reload("this node's files are not stored")
+    rig.contains("the rule in force", a.command("config", "get", "access.from"), "old.test")
+    start_all([b, c])
+    wait_for("the new rule", lambda: "one.test" in a.command("config", "get", "access.from"))
+    rig.blocks("one")
+
+
+def test_named_files_are_inputs(rig: InputsRig) -> None:
+    rig.cluster()
+    a, b, c = rig.relays
+    etc = a.path.parent
+    to, other = rig.recipient(), rig.recipient()
+    (etc / "blocked").write_text("*@old.test\n")
+    (etc / "team").write_text(f"{to}\n")
+    (etc / "aliases").write_text(f"team@dest.test: :include:{etc}/team\n")
+    drop_in(a, "lists.toml").write_text(toml({
+        "access": [{"from_file": str(etc / "blocked"), "do": "refuse"}],
+        "alias": [{"file": str(etc / "aliases")}]}))
+    rig.start()
+    rig.blocks("old")
+    with rig.case("the other nodes never read these files"):
+        (etc / "blocked").write_text("*@one.test\n")
+        (etc / "team").write_text(f"{other}\n")
+        b.restart()
+        rig.blocks("old")
+        b.send("team@dest.test")
+        rig.arrived(to)
+    with rig.case("a reload submits them"):
+        a.reload()
+        rig.blocks("one")
+        c.send("team@dest.test")
+        rig.arrived(other)
+    with rig.case("the commands cannot read them"):
+        rule = toml({"access": [{"to_file": f"cluster:{etc}/blocked", "do": "refuse"}]})
+        rig.exits(b.run("config", "add", "-", content=rule), 78, "the cluster keeps no")
+        (etc / "steal").write_text(f"thief@dest.test: :include:{etc}/team\n")
+        rule = toml({"alias": [{"file": str(etc / "steal")}]})
+        rig.exits(a.run("config", "add", "-", content=rule), 78, "cannot include")
+    with rig.case("an adopted list still follows its file"):
+        drop_in(a, "lists.toml").write_text(toml({
+            "access": [{"from_file": str(etc / "blocked"), "do": "refuse"}]}))
+        a.command("config", "adopt", "--yes")
+        (etc / "blocked").write_text("*@two.test\n")
+        a.reload()
+        rig.blocks("two")
+
+
+def test_users_of_an_old_file_do_not_return(rig: InputsRig) -> None:
+    rig.cluster()
+    a, b, _ = rig.relays
+    users = rig.folder / "users"
+    for name in ("ann", "bob"):
+        a.add_user(name)
+    old = a.path.with_name("users").read_text()
+    ports = {node.name: node.add_listener(plain_auth_clients=[LOOPBACK]) for node in rig.relays}
+    for node in rig.relays:
+        node.settings["relay"]["users"] = str(users)
+    users.write_text(old)
+    rig.start()
+    ann, bob = old.splitlines(keepends=True)
+    users.write_text(ann)
+    a.reload()
+    users.write_text(old + bob.replace("bob:", "eve:"))
+    b.reload()
+    rig.blocks()
+    for name, code in {"ann": 235, "bob": 535, "eve": 235}.items():
+        for port in ports.values():
+            with Client(port) as client:
+                client.hello()
+                reply = client.say("AUTH PLAIN " + encoded(f"\0{name}\0{PASSWORD}"))
+                rig.equal(f"the login of {name}", reply.code, code)
