@@ -113,10 +113,8 @@ package final class Services: Sendable {
         admission.attach(reports: self.reports)
     }
 
-    /// The features whose files `config adopt` moves into the cluster. `any`: each has its type.
-    package var adopters: [any Adopter] {
-        [self.users.adopter]
-    }
+    /// What `config adopt` hands over besides the settings. `any`: each has its type.
+    package var adoptables: [any AdoptableInput] { [AdoptableUsers(self.config), self.domains] }
 
     /// Begins the periodic work. Call once, before the node starts.
     package func monitor() {
@@ -140,6 +138,8 @@ package final class Services: Sendable {
         self.tokens.use(settings)
     }
 }
+
+extension DomainService: AdoptableInput {}
 
 extension QueueService: TenantQueue {
     package func drop(_ filter: QueueFilter, reason: String, by: String) async throws(NodeError) {

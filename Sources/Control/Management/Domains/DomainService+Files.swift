@@ -62,7 +62,7 @@ extension DomainService {
     }
 
     /// Submits all key files of this node, including those whose keys the cluster has removed.
-    package func submitAllKeyFiles() async throws { try await self.input?.submit(revives: true) }
+    package func submitAllFiles() async throws { try await self.input?.submit(revives: true) }
 
     func keysOfFiles(of account: String?) async -> KeysOfFiles {
         guard account == nil else { return KeysOfFiles() }

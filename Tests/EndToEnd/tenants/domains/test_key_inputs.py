@@ -61,6 +61,12 @@ def test_old_files_undo_no_change(rig: DomainRig) -> None:
         rig.add_file(a, DOMAIN, "old", old)
         a.reload()
         rig.all_sign(rig.relays, DOMAIN, "old")
+    with rig.case("an ignored file is submitted by a command"):
+        os.remove(paths[0])
+        a.reload()
+        rig.all_sign(rig.relays, DOMAIN, None)
+        b.command("config", "submit", "--yes")
+        rig.all_sign(rig.relays, DOMAIN, "old")
 
 
 def test_a_fault_is_no_removal(rig: DomainRig) -> None:
