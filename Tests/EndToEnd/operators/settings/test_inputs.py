@@ -121,7 +121,7 @@ def test_deleted_file_stays_deleted(rig: InputsRig) -> None:
 def test_files_and_commands_combine(rig: InputsRig) -> None:
     node = rig.relay
     node.settings["access"] = block("old")
-    node.settings["relay"]["max_recipients"] = 50
+    node.settings["relay"]["max_recipients"] = 500
     node.start()
     node.command("config", "add", "-", content=toml(
         {"access": block("one"), "relay": {"max_message": "10MB", "allow": ["10.0.0.0/8"]}}))
@@ -130,7 +130,7 @@ def test_files_and_commands_combine(rig: InputsRig) -> None:
         node.restart()
         rig.blocks("old", "one", "two")
     with rig.case("a command names the file"):
-        rig.exits(node.run("config", "set", "relay.max_recipients", "60"), 78, f"{node.path}:")
+        rig.exits(node.run("config", "set", "relay.max_recipients", "600"), 78, f"{node.path}:")
     with rig.case("a file names the commands"):
         node.settings["relay"]["max_message"] = "20MB"
         rig.exits(node.offline("check", "config"), 78, f"{node.path}:", "config commands")
@@ -149,11 +149,11 @@ def test_files_and_commands_combine(rig: InputsRig) -> None:
         rig.says(node, "files_ignored", "relay.allow still has", "10.0.0.0/8")
     with rig.case("config adopt"):
         node.command("config", "adopt", "--yes")
-        node.command("config", "set", "relay.max_recipients", "60")
+        node.command("config", "set", "relay.max_recipients", "600")
         node.command("config", "unset", "access[1]")
         node.restart()
         rig.blocks("old", "two")
-        rig.equal("the value", node.command("config", "get", "relay.max_recipients"), "60\n")
+        rig.equal("the value", node.command("config", "get", "relay.max_recipients"), "600\n")
 
 
 def test_faulty_files_stop_no_member(rig: InputsRig) -> None:
