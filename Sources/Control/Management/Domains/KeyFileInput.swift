@@ -237,7 +237,7 @@ actor KeyFileInput {
         return submissions.values.sorted { $0.domain < $1.domain }
     }
 
-    /// The order is random, so that nodes with the same files share the work instead of repeating it.
+    /// The order is random, so that nodes with the same files share the work.
     private static func batches(of submissions: [KeySubmission], _ stored: StoredKeys)
         -> [[KeySubmission]]
     {

@@ -1,4 +1,4 @@
-// DKIMUpgradeCheck.swift - finds the DKIM keys with which this node could not sign after an upgrade.
+// DKIMUpgradeCheck.swift - finds the DKIM keys that this node would lack after an upgrade.
 //
 // In release 0.6.0, a node that lacks a key file asks a peer for each signature. This release signs
 // only with the keys that the cluster stores, and a node stores its key files when it is upgraded.
