@@ -44,8 +44,8 @@ struct BundleTests {
 
     @Test func `stored settings mean what their file means`() throws {
         let bundle = try stored(Self.everyKind, Self.hookFile)
-        let kept = try layered("", over: bundle).settings
-        let own = try layered(Self.everyKind, Self.hookFile, over: nil).settings
+        let kept = try combined("", over: bundle).settings
+        let own = try combined(Self.everyKind, Self.hookFile, over: nil).settings
         #expect(kept.relay == own.relay && kept.delivery == own.delivery)
         #expect(kept.providers == own.providers && kept.pools == own.pools)
         #expect(kept.tlsOverrides == own.tlsOverrides && kept.accounts == own.accounts)
@@ -58,8 +58,8 @@ struct BundleTests {
     @Test func `no secret is in the text, the difference or the effective values`() throws {
         let bundle = try stored(Self.everyKind, Self.hookFile)
         let shown = [
-            bundle.text, "\(self.changes(nil, bundle))", "\(try layered("", over: bundle).values)",
-            "\(try layered(Self.everyKind, Self.hookFile, over: nil).values)",
+            bundle.text, "\(self.changes(nil, bundle))", "\(try combined("", over: bundle).values)",
+            "\(try combined(Self.everyKind, Self.hookFile, over: nil).values)",
         ]
         for secret in ["in-a-comment", "first-", "0123456789abcdef", "token-in-path", "QUJD"] {
             #expect(!shown.contains { $0.contains(secret) }, "\(secret)")
@@ -68,7 +68,7 @@ struct BundleTests {
 
     @Test func `a fault does not quote a secret`() {
         let text = "[[webhook]]\nurl = 'ftp://jo:token@app.example/'\nsecret_file = '/secret'"
-        let said = refusal { try layered(text, over: SettingsBundle()) }
+        let said = refusal { try combined(text, over: SettingsBundle()) }
         #expect(said.contains("webhook.url: the value is not an http") && !said.contains("token"))
     }
 
@@ -83,7 +83,7 @@ struct BundleTests {
         let second = try stored(edited, ["/c.key": "a stale copy"], over: first)
         let third = try stored(edited, over: second)
         #expect(self.changes(second, third).isEmpty)
-        let routes = try layered("", over: third).settings.routes
+        let routes = try combined("", over: third).settings.routes
         #expect(routes.map(\.password) == ["three", "one", "two"])
         #expect(refusal { try stored(first.text) }.contains("the cluster keeps no /c.key"))
     }
@@ -96,7 +96,7 @@ struct BundleTests {
         let difference = SettingsDifference(
             from: try stored(Self.everyKind, Self.hookFile), to: again)
         #expect(difference.changes == [] && difference.opensRelaying == [])
-        let settings = try layered("", over: again).settings
+        let settings = try combined("", over: again).settings
         #expect(settings.routes.map(\.password) == ["first-\\\"pw", "0123456789abcdef"])
         #expect(settings.webhooks[0].url.path == "/token-in-path")
     }
@@ -124,11 +124,11 @@ struct BundleTests {
 
     @Test func `a node's fault names the operator's line, or that of the version`() throws {
         let bundle = try stored("\n\n# open\n[relay]\nallow = ['0.0.0.0/0']\n" + anyListener)
-        let candidate = refusal { try layered("", over: bundle, version: nil) }
+        let candidate = refusal { try combined("", over: bundle, version: nil) }
         #expect(candidate.hasPrefix("/ops/all.toml:5: 0.0.0.0/0 makes an open relay"))
-        #expect(refusal { try layered("", over: bundle) }.hasPrefix("cluster version 7:5: "))
+        #expect(refusal { try combined("", over: bundle) }.hasPrefix("cluster version 7:5: "))
         let newer = SettingsBundle(text: anyListener + "[relay]\nlater = 1\n")
-        #expect(refusal { try layered("", over: newer) }.contains("unknown key relay.later"))
+        #expect(refusal { try combined("", over: newer) }.contains("unknown key relay.later"))
     }
 
     @Test func `the size has a limit`() throws {

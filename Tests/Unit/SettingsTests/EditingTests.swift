@@ -320,7 +320,7 @@ struct EditingTests {
         ]
         let load = { (proxies: String, file: String) in
             let table = "[sso]\nproxies = ['\(proxies)']\nsecret_file = '\(file)'\nroles.a = 'read'"
-            return try layered(anyListener + table, files, over: nil).settings.sso
+            return try combined(anyListener + table, files, over: nil).settings.sso
         }
         #expect(try load("10.0.0.5/32", "/good").secret == files["/good"])
         #expect(refusal { try load("10.0.0.5/32", "/short") }.contains("too short"))

@@ -142,7 +142,7 @@ struct RouteSettingsTests {
         #expect(plain.optionalTLSSummary != stated.optionalTLSSummary)
         for copy in [
             stated, try parse(try #require(stated.portableRoutes)),
-            try layered("", over: try stored(anyListener + text)).settings,
+            try combined("", over: try stored(anyListener + text)).settings,
         ] {
             #expect(!copy.routes[0].followsTLSOverrides)
         }
@@ -168,7 +168,7 @@ struct RouteSettingsTests {
         #expect(!bundle.text.contains("hidden") && !settings.routeSummary.contains("hidden"))
         for copy in [
             try parse(try #require(settings.portableRoutes)),
-            try layered("", over: bundle).settings,
+            try combined("", over: bundle).settings,
         ] {
             #expect(copy.routes.map(\.handover) == settings.routes.map(\.handover))
             #expect(copy.routeSummary == settings.routeSummary)

@@ -26,19 +26,35 @@ func nodeFile(_ more: String) -> String {
     "[node]\nname = 'a'\nhostname = 'relay.example.com'\n" + more
 }
 
-func layered(
+/// A node's files, as it would submit them.
+func submission(
+    _ own: String, _ files: [String: String] = [:], basis: Submission.Basis = .newNode
+) throws -> Submission {
+    let files = machine(files.merging(["/etc/own.toml": nodeFile(own)]) { $1 })
+    return Submission(try NodeFiles("/etc/own.toml", files), basis: basis)
+}
+
+/// The version after a submission, as other nodes read it.
+func submitted(_ files: Submission, over present: SettingsBundle?) throws -> SettingsBundle {
+    let bundle = try files.checked(over: present ?? SettingsBundle(), version: nil).bundle
+    return try SettingsBundle(encoded: bundle.encoded)
+}
+
+/// The settings of a new node, once it has submitted its files.
+func combined(
     _ own: String, _ files: [String: String] = [:], over bundle: SettingsBundle?,
     version: UInt64? = 7
-) throws -> LayeredSettings {
-    let files = machine(files.merging(["/etc/own.toml": nodeFile(own)]) { $1 })
-    return try SettingsParser.load("/etc/own.toml", over: bundle, version: version, files: files)
+) throws -> CombinedSettings {
+    let node = try submission(own, files)
+    let next = node.inputs.isEmpty ? bundle : try submitted(node, over: bundle)
+    return try CombinedSettings(node.files, over: next ?? SettingsBundle(), version: version)
 }
 
 func adopted(
     _ own: String, _ files: [String: String] = [:], over current: SettingsBundle? = nil
 ) throws -> SettingsBundle.Draft {
-    let files = machine(files.merging(["/etc/own.toml": nodeFile(own)]) { $1 })
-    return try SettingsBundle.adopting("/etc/own.toml", over: current, files: files)
+    let files = try submission(own, files)
+    return try submitted(files, over: current).adopting(files)
 }
 
 /// The faults as the operator sees them; "" if there are none.
