@@ -197,7 +197,7 @@ def verbs(rig: ConsoleRig, invoice: str) -> None:
     page.choose("End the rule")
     page.lacks("main", "Standing rules")
 
-    rig.open(f"messages/{invoice}", "admin").shows("#verdict", "is held", "by operate", MARKUP)
+    rig.open(f"messages/{invoice}", "admin").shows("#verdict", "is held", "of operate", MARKUP)
     page.choose("Release…")
     page.choose("Release", "dialog footer")
     page.shows("#news", "Release: 1 delivery changed")

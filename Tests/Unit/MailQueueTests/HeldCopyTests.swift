@@ -83,11 +83,11 @@ private struct Archive {
         let id = at.enqueue()
         at.settle(id, .deferred)
         at.rig.wait(at.rig.queue.settings.expire)
-        for _ in 0..<120 {
+        // The loop ends in the middle of a suspension.
+        for _ in 0..<125 {
             at.rig.send(at.session, .suspend(destination: "there.example", reply: Rig.busy))
             at.rig.wait(.seconds(60))
         }
-        at.rig.send(at.session, .suspend(destination: "there.example", reply: Rig.busy))
         at.rig.dispatch()
         #expect(at.states(id) == ["archive held"])
         #expect(at.count == 1)

@@ -88,8 +88,9 @@ struct SuppressImport: APICommand {
         do {
             accounts = try client.call(API.listAccounts, query: query).value
         } catch {
-            // An account's key may not ask, and imports into its own list.
-            guard error.status == .notPermitted else { throw error }
+            // An account's key imports into its own list. It may not ask, and the port for
+            // applications does not have the endpoint.
+            guard [.notPermitted, .noSuchThing].contains(error.status) else { throw error }
             return
         }
         guard accounts.total > 0 || !accounts.inSettings.isEmpty else { return }

@@ -137,7 +137,7 @@ def test_queue_and_history(rig: SelectorRig) -> None:
     for selector in rig.selectors:
         if selector in CONDITIONS:
             rig.check(f"{selector} divides the mail", 0 < len(chosen(sent, selector)) < len(sent))
-        named = rig.act("drop", selector, dry_run=True)["named"]
+        named = rig.act("drop", selector | {"all": True}, dry_run=True)["named"]
         rig.equal(f"the queue, {selector}", {to for one in named for to in one["recipients"]},
                   chosen(sent, selector))
         # In the history, only an attempt has a source address.

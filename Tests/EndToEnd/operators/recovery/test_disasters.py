@@ -148,7 +148,7 @@ def test_backups_supply_bodies_and_reveal_an_old_log(rig: DisasterRig) -> None:
     rig.exits(c.offline(*RECOVER, "--with", disk), 75, "newer log")
     lose_disks(c)
     rig.exits(done := a.offline(*RECOVER, "--with", disk, "--with", rig.backup), 0)
-    rig.check("the earlier holds", "12; these were on hold" in done.stdout, done.stdout)
+    rig.check("the earlier holds", "12; these were held" in done.stdout, done.stdout)
     rig.release()
 
 

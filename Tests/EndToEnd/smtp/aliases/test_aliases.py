@@ -160,8 +160,10 @@ def test_copies(rig: Rig) -> None:
     rig.check("no trace of the archive", b"vault" not in rig.arrived(ANN).content)
     rig.host.replies[ARCHIVE] = UNKNOWN
     rig.relay.send(ANN)
-    received(rig, {ANN: 1})
-    rig.relay.wait_for_event(to=ARCHIVE, event="returned")
+    rig.relay.wait_for_event(to=ARCHIVE, event="held")
+    del rig.host.replies[ARCHIVE]
+    rig.relay.command("queue", "release", "--held-by", "archive", "--yes")
+    received(rig, {ANN: 1, ARCHIVE: 1})
 
 
 def test_suppression(rig: Rig) -> None:

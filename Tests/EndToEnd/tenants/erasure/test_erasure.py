@@ -379,8 +379,8 @@ def test_only_an_export_has_the_key(rig: ErasureRig) -> None:
     listed, exported = (shop.get(path + query)["suppressions"][0]["address"]
                         for query in ("", "?export=true"))
     rig.check("no key in a listing", exported[33:49] not in listed, listed)
-    for role in (["support"], ["manage", "--test"]):
-        rig.refused(Application(node, "shop", *role).request(f"{path}?export=true"), 403, "erase")
+    for role, cause in ((["support"], "erase"), (["manage", "--test"], "a test key")):
+        rig.refused(Application(node, "shop", *role).request(f"{path}?export=true"), 403, cause)
     rig.refused(club.request(f"{path}/add", {"addresses": [listed]}), 409, "suppress export")
     club.request(f"{path}/add", {"addresses": [exported]})
     rig.equal("the copy", club.get(f"{path}?address={DANA}")["suppressions"][0]["address"], listed)
