@@ -11,9 +11,6 @@ package struct SettingsHeading: Equatable, Sendable {
         case copy = " Delete this line if the file is your master copy."
         /// From `config edit`. The text is applied once.
         case draft = " Keep this line while you edit."
-        /// Not a file's heading: `config apply` adds such a line for each version that it has
-        /// stored from the same file.
-        case applied = " It was stored from this file."
     }
 
     private static let opening = "# Version "
@@ -30,15 +27,11 @@ package struct SettingsHeading: Equatable, Sendable {
         self.time = String(time.prefix(19).replacing("T", with: " "))
     }
 
-    /// Finds the first heading, on any line of the text.
+    /// Finds the first heading that asks for the check, on any line of the text.
     package init?(in text: String) {
-        let found = Self.all(in: text).first { $0.ageCheck != .applied }
-        guard let found else { return nil }
+        let headings = text.split(separator: "\n").compactMap { Self(line: $0) }
+        guard let found = headings.first(where: { $0.ageCheck != nil }) else { return nil }
         self = found
-    }
-
-    package static func all(in text: String) -> [SettingsHeading] {
-        text.split(separator: "\n").compactMap { Self(line: $0) }
     }
 
     private init?(line: Substring) {

@@ -39,8 +39,8 @@ extension API {
         errors: [.badSettings] + .ofChanging,
         details: "Every reachable node checks the version first. "
             + "The answer comes when they have applied it. Without `base`, a text whose heading "
-            + "from `config show` names an earlier version gets 409 if it would undo a later "
-            + "change.")
+            + "from `config show` names an earlier version gets 409 if the settings have changed "
+            + "since.")
 
     package static let rollbackConfig = HTTPEndpoint(
         .post, "/v1/config/rollback", name: "rollBackConfig", topic: "Settings",

@@ -77,11 +77,13 @@ extension ConfigService {
                     + "with posthouse config apply FILE, and then repeat this command")
         }
         let bundle = try self.bundle(for: change, over: present?.bundle, &plan)
-        if case .apply(let given) = change, options.base == nil, let present {
-            try self.checkAge(of: given.written ?? "", bundle, over: present.bundle, plan.earlier)
-        }
         if !change.isExact { try Self.checkConditions(of: bundle, over: present?.bundle) }
         try self.compare(bundle, with: present?.bundle, for: change, &plan)
+        if case .apply(let given) = change, options.base == nil, !plan.document.changes.isEmpty,
+            let present
+        {
+            try self.checkHeading(of: given.written ?? "", over: present.bundle, plan.earlier)
+        }
         if !Set(present?.bundle.adoptedHashes ?? []).isSubset(of: bundle.adoptedHashes) {
             plan.document.opensRelaying.append(
                 "adopted settings count from the nodes' files again, and may let more clients relay"

@@ -3,16 +3,9 @@
 // An operator saves `config show` on Monday, a colleague adds a route on Tuesday, and the operator
 // applies Monday's file on Wednesday. The file replaces all settings, so the route would be lost.
 //
-// `config show` therefore prints a heading with the version's number. Suppose that a file began as
-// version N, and the newest version is M. `checkAge` refuses the file if a key that changed from N
-// to M has another value in the file than in M, or if the file lacks a comment added since N.
-//
-// Versions that were stored from the same file are excluded, so an operator can edit and apply one
-// file repeatedly. The command lists those versions in further heading lines, which are not stored
-// (see AppliedFile). Each unbroken series of other versions is compared with the version before
-// that series. Only headings that end in a sentence of `SettingsHeading.AgeCheck` are checked, so
-// exports and files without a heading can be applied at any time. `config add` makes its own
-// comparison in the command.
+// `config show` therefore prints a heading with the version's number, and `checkHeading` refuses
+// the file once the settings differ from that version. Exports and files without a heading can be
+// applied at any time.
 //
 // A second guard, `checkLevel`, refuses settings that an earlier release cannot read until the
 // upgrade is finalized, because a node may still run that release or return to it.
@@ -78,85 +71,48 @@ extension ConfigService {
         throw APIError(.badSettings, lines.joined(separator: "\n"))
     }
 
-    /// Refuses a file that began as an earlier version, unless it has all changes made since.
+    /// Refuses a file whose heading names an earlier version, if the settings have changed since.
     ///
-    /// Versions that were stored from the same file do not count. The author of a version makes no
-    /// difference, because colleagues who use sudo or the admin token all have the same name.
-    ///
-    /// - Parameter text: the file as it was sent, with its headings.
+    /// - Parameter text: the file as it was sent.
     /// - Parameter versions: all stored versions, with the oldest first.
-    func checkAge(
-        of text: String, _ bundle: SettingsBundle, over present: SettingsBundle,
-        _ versions: [SettingsVersion]
-    ) throws {
-        guard let heading = SettingsHeading(in: text), let ageCheck = heading.ageCheck,
-            let oldest = versions.first, let newest = versions.last,
+    func checkHeading(of text: String, over present: SettingsBundle, _ versions: [SettingsVersion])
+        throws
+    {
+        guard let heading = SettingsHeading(in: text), let newest = versions.last,
             heading.version < newest.number
         else { return }
-        let applied = SettingsHeading.all(in: text).filter { $0.ageCheck == .applied }
-        let later = versions.filter { $0.number > heading.version }
-        let own = Set(later.filter { row in applied.contains { $0.names(row) } }.map(\.number))
-        var origin = versions.first(where: { $0.number == heading.version })
-        // A heading with a different time comes from another cluster.
-        if let origin, !heading.names(origin) { return }
-        if origin == nil, own.contains(oldest.number) {
-            // The first versions are no longer kept, which is harmless if all came from this file.
-            let numbers = Set(applied.map(\.version))
-            let gone: Range<UInt64> = heading.version..<oldest.number
-            if gone.allSatisfy({ numbers.contains($0 + 1) }) { origin = oldest }
-        }
-        var lost = SettingsDifference(from: present, to: bundle).changes
-        var lostComments: [String] = []
-        if let origin {
-            let undone = Set(lost.map(Self.subject))
-            let dropped = Set(present.comments).subtracting(bundle.comments)
-            lost = []
-            for (start, end) in Self.spans(of: later, after: origin, without: own) {
-                let before = try self.present(start).bundle
-                let after = try self.present(end).bundle
-                lost += SettingsDifference(from: before, to: after).changes
-                    .filter { undone.contains(Self.subject(of: $0)) }
-                let added = dropped.subtracting(before.comments)
-                lostComments += after.comments.filter { added.contains($0) }
-            }
-        }
-        let other = later.last(where: { !own.contains($0.number) }) ?? newest
-        guard !lost.isEmpty || !lostComments.isEmpty else { return }
-        let changes = lost.map(Self.lines) + lostComments.map { ["+ \(Self.shortened(value: $0))"] }
-        let rest = changes.count - Self.shownMax.changes
         var lines = [
-            "this file began as version \(heading.version), but \(other.by) has stored version "
-                + "\(other.number) since. The file would undo or replace these changes:"
+            "this file began as version \(heading.version), but \(newest.by) has stored version "
+                + "\(newest.number) since."
         ]
-        lines += changes.prefix(Self.shownMax.changes).joined()
-        if rest > 0 { lines.append("and \(rest) more") }
+        if let row = versions.first(where: { $0.number == heading.version }) {
+            // A heading with a different time comes from another cluster.
+            guard heading.names(row) else { return }
+            let origin = try self.present(row).bundle
+            // A version that records a change of the nodes' files leaves these three as they are.
+            let isSame =
+                origin.text == present.text && origin.files == present.files
+                && origin.comments == present.comments
+            guard !isSame else { return }
+            lines += Self.lines(from: origin, to: present)
+        } else {
+            lines.append("The cluster no longer keeps that version; see posthouse config history.")
+        }
         lines.append(
-            "Nothing was stored. Copy these changes into the file, or begin again with posthouse "
-                + "config edit. To overwrite them, add --base \(newest.number)")
-        if ageCheck == .copy {
+            "Nothing was stored. Begin again with posthouse config show or config edit, or copy "
+                + "the later changes into the file and add --base \(newest.number)")
+        if heading.ageCheck == .copy {
             lines.append("If the file is your master copy, delete its line \"# Version\".")
         }
         throw APIError(.conflict, lines.joined(separator: "\n"))
     }
 
-    /// Returns, for each unbroken series of other people's versions, the version before the series
-    /// and the last version in it.
-    private static func spans(
-        of later: [SettingsVersion], after origin: SettingsVersion, without own: Set<UInt64>
-    ) -> [(SettingsVersion, SettingsVersion)] {
-        var spans: [(SettingsVersion, SettingsVersion)] = []
-        var previous = origin
-        for row in later {
-            if !own.contains(row.number) {
-                if spans.last?.1.number == previous.number {
-                    spans[spans.count - 1].1 = row
-                } else {
-                    spans.append((previous, row))
-                }
-            }
-            previous = row
-        }
-        return spans
+    private static func lines(from old: SettingsBundle, to new: SettingsBundle) -> [String] {
+        var changes = SettingsDifference(from: old, to: new).changes.map { Self.lines(of: $0) }
+        if old.comments != new.comments { changes.append(["~ comments: changed"]) }
+        let rest = changes.count - Self.shownMax.changes
+        let shown = Array(changes.prefix(Self.shownMax.changes).joined())
+        return rest > 0 ? shown + ["and \(rest) more"] : shown
     }
 
     /// A stated `relay.allow` replaces the default, whose loopback entries no difference shows.
@@ -170,12 +126,6 @@ extension ConfigService {
                 + "SMTP without signing in. To allow them, run posthouse config add relay.allow "
                 + "127.0.0.0/8,::1/128"
         ]
-    }
-
-    /// A change of order is reported under either of the two tables, so it counts for their kind.
-    private static func subject(of change: SettingsDifference.Change) -> String {
-        change.old == nil && change.new == nil
-            ? String(change.key.prefix { $0 != "[" }) : change.key
     }
 
     private static func lines(of change: SettingsDifference.Change) -> [String] {
@@ -204,8 +154,7 @@ extension Release {
 
 extension SettingsHeading {
     fileprivate func names(_ row: SettingsVersion) -> Bool {
-        guard self.version == row.number else { return false }
-        return self
+        self
             == SettingsHeading(version: row.number, time: row.time.rfc3339, ageCheck: self.ageCheck)
     }
 }

@@ -21,8 +21,8 @@ struct ConfigApplyCommand: CLICommand {
             resolved from the directory of the settings file. Settings that are specific to one \
             machine are omitted. If the file is a node's own settings file, its posthouse.d \
             directory is included. No new version is created if nothing has changed. A file that \
-            came from `config show` is rejected if it would undo a later change, unless that \
-            change was applied from the same file.
+            came from `config show` is rejected if the settings have changed since, unless you \
+            add --base or delete the file's first line.
             """)
     @Argument(help: "The settings file, or - for standard input.")
     var file: String
@@ -47,8 +47,7 @@ struct ConfigApplyCommand: CLICommand {
         try self.change.refuseEmpty(draft.bundle, name: self.file)
         let text = SavedText.readLeniently(bytes)
         try self.change.upload(
-            draft.bundle, written: text, folder: SetupFiles.parent(of: self.file),
-            file: AppliedFile(self.file, text: text, terminal), terminal)
+            draft.bundle, written: text, folder: SetupFiles.parent(of: self.file), terminal)
     }
 }
 

@@ -60,13 +60,12 @@ struct ConfigEditCommand: CLICommand {
                 let text = try terminal.settingsText(of: path)
                 guard text != original else { return terminal.tell("nothing changed") }
                 // The heading lets the node find a colleague's change. Without one, any is refused.
-                let hasHeading = SettingsHeading(in: text)?.ageCheck != nil
+                let hasHeading = SettingsHeading(in: text) != nil
                 change.base = self.change.base ?? (hasHeading ? nil : present.version)
                 _ = try change.store(text, name: path, refusesEmpty: true, terminal)
                 return
             } catch {
-                guard terminal.isInteractive, [.configuration, .tryAgain].contains(error.status)
-                else { throw error }
+                guard terminal.isInteractive, error.status == .configuration else { throw error }
                 terminal.tell("posthouse: \(error.message)")
                 let answer = terminal.ask("edit the text again? [Y/n] ")?.lowercased()
                 guard let answer, !answer.hasPrefix("n") else { throw CommandFailure(error.status) }

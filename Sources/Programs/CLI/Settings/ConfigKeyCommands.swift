@@ -188,6 +188,7 @@ struct ConfigAddCommand: CLICommand {
         let folder = SetupFiles.parent(of: try SetupFiles.absolute(self.file))
         let heading = SettingsHeading(in: fragment)
         let review: ConfigChange.Review = { change throws(CommandFailure) in
+            guard !self.change.force else { return }
             try Self.refuseStoppedMail(change, by: fragment)
             try self.refuseOverriddenByVariables(change, terminal)
         }
@@ -269,12 +270,6 @@ extension ConfigChange {
             var text = try SettingsText(stored: present.editableText)
             let newest = text
             try edit(&text)
-            if let heading, self.base == nil,
-                let origin = try Self.origin(heading, before: present.version, client)
-            {
-                try Self.refuse(
-                    outdated: heading, text.undoneChanges(from: origin, to: newest), in: present)
-            }
             if let first {
                 try Self.refuse(undoing: text.undoneChanges(from: first, to: newest), in: present)
             }
@@ -283,11 +278,19 @@ extension ConfigChange {
             guard present.version > 0 || !text.text.isEmpty else { return }
             var change = self
             change.yes = self.yes || !asks
-            change.base = self.base ?? present.version
+            // The node checks a heading only in a request without a base.
+            change.base = self.base ?? (heading == nil ? present.version : nil)
+            let edited = present.version
+            let check: Review = { found throws(CommandFailure) in
+                guard found.base == edited else {
+                    throw CommandFailure(.tryAgain, "the settings have changed meanwhile")
+                }
+                try review?(found)
+            }
+            let lines = (heading?.line(by: "-") ?? "") + text.text
             let stored: ConfigChangeDocument
             do {
-                stored = try change.store(
-                    text.text, name: "cluster settings", review: review, terminal)
+                stored = try change.store(lines, name: "cluster settings", review: check, terminal)
             } catch {
                 guard error.status == .tryAgain, mayRepeat, self.base == nil,
                     attempt < Self.attemptsMax
@@ -301,41 +304,6 @@ extension ConfigChange {
             if text.hasMovedComments { terminal.tell(SettingsText.movedCommentsNote) }
             return try Self.checkEffect(of: stored)
         }
-    }
-
-    /// The settings from which a file of `config show` began. Nil if the file's age does not count.
-    private static func origin(
-        _ heading: SettingsHeading, before newest: UInt64, _ client: AdminClient
-    ) throws(CommandFailure) -> SettingsText? {
-        guard heading.ageCheck != nil, heading.version < newest else { return nil }
-        var text = ""
-        do throws(CommandFailure) {
-            let old = try client.config(version: heading.version)
-            let own = SettingsHeading(
-                version: old.version, time: old.time ?? "-", ageCheck: heading.ageCheck)
-            // With another time, the file comes from another cluster.
-            guard own == heading else { return nil }
-            text = old.editableText
-        } catch {
-            // If that version is no longer kept, every stored value counts as a later change.
-            guard error.status == .noSuchThing else { throw error }
-        }
-        return try SettingsText(stored: text)
-    }
-
-    private static func refuse(
-        outdated heading: SettingsHeading, _ changes: [String], in newest: ConfigDocument
-    ) throws(CommandFailure) {
-        guard !changes.isEmpty else { return }
-        let opening =
-            "this file began as version \(heading.version), but \(newest.by ?? "a colleague") has "
-            + "stored version \(newest.version) since. The file would undo or replace these "
-            + "changes:"
-        let end =
-            "Nothing was stored. Keep only the lines that you want to add, without the line "
-            + "\"# Version\". To overwrite the changes, add --base \(newest.version)"
-        let lines: [String] = [opening] + changes + [end]
-        throw CommandFailure(.tryAgain, lines.safeToPrint.joined(separator: "\n"))
     }
 
     private static func refuse(undoing changes: [String], in newest: ConfigDocument)

@@ -46,26 +46,21 @@ extension ConfigChange {
     /// - Parameter folder: from which the bundle's relative paths are resolved.
     @discardableResult
     func upload(
-        _ bundle: SettingsBundle, written: String, folder: String, file: AppliedFile? = nil,
-        review: Review? = nil, _ terminal: Terminal
+        _ bundle: SettingsBundle, written: String, folder: String, review: Review? = nil,
+        _ terminal: Terminal
     ) throws(CommandFailure) -> ConfigChangeDocument {
         var bundle = bundle
-        let own = file?.versions ?? ""
-        if !bundle.keep(written: own + written) {
+        if !bundle.keep(written: written) {
             terminal.tell("note: the settings are too large to be stored with their comments")
             let heading = SettingsHeading(in: written)?.line(by: "-") ?? ""
-            bundle.keep(written: own + heading)
+            bundle.keep(written: heading)
         }
         var request = ConfigApplyRequest()
         request.bundle = Base64.text(bundle.encoded)
         return try self.run(terminal) { client, options throws(CommandFailure) in
             request.options = options
             let answer = try client.call(API.applyConfig, body: request)
-            if options.dryRun == true, !self.force { try review?(answer.value) }
-            if answer.value.isStored, answer.value.version != answer.value.base {
-                // The version is stored anyway. Without the record, it counts as a colleague's.
-                try? file?.add(version: answer.value.version, client)
-            }
+            if options.dryRun == true { try review?(answer.value) }
             if !self.dryRun, answer.value.isStored || answer.value.isUnchanged {
                 try UploadedFiles(terminal).add(of: bundle, base: folder)
             }

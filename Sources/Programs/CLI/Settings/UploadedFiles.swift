@@ -13,18 +13,13 @@ package struct UploadedFiles {
     private let folder: String?
 
     package init(_ terminal: Terminal) {
-        self.folder = Self.recordFolder(named: "uploaded", terminal)
-    }
-
-    /// A folder for this user's records. Nil without a home.
-    static func recordFolder(named name: String, _ terminal: Terminal) -> String? {
         // A systemd timer has no $HOME, and sudo may keep that of another user.
         let account = getpwuid(geteuid()).map { String(cString: $0.pointee.pw_dir) }
         let home = [terminal.environment("HOME"), account].compactMap(\.self).first { path in
             var facts = stat()
             return stat(path, &facts) == 0 && facts.st_uid == geteuid()
         }
-        return home.map { "\($0)/.config/posthouse/\(name)" }
+        self.folder = home.map { "\($0)/.config/posthouse/uploaded" }
     }
 
     func contains(_ path: String) -> Bool {

@@ -92,30 +92,39 @@ def test_one_setting(rig: Rig) -> None:
         ends(rig, node.call("config unset route"), 77, "--yes")
 
 
-def test_one_file_again_and_again(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setenv("HOME", str(rig.folder))
+def test_one_file_again_and_again(rig: Rig) -> None:
     node = rig.relay
+    del node.settings["route"]
     node.settings["relay"].pop("allow", None)
     node.start()
     node.command("config", "set", "delivery.expire", "4d")
     shown = node.command("config", "show")
 
-    def apply_file(name: str, expire: str) -> subprocess.CompletedProcess[str]:
-        (rig.folder / name).write_text(shown.replace('"4d"', f'"{expire}"'))
-        return node.run("config", "apply", str(rig.folder / name), "--yes")
+    def send(verb: str, expire: str, *options: str) -> subprocess.CompletedProcess[str]:
+        return node.run("config", verb, "-", "--yes", *options,
+                        content=shown.replace('"4d"', f'"{expire}"'))
 
-    with rig.case("versions from the same file are no colleague's"):
-        for expire in "5d", "6d", "4d", "7d":
-            ends(rig, apply_file("anna.toml", expire), 0, f'+ delivery.expire = "{expire}"')
-        rig.equal("the headings", node.command("config", "show").count("# Version"), 1)
-    with rig.case("another file of the same user and version is outdated, also for config add"):
-        ends(rig, apply_file("ben.toml", "3d"), 75, '+ delivery.expire = "7d"')
-        ends(rig, node.call(f"config add {rig.folder / 'ben.toml'}"), 75,
-             '+ delivery.expire = "7d"', "--base 5")
-    with rig.case("a colleague has taken back what the file had changed"):
-        node.command("config", "set", "delivery.expire", "4d")
-        ends(rig, apply_file("anna.toml", "7d"), 75, '+ delivery.expire = "4d"')
-        ends(rig, node.call(f"config add {rig.folder / 'ben.toml'}"), 0, '"3d"')
+    with rig.case("a file is outdated once it is applied, unless it changes nothing"):
+        ends(rig, send("apply", "5d"), 0, "version 2")
+        for verb in "apply", "add":
+            ends(rig, send(verb, "5d"), 0, "unchanged")
+            ends(rig, send(verb, "6d", "--force"), 75, '+ delivery.expire = "5d"', "--base 2",
+                 "master copy")
+        ends(rig, send("apply", "6d", "--base", "2"), 0, "version 3")
+        ends(rig, send("add", "7d", "--base", "3"), 0, "version 4")
+    with rig.case("a later version with the same settings does not make a file outdated"):
+        for verb in "apply", "add":
+            node.command("config", "set", "delivery.expire", "4d")
+            ends(rig, send(verb, "3d"), 0, '+ delivery.expire = "3d"')
+            rig.equal("the headings", node.command("config", "show").count("# Version"), 1)
+    with rig.case("a later comment does"):
+        node.command("config", "add", "-", content="# Agreed\ndelivery.expire = '4d'\n")
+        ends(rig, send("apply", "3d"), 75, "~ comments")
+    with rig.case("so does a later secret"):
+        node.command("config", "add", "-", content=FRAGMENT)
+        shown = node.command("config", "show")
+        node.command("config", "set", "route.password", "another one")
+        ends(rig, send("apply", "3d"), 75, "the secret changed")
     with rig.case("a list that loses the loopback addresses"):
         ends(rig, node.call("config set relay.allow 10.2.0.0/24"), 0,
              "no longer includes 127.0.0.1", "config add relay.allow 127.0.0.0/8,::1/128")
@@ -140,12 +149,14 @@ def test_several_operators(rig: Rig) -> None:
             list(pool.map(add, range(len(names))))
         rig.equal("the providers",
                   sorted(re.findall(r'name = "(\w+)"', value(node, "provider"))), names)
-    with rig.case("an outdated file is refused until it has the later change"):
+    with rig.case("an outdated file is refused until it names the newest version"):
         monday = node.command("config", "show") + "\n[relay]\nmax_message = '9MB'\n"
         rig.relays[1].command("config", "set", "delivery.expire", "3d")
         ends(rig, apply(node, "\ufeff" + monday.replace("\n", "\r\n"), "--yes"), 75,
              "version 6", '+ delivery.expire = "3d"', "--base 7")
-        ends(rig, apply(node, monday + "[delivery]\nexpire = '72h'\n", "--yes"), 0, "version 8")
+        merged = monday + "[delivery]\nexpire = '72h'\n"
+        ends(rig, apply(node, merged, "--yes"), 75, "--base 7")
+        ends(rig, apply(node, merged, "--yes", "--base", "7"), 0, "version 8")
         ends(rig, apply(node, monday, "--yes", "--base", "8"), 0, '- delivery.expire = "3d"')
         foreign = re.sub(r"stored \d{4}", "stored 1999", monday).replace("9MB", "8MB")
         ends(rig, apply(node, foreign, "--yes"), 0, "version 10")
