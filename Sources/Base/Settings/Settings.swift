@@ -171,6 +171,8 @@ package struct Settings: Hashable, Sendable {
         /// Lookup tables with further domains, and with the recipients of all our domains.
         package var domainTables: [String] = []
         package var recipientTables: [String] = []
+        /// The patterns of our domains to which `recipientTables` do not apply.
+        package var recipientTablesExcept: [String] = []
         /// Names of header fields that are removed from mail of clients that may relay.
         package var remove: [String] = []
         /// Our Received field does not name clients that may relay.

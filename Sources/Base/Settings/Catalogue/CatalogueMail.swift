@@ -25,7 +25,7 @@ extension Catalogue {
                     + "\"*.example.org\" matches all subdomains. Addresses with @, % or ! in the "
                     + "local part are accepted only from clients that may relay."
             ).adding(to: \.domains),
-            domainTablesKey, recipientTablesKey,
+            domainTablesKey, recipientTablesKey, recipientTablesExceptKey,
             Key(
                 "remove", .list(of: .removableField, limit: 100, name: "list of field names"),
                 \.remove,

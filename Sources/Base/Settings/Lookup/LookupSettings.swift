@@ -70,6 +70,12 @@ extension Catalogue {
             + "verify = \"rcpt\"."
     ).adding(to: \.recipientTables)
 
+    static let recipientTablesExceptKey = Key<Settings.Relay>(
+        "recipient_tables_except", .domains(allowAll: false), \.recipientTablesExcept,
+        "Relay domains to which `recipient_tables` does not apply, such as the domain of a help "
+            + "desk. The routes of these domains decide which recipients exist."
+    ).adding(to: \.recipientTablesExcept).since(.v7)
+
     /// The cluster does not store this section, or a request could read any file of a node.
     static let watchedTable = Section<Settings.WatchedTable>(
         name: "table", storage: .many(\.watchedTables), identity: ["name"],

@@ -144,6 +144,8 @@ package final class LookupTable: Sendable {
         return count
     }
 
+    var expressionTexts: [String] { self.expressions.map(\.expression.text) }
+
     var samples: [String] {
         let samplesPerDomain = 3
         var found: [String: [String]] = [:]

@@ -75,6 +75,11 @@ package final class LookupTables: Hashable, Sendable {
         self.source.withLock { $0 }?.table(named: table)?.samples ?? []
     }
 
+    /// Returns the text of each regular expression in a table.
+    package func expressions(of table: String) -> [String] {
+        self.source.withLock { $0 }?.table(named: table)?.expressionTexts ?? []
+    }
+
     package func find(_ text: String, in table: String, for use: LookupUse) -> LookupAnswer {
         let source = self.source.withLock { $0 }
         return source?.find(text, in: table, for: use) ?? .unavailable(table: table)

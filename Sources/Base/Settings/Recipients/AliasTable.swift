@@ -34,6 +34,9 @@ package struct AliasRule: Hashable, Sendable {
     /// The address in the first pattern, if that pattern names a single address.
     package var firstAddress: String? { self.patterns.first?.address }
 
+    /// The patterns as they are written.
+    package var patternTexts: [String] { self.patterns.map(\.description) }
+
     var templates: [AddressTemplate] {
         self.targets.compactMap { target in
             switch target {

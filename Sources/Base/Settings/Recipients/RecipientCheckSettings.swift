@@ -72,13 +72,16 @@ extension Warnings {
     /// domain is reported, and none if a table or a rule may know the recipients.
     mutating func uncheckedDomains() {
         let settings = self.settings
-        guard settings.relay.recipientTables.isEmpty,
-            !settings.access.contains(where: { $0.to.isStated || $0.toTable != nil }),
+        let exceptions = Set(settings.relay.recipientTablesExcept)
+        guard !settings.access.contains(where: { $0.to.isStated || $0.toTable != nil }),
             settings.routes.allSatisfy({ $0.isByDomain || $0.isDirect || $0.isByClient })
         else { return }
         let routed = Set(settings.routedDomains)
         guard !routed.contains("*") else { return }
-        for (index, domain) in settings.relay.domains.enumerated() {
+        for (index, domain) in settings.relay.domains.enumerated()
+        where settings.relay.recipientTables.isEmpty
+            || AliasTable.Surroundings.has(exceptions, domain)
+        {
             guard !domain.hasPrefix("*"), domain != settings.node.hostname,
                 !Self.isRegistry(domain), !AliasTable.Surroundings.has(routed, domain),
                 settings.aliasTable?.expand("anyone@\(domain)") == nil

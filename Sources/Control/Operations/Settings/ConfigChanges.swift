@@ -102,6 +102,7 @@ extension ConfigService {
         if case .adopt = change { inUse = [] }
         try await self.checkLevel(of: bundle.features(on: own ?? settings), known: inUse)
         if let own, options.force != true { try Self.checkTables(of: own, over: settings) }
+        if let own, options.force != true { try Self.checkNewDomains(of: own, over: settings) }
         plan.document.nodes = try await self.check(
             bundle, isFirst: newest == nil, isForced: options.force == true)
         let known = Set(settings.warnings.map(\.what))

@@ -53,6 +53,11 @@ extension ConfigService {
         throw APIError(.badSettings, "\(faults.description)\nNothing was stored.")
     }
 
+    static func checkNewDomains(of new: Settings, over old: Settings) throws(APIError) {
+        guard let refusal = IncomingTrial.refusalOfNewDomains(from: old, to: new) else { return }
+        throw APIError(.badSettings, "\(refusal). Nothing was stored.")
+    }
+
     /// Refuses the faults that nodes tolerate in a stored file, unless a version has that file.
     func checkNewFiles(
         in bundle: SettingsBundle, _ warnings: [SettingsFault], _ versions: [SettingsVersion]

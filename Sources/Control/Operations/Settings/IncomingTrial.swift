@@ -3,6 +3,9 @@
 // For example, a recipient table for lists.example.com also rejects all mailboxes of example.com.
 // The trial offers sample recipients to the `AdmissionPolicy` of the old and the new settings. That
 // policy also decides for real mail and for `check relay`. No filter or next host is asked.
+//
+// The trial also finds a new domain that the recipient tables of the other domains would close.
+// See Docs/Internals/Reception.md#lookup-tables.
 
 import MailPolicy
 import Primitives
@@ -50,7 +53,7 @@ struct IncomingTrial {
         lazy var listed = Self.byDomain(Self.addresses(in: old))
         var stopped: [(domain: String, reason: String)] = []
         for pattern in domains {
-            let domain = pattern.replacing("*", with: "any")
+            let domain = Self.domain(in: pattern)
             var samples = ["anyone@\(domain)"]
             guard after.policy.relay.pattern(of: domain) != nil, after.outcome(samples) != .routed
             else { continue }
@@ -62,6 +65,54 @@ struct IncomingTrial {
             stopped.append((pattern, later.reason ?? "no route would lead to its mailbox server"))
         }
         return stopped
+    }
+
+    /// Returns why the change must not be made, if it adds a domain to `relay.domains` whose every
+    /// recipient the recipient tables would reject.
+    static func refusalOfNewDomains(from old: Settings, to new: Settings) -> String? {
+        guard !old.relay.recipientTables.isEmpty else { return nil }
+        guard old.relay.domains != new.relay.domains else { return nil }
+        let served = Self(old).policy.relay
+        let added = new.relay.domains.filter { served.pattern(of: Self.domain(in: $0)) == nil }
+        guard !added.isEmpty else { return nil }
+        new.lookups.attach(sourceOf: old.lookups)
+        let trial = Self(new)
+        let unlisted = added.filter { trial.rejectsAsUnlisted("anyone@\(Self.domain(in: $0))") }
+        let closed = Self.withoutRecipients(unlisted, in: new)
+        guard let first = closed.first else { return nil }
+        return "relay.recipient_tables lists no recipient of \(SettingsStatus.list(closed)), so "
+            + "all mail for the new domain would be rejected; load its recipients first, or set "
+            + "relay.recipient_tables_except = [\"\(first)\"] to let its route decide"
+    }
+
+    private static func domain(in pattern: String) -> String { pattern.replacing("*", with: "any") }
+
+    /// Returns the domain patterns that no alias and no row of a recipient or alias table names.
+    private static func withoutRecipients(_ domains: [String], in settings: Settings) -> [String] {
+        guard !domains.isEmpty else { return [] }
+        let tables = settings.relay.recipientTables + settings.aliases.compactMap(\.table)
+        let aliases: [String] = settings.aliasTable?.rules.flatMap(\.patternTexts) ?? []
+        let addresses: [String] = aliases + tables.flatMap(settings.lookups.samples)
+        let patterns = DomainPatterns(domains)
+        let named = Set(Self.byDomain(addresses).keys.compactMap { patterns.pattern(of: $0) })
+        // An expression gives no sample address, so its text must spell the domain out.
+        let expressions: [String] =
+            aliases.filter { $0.hasPrefix("/") } + tables.flatMap(settings.lookups.expressions)
+        let spelled = expressions.joined(separator: " ").lowercased().filter { $0 != "\\" }
+        return domains.filter { !named.contains($0) && !spelled.contains($0.trimmingPrefix("*.")) }
+    }
+
+    /// Whether the recipient tables reject an address that has no alias.
+    private func rejectsAsUnlisted(_ address: String) -> Bool {
+        guard self.policy.recipients?.aliases?.expand(address) == nil else { return false }
+        for stranger in self.strangers {
+            do throws(AdmissionRefusal) {
+                _ = try self.offer(address, by: stranger)
+            } catch {
+                if case .unknownRecipient = error { return true }
+            }
+        }
+        return false
     }
 
     private static func addresses(in settings: Settings) -> [String] {

@@ -216,6 +216,12 @@ package actor SettingsReloader {
                     row != nil && self.current.version == nil
                     ? try LoadedSettings(lackingVersion: self.path)
                     : try LoadedSettings(self.path, over: self.current.version)
+                if self.isInUse,
+                    let fault = IncomingTrial.refusalOfNewDomains(
+                        from: self.current.settings, to: loaded.settings)
+                {
+                    throw SettingsRefusal(fault)
+                }
                 try await self.use(loaded, consumer, rereads ? .signal : .version)
             } catch {
                 refusal = self.isInUse ? refusal : refusal ?? error

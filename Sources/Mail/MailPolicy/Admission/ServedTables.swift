@@ -10,12 +10,14 @@ package struct ServedTables: Sendable {
     private let lookups: LookupTables
     private let domains: [String]
     private let recipients: [String]
+    private let exceptions: DomainPatterns
 
     /// Fails if the settings name no such table.
     init?(_ settings: Settings) {
         self.lookups = settings.lookups
         self.domains = settings.relay.domainTables
         self.recipients = settings.relay.recipientTables
+        self.exceptions = DomainPatterns(settings.relay.recipientTablesExcept)
         if self.domains.isEmpty, self.recipients.isEmpty { return nil }
     }
 
@@ -43,7 +45,7 @@ package struct ServedTables: Sendable {
     func requireListed(
         _ recipient: Recipient, _ relay: RelayPolicy, _ routes: RouteTable
     ) throws(AdmissionRefusal) {
-        guard !self.recipients.isEmpty else { return }
+        guard !self.recipients.isEmpty, !self.exceptions.contain(recipient.domain) else { return }
         let answer = self.lookups.find(recipient.address, in: self.recipients, for: .recipients)
         guard answer.row == nil, relay.pattern(of: String(recipient.domain)) != nil else { return }
         if case .unavailable(let table) = answer,

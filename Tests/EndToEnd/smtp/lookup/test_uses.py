@@ -2,8 +2,11 @@
 
 import contextlib
 
+import pytest
+
 from kit.messages import SENDER
 from kit.next_host import NextHost
+from kit.node import toml
 from kit.system import run, wait_for
 from smtp.lookup.lookup_rig import LOOKUP_FAILS, UNKNOWN, LookupRig
 
@@ -136,6 +139,39 @@ def test_an_expression_keeps_the_check(rig: LookupRig) -> None:
     rig.load("more", "ann@ours.test\n")
     rig.comes_to_answer("nemo@ours.test", UNKNOWN)
     rig.answers("ann@ours.test", "250")
+
+
+@pytest.mark.parametrize("way", ["commands", "files"])
+def test_a_new_domain_is_not_closed_by_the_recipients_of_others(rig: LookupRig, way: str) -> None:
+    node = rig.relay
+    del node.settings["relay"]["domains"]
+    rig.start()
+    rig.load("domains", "ours.test\n")
+    rig.load("users", "ann@ours.test\nbob@a.shop.test\n/^t[0-9]+@tickets\\.test$/\n")
+
+    def add(lists: dict[str, list[str]], refused: str = "") -> None:
+        if way == "commands":
+            ended = node.run("config", "add", "-", content=toml({"relay": lists}))
+            assert ended.returncode == (78 if refused else 0) and refused in ended.stderr, ended
+            return
+        old = node.settings["relay"]
+        node.settings["relay"] = old | {key: old.get(key, []) + lists[key] for key in lists}
+        node.reload(refused or "settings reloaded")
+        if refused:
+            node.settings["relay"] = old
+
+    add({"domains": ["desk.test"]}, refused="lists no recipient of desk.test")
+    rig.answers("t17@desk.test", "550 5.7.1 Relaying")
+    add({"domains": ["desk.test"], "recipient_tables_except": ["desk.test"]})
+    add({"domains": ["*.shop.test", "tickets.test"]})
+    for to in ("t17@desk.test", "ann@ours.test", "bob@a.shop.test", "t17@tickets.test"):
+        rig.answers(to, "250")
+    for to in ("nemo@ours.test", "nemo@a.shop.test", "nemo@tickets.test"):
+        rig.answers(to, UNKNOWN)
+    with rig.case("a domain that loses its last row stays closed, and blocks no other change"):
+        rig.load("users", "ann@ours.test\n")
+        add({"domains": ["more.test"], "recipient_tables_except": ["more.test"]})
+        rig.answers("bob@a.shop.test", UNKNOWN)
 
 
 def test_a_row_places_a_target_inside(rig: LookupRig) -> None:
