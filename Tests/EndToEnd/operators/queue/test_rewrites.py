@@ -3,6 +3,8 @@
 import datetime
 import threading
 
+import pytest
+
 from kit.application import Application
 from kit.messages import FIELDS, MESSAGE, USER, long_text, message
 from kit.next_host import NextHost, Session
@@ -61,6 +63,26 @@ def test_rewrite(rig: Rig) -> None:
     rig.check("the report that was asked for", b"job7" in rig.arrived(NEW).content)
     rig.equal("left", list(relay.last_replies("deferred")), ["ann@in.test"])
     relay.ask("queue drop --all --yes")
+
+
+@pytest.mark.parametrize(("part", "sender", "author"), [("envelope", NEW, OLD), ("from", OLD, NEW)])
+def test_rewrite_of_one_part(rig: Rig, part: str, sender: str, author: str) -> None:
+    """A message is replaced if only its envelope changes, or only its header."""
+    relay = rig.relay
+    rig.start()
+    rule = relay.ask("queue hold --all --for 1h --yes")["rule"]
+    relay.send("ann@one.test", sender=OLD, header=f"From: {OLD}\r\nSubject: Hello")
+    relay.command("queue", "rule", "cancel", rule["id"])
+    relay.settings["rewrite"] = [{"from": OLD, "to": NEW, "parts": [part]}]
+    relay.reload()
+    rig.equal("rewritten", relay.ask("queue rewrite --all --yes")["changed"], 1)
+    rig.equal("rewritten again", relay.ask("queue rewrite --all --yes")["changed"], 0)
+    relay.ask("queue release --all --yes")
+    mail = rig.arrived("ann@one.test")
+    rig.equal("the copy", (mail.sender, mail.values("From"), mail.body),
+              (sender, [author], b"Hello.\r\n"))
+    rig.wait_until_empty()
+    rig.equal("duplicates", rig.host.duplicates, 0)
 
 
 def test_rewrite_shortens_no_life(rig: Rig) -> None:

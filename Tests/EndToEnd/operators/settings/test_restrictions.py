@@ -117,6 +117,27 @@ def test_an_added_route_lifts_no_restriction(rig: SettingsRig) -> None:
                   0 if is_first else 1)
 
 
+def test_a_catch_all_follows_all_narrower_rules(rig: SettingsRig) -> None:
+    node = rig.relay
+    rig.start()
+    # An unrelated rule stands between the narrower ones.
+    names = ["ann@a.test", "bob@a.test", "cy@b.test", "dan@a.test"]
+    aliases = [{"match": name, "to": ["desk@far.test"]} for name in names]
+    routes = [{"to": [name], "via": "smtp://one.test"} for name in names]
+    for section, narrow, wide in (
+            ("alias", aliases, {"match": "*@a.test", "to": ["rest@far.test"]}),
+            ("route", routes, {"domains": ["a.test"], "via": "smtp://two.test"}),
+            ("route", routes, {"domains": ["*"], "via": "smtp://two.test"}),
+            ("access", [{"from": [name], "do": "accept"} for name in names],
+             {"from": ["*@a.test"], "do": "refuse"}),
+            ("rewrite", [{"from": name, "to": "desk@far.test"} for name in names],
+             {"from": "*@*", "to": "rest@far.test"})):
+        apply(node, {section: narrow})
+        add(node, {section: [wide]})
+        tables = stored(node)[section]
+        rig.equal(f"the place of {wide}", (tables.index(wide), len(tables)), (4, 5))
+
+
 def test_restricting_lists_grow(rig: SettingsRig) -> None:
     node = rig.relay
     del node.settings["filter"]
