@@ -29,7 +29,7 @@ def test_the_program_names_its_build(rig: Rig) -> None:
 @pytest.mark.parametrize("command", [
     "Deploy/deb/build --binary", f"{BENCHMARKS}/bench --binary", f"{BENCHMARKS}/neighbours",
     f"{BENCHMARKS}/one-connection", f"{BENCHMARKS}/real-mail", f"{BENCHMARKS}/sick-node",
-    "Tests/Benchmarks/corpus/corpus"])
+    f"{BENCHMARKS}/large-settings", "Tests/Benchmarks/corpus/corpus"])
 def test_refusal(tmp_path, command: str) -> None:
     program = tmp_path / "posthouse"
     program.write_text("#!/bin/sh\necho 'posthouse 0.6.0 (unoptimized)'\n")

@@ -193,6 +193,19 @@ struct EditingTests {
         #expect(try self.add(first, to: second) == "\(first)\n\(second)")
     }
 
+    @Test func `each rule of a fragment finds its own place among many`() throws {
+        func aliases(_ patterns: [String]) -> String {
+            patterns.map { "[[alias]]\nmatch = '\($0)'\n" }.joined(separator: "\n")
+        }
+        let domains = (1...20).map { "d\($0).example" }
+        let stored = aliases(domains.flatMap { ["a@\($0)", "*@*.\($0)"] })
+        let added = aliases(domains.flatMap { ["*@\($0)", "b@in.\($0)"] })
+        let merged = aliases(
+            domains.flatMap { ["a@\($0)", "*@\($0)", "b@in.\($0)", "*@*.\($0)"] })
+        #expect(try self.add(added, to: stored) == merged)
+        #expect(try self.add(added, to: merged) == merged)
+    }
+
     @Test func `a rule that sinks below an unrelated rule names that rule`() throws {
         var text = try SettingsText("")
         let notes = try [

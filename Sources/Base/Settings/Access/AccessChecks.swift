@@ -97,6 +97,8 @@ extension Check {
             lasts[rule.list] = index
             if rule.action != .accept { lastStrict[rule.list] = index }
         }
+        var uses: [AnyHashable: Int] = [:]
+        for list in rules.flatMap(\.listsWithExceptions) { uses[list, default: 0] += 1 }
         var lists: [String: RuleList] = [:]
         var (warnings, count): ([SettingsFault], Int) = ([], 0)
         for (index, rule) in rules.enumerated() where count < Self.hiddenMax {
@@ -115,7 +117,9 @@ extension Check {
                         "to let clients relay, name them in relay.allow or a listener's allow"))
                 count += 1
             }
-            guard index != lasts[rule.list] else { continue }
+            // A list with exceptions hides only an equal list, and no index could hold it.
+            let mayHide = rule.listsWithExceptions.allSatisfy { uses[$0] != 1 }
+            guard mayHide, index != lasts[rule.list] else { continue }
             lists[rule.list, default: RuleList()].append(MailRule(rule))
         }
         return warnings
@@ -217,11 +221,23 @@ extension Settings.Access {
         [self.clients.file, self.users.file, self.from.file, self.to.file].contains { !$0.isEmpty }
     }
 
+    fileprivate var listsWithExceptions: [AnyHashable] {
+        let lists: [AnyHashable?] = [
+            self.clients.ifExcepting, self.users.ifExcepting, self.from.ifExcepting,
+            self.to.ifExcepting,
+        ]
+        return lists.compactMap(\.self)
+    }
+
     fileprivate var hasEntries: Bool {
         self.clients.isStated || self.users.isStated || self.from.isStated || self.to.isStated
     }
 }
 
 extension PatternList {
+    fileprivate var ifExcepting: AnyHashable? {
+        self.entries.contains(where: \.isException) ? AnyHashable(self) : nil
+    }
+
     fileprivate var firstPattern: Pattern? { self.entries.first { !$0.isException }?.pattern }
 }

@@ -129,7 +129,8 @@ struct Key<Table: SettingsTable>: Sendable {
         key.text += " Files in posthouse.d add to this list."
         key.add = { earlier, table in
             let old = earlier?[keyPath: path] ?? []
-            table[keyPath: path] = old + table[keyPath: path].filter { !old.contains($0) }
+            let known = Set(old)
+            table[keyPath: path] = old + table[keyPath: path].filter { !known.contains($0) }
             return old.count..<table[keyPath: path].count
         }
         return key

@@ -5,6 +5,7 @@ import Primitives
 extension Check {
     mutating func routes(_ settings: inout Settings) {
         var seen: [String: Int] = [:]
+        let pools = Set(settings.pools.map(\.name))
         self.uniqueNames(settings.routes.map(\.name), of: "route")
         for index in settings.routes.indices {
             let path = "route[\(index)]"
@@ -28,7 +29,7 @@ extension Check {
             self.inheritTLS(in: &route, path)
             self.weights(of: route, path)
             self.recipientChecks(of: route, path)
-            self.poolAndExpiry(of: route, path, in: settings)
+            self.poolAndExpiry(of: route, path, pools: pools, in: settings)
             settings.routes[index] = route
         }
     }
@@ -93,13 +94,12 @@ extension Check {
     }
 
     private mutating func poolAndExpiry(
-        of route: Settings.Route, _ path: String, in settings: Settings
+        of route: Settings.Route, _ path: String, pools: Set<String>, in settings: Settings
     ) {
-        let pools = settings.pools.map(\.name)
         if let name = route.pool, !pools.contains(name) {
             self.fault(
                 "\(path).pool", "no [[pool]] is named \(name)",
-                nearest(name, among: pools).map { "did you mean \"\($0)\"?" }
+                nearest(name, among: settings.pools.map(\.name)).map { "did you mean \"\($0)\"?" }
                     ?? "add one, or remove this line")
         }
         if let expire = route.expire, settings.dkim.expires > .zero,

@@ -10,12 +10,11 @@ extension Check {
 
     mutating func aliases(_ settings: inout Settings) {
         let surroundings = AliasTable.Surroundings(settings)
+        let faultyTables = Set(self.faulty.map { $0.prefix { $0 != "." } })
         var rules: [AliasRule] = []
         for (index, alias) in settings.aliases.enumerated() {
             let path = "alias[\(index)]"
-            guard !self.faulty.contains(where: { $0 == path || $0.hasPrefix("\(path).") }) else {
-                continue
-            }
+            guard !faultyTables.contains(path[...]) else { continue }
             let own =
                 alias.file.isEmpty || alias.table != nil
                 ? self.rules(of: alias, path)

@@ -179,8 +179,9 @@ extension Check {
             }
         }
         let pools = settings.pools.map(\.name)
+        let known = Set(pools)
         for (index, account) in settings.accounts.enumerated()
-        where !account.pool.isEmpty && !pools.contains(account.pool) {
+        where !account.pool.isEmpty && !known.contains(account.pool) {
             self.fault(
                 "account[\(index)].pool", "no [[pool]] is named \(account.pool)",
                 nearest(account.pool, among: pools).map { "did you mean \"\($0)\"?" }
@@ -193,7 +194,8 @@ extension Warnings {
     mutating func accounts() {
         self.routedAccounts()
         var owners: [String: String] = [:]
-        var networks: [(range: AddressRange, waysIn: [SubmissionMethod], account: String)] = []
+        var networks = PatternIndex<NetworkPattern>()
+        var localOwners: [String: [Int]] = [:]
         for (index, account) in self.settings.accounts.enumerated() {
             let path = "account[\(index)]"
             if account.users.isEmpty, account.networks.isEmpty, account.localUsers.isEmpty {
@@ -209,48 +211,53 @@ extension Warnings {
                     "\(path).users", "\(user) belongs to the earlier account \(owner)",
                     "remove the user from one of them")
             }
-            self.localUsers(ofAccount: index)
+            self.localUsers(ofAccount: index, &localOwners)
             self.userLimit(below: account, path)
             self.hostBits(account.networks, "\(path).networks")
             for range in account.networks {
-                let earlier = networks.first {
-                    $0.range.contains(range.base) && $0.range.prefix <= range.prefix
-                        && account.networkWaysIn.allSatisfy($0.waysIn.contains)
+                let earlier = networks.first(NetworkPattern(range)) { [settings] in
+                    account.networkWaysIn.allSatisfy(settings.accounts[$0].networkWaysIn.contains)
                 }
                 guard let earlier else { continue }
+                let name = self.settings.accounts[earlier].name
                 self.warn(
-                    "\(path).networks",
-                    "\(range) belongs to the earlier account \(earlier.account)",
+                    "\(path).networks", "\(range) belongs to the earlier account \(name)",
                     "move this account up")
             }
-            networks += account.networks.map { ($0, account.networkWaysIn, account.name) }
+            for range in account.networks { networks.add(NetworkPattern(range), rule: index) }
         }
     }
 
     /// Not a fault, since the cluster may keep the account. Its status says if it does not.
     private mutating func routedAccounts() {
         let names = Set(self.settings.accounts.map(\.name))
+        // A suggestion compares a name with all accounts, so only the first warnings get one.
+        var suggestionsLeft = 10
         for (index, route) in self.settings.routes.enumerated() {
             for name in route.accounts where !names.contains(name) {
+                let guess = suggestionsLeft > 0 ? nearest(name, among: names.sorted()) : nil
+                suggestionsLeft -= 1
                 self.warn(
                     "route[\(index)].accounts", "no [[account]] is named \(name)",
-                    nearest(name, among: names.sorted()).map { "did you mean \"\($0)\"?" }
+                    guess.map { "did you mean \"\($0)\"?" }
                         ?? "nothing, if the cluster keeps it (posthouse account show \(name))")
             }
         }
     }
 
-    private mutating func localUsers(ofAccount index: Int) {
+    /// - Parameter owners: the earlier accounts of each local user.
+    private mutating func localUsers(ofAccount index: Int, _ owners: inout [String: [Int]]) {
         let account = self.settings.accounts[index]
         for user in account.localUsers {
-            let earlier = self.settings.accounts[..<index].first {
-                $0.localUsers.contains(user)
-                    && account.localWaysIn.allSatisfy($0.localWaysIn.contains)
+            let earlier = owners[user]?.first { [settings] in
+                $0 < index
+                    && account.localWaysIn.allSatisfy(settings.accounts[$0].localWaysIn.contains)
             }
+            owners[user, default: []].append(index)
             guard let earlier else { continue }
             self.warn(
                 "account[\(index)].local_users",
-                "\(user) belongs to the earlier account \(earlier.name)",
+                "\(user) belongs to the earlier account \(self.settings.accounts[earlier].name)",
                 "remove the user from one of them")
         }
     }

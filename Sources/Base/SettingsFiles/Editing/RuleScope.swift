@@ -82,9 +82,17 @@ struct RuleScope {
         var before = [[RawNode]](repeating: [], count: stored.count + 1)
         var position = 0
         var contested: [(rival: Int, isFirst: Bool)] = []
-        for rule in added {
-            let new = Self(rule, section)
-            let rivals = scopes.indices.filter {
+        let newScopes = added.map { Self($0, section) }
+        let neighbours = RuleNeighbours(
+            of: newScopes.map(\.conditionsForLookup), among: scopes.map(\.separatingConditions))
+        // The element i is the last account before i that has users.
+        var lastWithUsers: [Int?] = [nil]
+        for (index, scope) in scopes.enumerated() {
+            lastWithUsers.append(scope.hasUsers ? index : lastWithUsers[index])
+        }
+        for (number, new) in newScopes.enumerated() {
+            let rule = new.rule
+            let rivals = neighbours.stored(near: number).filter {
                 stored[$0]["list"] == rule["list"] && !scopes[$0].isForMoves && !new.isForMoves
             }
             // A second route for "*" must not take all mail from the first.
@@ -94,9 +102,12 @@ struct RuleScope {
             let earlier = rivals.last {
                 $0 < limit && (new.hides(scopes[$0]) || new.yields(to: scopes[$0]))
             }
-            position = min(limit, max(position, (earlier ?? -1) + 1))
+            // A user can connect from any network, so the account of a network follows all users.
+            let user = new.conditions["networks"] == nil ? nil : lastWithUsers[limit]
+            position = min(limit, max(position, (earlier ?? -1) + 1, (user ?? -1) + 1))
             before[position].append(rule)
-            for rival in rivals where new.overlaps(scopes[rival]) {
+            for rival in rivals
+            where contested.count < Self.notesMax && new.overlaps(scopes[rival]) {
                 // A narrower rule stays first on purpose, and a rule for all mail stays last.
                 let isFirst = rival < position
                 if isFirst ? new.covers(scopes[rival]) : scopes[rival].conditions.isEmpty {
@@ -105,7 +116,7 @@ struct RuleScope {
                 contested.append((rival, isFirst))
             }
         }
-        for (rival, isFirst) in contested.prefix(Self.notesMax) {
+        for (rival, isFirst) in contested {
             let name = "\(section.name)[\(rival + 1 + before[...rival].joined().count)]"
             notes.append(
                 (isFirst ? "\(name) precedes the new rule" : "the new rule precedes \(name)")
@@ -115,14 +126,44 @@ struct RuleScope {
         return zip(before, stored).flatMap { $0 + [$1] } + before[stored.count]
     }
 
-    /// Whether the rule lists the whole domain, or stops mail regardless of its recipient.
-    func names(_ domain: String) -> Bool {
-        guard self.selectsRecipients else { return self.stopsMail }
-        guard let to = self.conditions["to"] else { return false }
-        guard to.members.texts.contains("*") else { return to.members.include("*@" + domain) }
+    /// The conditions that set two rules apart if their entries are unrelated; see `overlaps`.
+    private var separatingConditions: RuleNeighbours.Conditions {
+        self.conditions.mapValues(\.members.texts).filter { key, texts in
+            self.isKnown(key) && !texts.contains { $0 == "*" || Self.fitsAnyDomain($0) }
+        }
+    }
+
+    /// Accounts with different users can still have related networks.
+    private var conditionsForLookup: RuleNeighbours.Conditions {
+        guard self.conditions["networks"] != nil else { return self.separatingConditions }
+        return self.separatingConditions.filter { $0.key == "networks" }
+    }
+
+    private var hasUsers: Bool { self.conditions.keys.contains { $0 != "networks" } }
+
+    /// The entries of files and tables are unknown, and a message can have several tags.
+    private func isKnown(_ key: String) -> Bool {
+        self.conditions["\(key)_file"] == nil && !key.hasSuffix("_file") && !key.hasSuffix("_table")
+            && key != "tags"
+    }
+
+    private static func fitsAnyDomain(_ text: String) -> Bool {
+        text.hasPrefix("/") || text.hasSuffix("@*")
+    }
+
+    /// Returns the domains that no rule lists whole, unless a rule stops mail for any recipient.
+    static func domains(_ domains: [String], unnamedBy rules: [RuleScope]) -> [String] {
+        let named = Entries(rules.flatMap(\.namedRecipients))
+        return domains.filter { !named.include("*@" + $0) }
+    }
+
+    private var namedRecipients: [String] {
+        guard self.selectsRecipients else { return self.stopsMail ? ["*"] : [] }
+        guard let to = self.conditions["to"] else { return [] }
+        guard to.members.texts.contains("*") else { return Array(to.members.texts) }
+        guard self.stopsMail else { return [] }
         // An allowlist names the domains of its entries, so "!ann@*" names every domain.
-        let allowed = to.exceptions.texts.map { "*@\($0.split(separator: "@").last ?? "")" }
-        return self.stopsMail && Entries(allowed).include("*@" + domain)
+        return to.exceptions.texts.map { "*@\($0.split(separator: "@").last ?? "")" }
     }
 
     private var stopsMail: Bool {
@@ -142,11 +183,9 @@ struct RuleScope {
     /// Whether this new rule must follow a stored rule that it does not hide.
     private func yields(to stored: Self) -> Bool {
         if self.section == "account" {
-            // One condition of an account is enough, and a user can connect from any network.
             guard let networks = self.conditions["networks"]?.members else { return false }
-            return stored.conditions.contains { key, theirs in
-                key != "networks" || theirs.members.texts.contains(where: networks.include)
-            }
+            let theirs = stored.conditions["networks"]?.members.texts ?? []
+            return theirs.contains(where: networks.include)
         }
         guard self.section == "route", !self.endsMail, self.overlaps(stored) else { return false }
         // As in Postfix, the route of a recipient takes precedence over that of a sender.
@@ -175,14 +214,9 @@ struct RuleScope {
     private func overlaps(_ other: Self) -> Bool {
         self.conditions.allSatisfy { key, own in
             guard let theirs = other.conditions[key] else { return true }
-            // The entries of files and tables are unknown, and a message can have several tags.
-            let hasFile = self.conditions["\(key)_file"] ?? other.conditions["\(key)_file"]
-            if hasFile != nil || key.hasSuffix("_file") || key.hasSuffix("_table") || key == "tags"
-            {
-                return true
-            }
+            guard self.isKnown(key), other.isKnown(key) else { return true }
             return own.members.texts.union(theirs.members.texts).contains { text in
-                text.hasPrefix("/") || text.hasSuffix("@*")
+                Self.fitsAnyDomain(text)
                     || [own, theirs].allSatisfy {
                         $0.members.include(text) && !$0.exceptions.include(text)
                     }

@@ -27,14 +27,14 @@ extension SettingsText {
                     entry.value, into: values[entry.key], at: entry.key)
                 continue
             }
-            var present = values[entry.key]?.elements ?? []
+            var present = TableFinder(
+                values[entry.key]?.elements ?? [], name: entry.key, self.catalogue)
             for table in tables {
-                guard let index = present.firstIndex(where: { self.isSame($0, table, entry.key) })
-                else {
+                guard let index = present.position(of: table) else {
                     additions[entry.key, default: []].append(table)
                     continue
                 }
-                var kept = present[index]
+                var kept = present.tables[index]
                 if let via = table["via"], Self.host(of: via) != Self.host(of: kept["via"]) {
                     // Only SES signs the mail itself, and needs some fields to be unsigned.
                     let leavesSES = Self.isSES(kept["via"]) && !Self.isSES(via)
@@ -42,14 +42,15 @@ extension SettingsText {
                     kept = .table(
                         kept.entries.filter { !Self.isOfHost($0.key) && !signing.contains($0.key) })
                     if via == .text("refuse") { kept["verify"] = nil }
-                    for (key, value) in Self.lastingTLS(of: present[index], changedBy: table) {
+                    for (key, value) in Self.lastingTLS(of: present.tables[index], changedBy: table)
+                    {
                         kept[key] = value
                         notes.append("the route keeps \(key) = \(value.toml) for its new host")
                     }
                 }
-                present[index] = self.merging(table, into: kept, at: entry.key)
+                present.replace(at: index, with: self.merging(table, into: kept, at: entry.key))
             }
-            if !present.isEmpty { values[entry.key] = .list(present) }
+            if !present.tables.isEmpty { values[entry.key] = .list(present.tables) }
         }
         // In two steps, so that the rewriter does not take an insertion for a change.
         self.change(to: values, excerpts: excerpts)
@@ -89,80 +90,6 @@ extension SettingsText {
     private static func isSES(_ via: RawNode?) -> Bool {
         guard let host = Self.host(of: via) else { return false }
         return host.hasPrefix("email-smtp") && host.hasSuffix(".amazonaws.com")
-    }
-
-    /// A new table has brought its comments along. A comment inside a list stays with its entry.
-    /// Each other comment goes above the line that now has its key.
-    private mutating func copyComments(from fragment: SettingsText) {
-        let present = Set(Self.comments(in: self.maskingCommentedSecrets()))
-        let source = TextOutline(fragment.maskingCommentedSecrets())
-        var ofKeys: [(path: [PathStep], comment: String)] = []
-        for range in Self.commentRanges(in: source.bytes)
-        where !present.contains(source.text(range)) {
-            guard let item = source.assignment(near: range.lowerBound) else { continue }
-            var path = item.path
-            if let name = path[0].key, path.count > 1, path[1].key == nil {
-                let table = fragment.values[Array(path[..<2])] ?? .table([])
-                let tables = self.values[name]?.elements ?? []
-                path[1] = .index(tables.firstIndex { self.isSame($0, table, name) } ?? 0)
-            }
-            if let entry = source.entry(near: range.lowerBound, in: item),
-                self.place(source.text(range), at: entry, ofList: path)
-            {
-                continue
-            }
-            ofKeys.append((path, source.text(range)))
-        }
-        let target = TextOutline(self.text)
-        var lines: [Int: String] = [:]
-        for note in ofKeys {
-            var path = note.path
-            // A key of an inline table has no line of its own.
-            while path.count > 1, target.items(under: path).isEmpty { path.removeLast() }
-            let offset = target.items(under: path).first?.lines.lowerBound ?? target.bytes.count
-            lines[offset, default: ""] += note.comment + "\n"
-        }
-        var bytes = target.bytes
-        for (offset, text) in lines.sorted(by: { $0.key > $1.key }) {
-            bytes.insert(contentsOf: text.utf8, at: offset)
-        }
-        self.text = String(decoding: bytes, as: UTF8.self)
-    }
-
-    /// Writes a comment beside an entry, or above it if the line has a comment already. A list on
-    /// one line gets a line for each entry first. Returns false if the entry has no such place.
-    private mutating func place(_ comment: String, at entry: RawNode, ofList path: [PathStep])
-        -> Bool
-    {
-        let outline = TextOutline(self.text)
-        guard let item = outline.items(under: path).first, item.path == path, !item.isHeader,
-            outline.bytes[item.value].first == UInt8(ascii: "[")
-        else { return false }
-        var list = Array(outline.bytes[item.value])
-        func text(_ range: Range<Int>) -> String { String(decoding: list[range], as: UTF8.self) }
-        if !list.contains(0x0A) {
-            let rows: [String] = TOMLScanner.entries(of: list).map { "    \(text($0.text)),\n" }
-            list = Array("[\n\(rows.joined())]".utf8)
-        }
-        let ranges: [Range<Int>] = TOMLScanner.entries(of: list).map { $0.text }
-        guard let found = ranges.first(where: { RawNode(toml: text($0)) == entry }),
-            let start = list[..<found.lowerBound].lastIndex(of: 0x0A),
-            let end = list[found.upperBound...].firstIndex(of: 0x0A)
-        else { return false }
-        if list[found.upperBound..<end].contains(UInt8(ascii: "#")) {
-            list.insert(contentsOf: "\n    \(comment)".utf8, at: start)
-        } else {
-            list.insert(contentsOf: " \(comment)".utf8, at: end)
-        }
-        var bytes = outline.bytes
-        bytes.replaceSubrange(item.value, with: list)
-        let changed = String(decoding: bytes, as: UTF8.self)
-        // Inside a string of several lines, the comment would change a value.
-        guard let values = try? RawNode.document(changed),
-            self.catalogue.areSame(.table(values), self.values, at: "")
-        else { return false }
-        self.text = changed
-        return true
     }
 
     /// The cluster's first listener replaces the loopback listener that the package wrote into the
@@ -227,59 +154,14 @@ extension SettingsText {
         return result
     }
 
-    private func isSame(_ present: RawNode, _ table: RawNode, _ name: String) -> Bool {
-        if name == "route", present["name"] != nil, table["name"] != nil {
-            return self.agree(present, table, "route.name")
-        }
-        if name == "listener", Self.widens(table, present) { return true }
-        if name == "access", self.extends(table, present) { return true }
-        let identity = self.catalogue.sections[name]?.identity ?? []
-        let isStated = identity.contains { table[$0] != nil }
-        let keys = isStated ? identity : self.catalogue.memberNames(present, table, at: name)
-        return keys.allSatisfy { self.agree(present, table, "\(name).\($0)") }
-    }
-
-    /// A listener on all addresses replaces the plain loopback listener on its port, with which it
-    /// would collide. Options that were meant for loopback must not reach other clients this way.
-    private static func widens(_ listener: RawNode, _ present: RawNode) -> Bool {
-        guard case .text(let address)? = listener["address"], address.hasPrefix("0.0.0.0:"),
-            present.entries.allSatisfy({ $0.key == "address" || $0.key == "plain_auth_clients" })
-        else { return false }
-        return present["address"] == .text(address.replacing("0.0.0.0", with: "127.0.0.1"))
-    }
-
-    /// Whether a rule repeats an allowlist with more exceptions. If both stayed, the stored rule
-    /// would refuse the added entries.
-    private func extends(_ rule: RawNode, _ present: RawNode) -> Bool {
-        let changed = self.catalogue.memberNames(present, rule, at: "access").filter {
-            $0 != "reply" && !self.agree(present, rule, "access.\($0)")
-        }
-        guard changed.count == 1, rule["do"] == .text("refuse") || rule["do"] == .text("hold"),
-            let old = present[changed[0]]?.elements, let new = rule[changed[0]]?.elements
-        else { return false }
-        return !old.isEmpty && Set(old).isSubset(of: new)
-            && new.allSatisfy { $0.toml.hasPrefix("\"!") }
-    }
-
-    /// Whether two tables have the same value for a key. A stored file counts as its path.
-    private func agree(_ one: RawNode, _ other: RawNode, _ name: String) -> Bool {
-        let key = String(name.split(separator: ".").last ?? "")
-        let values = [one[key], other[key]].map { value -> RawNode? in
-            guard self.catalogue.keys[name]?.content == .file, case .text(let path) = value else {
-                return value
-            }
-            return .text(String(path.trimmingPrefix("cluster:")))
-        }
-        return self.catalogue.areSame(values[0], values[1], at: name)
-    }
-
     /// Returns the domains that none of this fragment's rules names or expressly refuses.
     package func unnamed(_ domains: [String]) -> [String] {
+        guard !domains.isEmpty else { return [] }
         let rules = Catalogue.all.filter { ["route", "access", "alias"].contains($0.name) }.flatMap
         { section in
             (self.values[section.name]?.elements ?? []).map { RuleScope($0, section) }
         }
-        return domains.filter { domain in !rules.contains { $0.names(domain) } }
+        return RuleScope.domains(domains, unnamedBy: rules)
     }
 
     private func resolvingFiles(_ node: RawNode, at name: String, in folder: String) -> RawNode {

@@ -214,8 +214,10 @@ package struct SettingsText {
     /// People keep a former password as `# password = "…"`, which `config show` must not print.
     func maskingCommentedSecrets() -> String {
         let secrets = Set(self.catalogue.keys.values.filter { $0.content == .secret }.map(\.name))
-        var bytes = Array(self.text.utf8)
-        for range in Self.commentRanges(in: bytes).reversed() {
+        let bytes = Array(self.text.utf8)
+        var masked: [UInt8] = []
+        var copied = 0
+        for range in Self.commentRanges(in: bytes) {
             var start = range.lowerBound
             while let equals = bytes[start..<range.upperBound].firstIndex(of: UInt8(ascii: "=")) {
                 let words = String(decoding: bytes[start..<equals], as: UTF8.self)
@@ -228,10 +230,12 @@ package struct SettingsText {
                 guard let key = words.last, isURL || secrets.contains(String(key)),
                     !bytes[value].elementsEqual("= \"\"".utf8)
                 else { continue }
-                bytes.replaceSubrange(value, with: "= \"(not stored)\"".utf8)
+                masked += bytes[copied..<equals]
+                masked += "= \"(not stored)\"".utf8
+                copied = value.upperBound
                 break
             }
         }
-        return String(decoding: bytes, as: UTF8.self)
+        return String(decoding: masked + bytes[copied...], as: UTF8.self)
     }
 }

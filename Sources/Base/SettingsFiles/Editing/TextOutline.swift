@@ -48,28 +48,46 @@ struct TextOutline {
     }
 
     /// The items at `path` and below it, in the order of the text.
-    func items(under path: [PathStep]) -> [Item] {
-        self.positions[path]?.map { self.items[$0] } ?? []
+    func items(under path: [PathStep]) -> some BidirectionalCollection<Item> {
+        (self.positions[path] ?? []).lazy.map { [items] in items[$0] }
     }
 
-    /// The assignment that a comment at `offset` describes: on its lines, or else the next one.
-    func assignment(near offset: Int) -> Item? {
-        self.items.first { !$0.isHeader && $0.lines.upperBound > offset }
-            ?? self.items.last { !$0.isHeader }
+    /// Groups comments by the assignment that they describe: on their lines, or else the next one.
+    ///
+    /// - Parameter comments: in the order of the text.
+    func assignments(near comments: [Range<Int>]) -> [(item: Item, comments: [Range<Int>])] {
+        let assignments = self.items.filter { !$0.isHeader }
+        var rest = comments[...]
+        var groups: [(item: Item, comments: [Range<Int>])] = []
+        for (index, item) in assignments.enumerated() {
+            let isLast = index == assignments.count - 1
+            let own = rest.prefix { isLast || $0.lowerBound < item.lines.upperBound }
+            rest = rest.dropFirst(own.count)
+            if !own.isEmpty { groups.append((item, Array(own))) }
+        }
+        return groups
     }
 
-    /// The entry of a list that a comment at `offset` describes: on its line, or else the next one.
-    /// The result is nil for a comment outside the list, or directly after its opening bracket.
-    func entry(near offset: Int, in item: Item) -> RawNode? {
-        guard item.value.contains(offset), self.bytes[item.value.lowerBound] == UInt8(ascii: "[")
-        else { return nil }
+    /// The entry of a list that each comment describes: on its line, or else the next one. It is
+    /// nil for a comment outside the list, or directly after its opening bracket.
+    ///
+    /// - Parameter comments: in the order of the text.
+    func entries(near comments: [Range<Int>], in item: Item) -> [RawNode?] {
+        guard self.bytes[item.value].first == UInt8(ascii: "[") else {
+            return comments.map { _ in nil }
+        }
         let start = item.value.lowerBound
         let entries: [Range<Int>] = TOMLScanner.entries(of: Array(self.bytes[item.value]))
             .map { (start + $0.text.lowerBound)..<(start + $0.text.upperBound) }
-        let line = self.lineStart(at: offset)
-        let beside = entries.last { $0.upperBound > line && $0.upperBound <= offset }
-        let below = line > start ? entries.first(where: { $0.lowerBound > offset }) : nil
-        return (beside ?? below).flatMap { RawNode(toml: self.text($0)) }
+        var passed = 0
+        return comments.map(\.lowerBound).map { offset -> RawNode? in
+            guard item.value.contains(offset) else { return nil }
+            while passed < entries.count, entries[passed].upperBound <= offset { passed += 1 }
+            let line = self.lineStart(at: offset)
+            let beside = entries[..<passed].last.flatMap { $0.upperBound > line ? $0 : nil }
+            let below = line > start ? entries[passed...].first { $0.lowerBound > offset } : nil
+            return (beside ?? below).flatMap { RawNode(toml: self.text($0)) }
+        }
     }
 
     func text(_ range: Range<Int>) -> String { String(decoding: self.bytes[range], as: UTF8.self) }

@@ -46,12 +46,17 @@ struct TextRewriter {
         for edit in edits.map(\.element) {
             result += self.outline.bytes[offset..<max(offset, edit.range.lowerBound)]
             // A new table begins with a blank line, unless the text has one there already.
-            let hasGap = result.isEmpty || result.suffix(2) == [0x0A, 0x0A]
+            let hasGap = result.isEmpty || Self.endsWithBlankLine(result[...])
             result += edit.text.utf8.dropFirst(hasGap && edit.text.hasPrefix("\n") ? 1 : 0)
             offset = max(offset, edit.range.upperBound)
         }
         result += self.outline.bytes[offset...]
         return String(decoding: result.drop { $0 == 0x0A }, as: UTF8.self)
+    }
+
+    /// With an array, `suffix(2) == […]` selects the `suffix` of `Sequence`, which reads all bytes.
+    private static func endsWithBlankLine(_ bytes: ArraySlice<UInt8>) -> Bool {
+        bytes.last == 0x0A && bytes.dropLast().last == 0x0A
     }
 
     private mutating func changeMembers(at path: [PathStep], from old: RawNode, to new: RawNode) {
@@ -99,7 +104,7 @@ struct TextRewriter {
             let isRepeated = item.path[..<item.headerDepth].dropFirst(path.count - 1)
                 .contains { $0.key == nil }
             var start = isRepeated ? item.commentStart : item.lines.lowerBound
-            if item.isHeader, self.outline.bytes[..<start].suffix(2) == [0x0A, 0x0A] { start -= 1 }
+            if item.isHeader, Self.endsWithBlankLine(self.outline.bytes[..<start]) { start -= 1 }
             self.edits.append(Edit(range: start..<item.lines.upperBound, text: ""))
         }
     }

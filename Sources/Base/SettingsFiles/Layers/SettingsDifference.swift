@@ -100,9 +100,10 @@ package struct SettingsDifference: Hashable, Sendable {
 
     private mutating func aliases(_ old: Settings, _ new: Settings) {
         let known = Set(old.aliases)
+        let changed = Set(self.changes.map(\.key))
         let forwarding = new.aliases.filter { alias in
             let file = MemoryFile.path(of: alias.file)
-            let hasOtherFile = self.changes.contains { $0.key == "alias[\"\(file)\"].file" }
+            let hasOtherFile = changed.contains("alias[\"\(file)\"].file")
             return alias.allowsOutside && (!known.contains(alias) || hasOtherFile)
         }
         self.name(
@@ -187,11 +188,9 @@ package struct SettingsDifference: Hashable, Sendable {
     }
 
     private static func added(_ new: [AddressRange], to old: [AddressRange]) -> [String] {
-        let known = Set(old)
-        return new.filter { range in
-            !known.contains(range)
-                && !old.contains { $0.prefix <= range.prefix && $0.contains(range.base) }
-        }.map(\.description)
+        var known = PatternIndex<NetworkPattern>()
+        for range in old { known.add(NetworkPattern(range), rule: 0) }
+        return new.filter { known.first(NetworkPattern($0)) == nil }.map(\.description)
     }
 
     private mutating func name(_ subjects: [String], _ predicate: String) {

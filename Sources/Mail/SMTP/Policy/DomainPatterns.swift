@@ -4,17 +4,17 @@ import Primitives
 
 package struct DomainPatterns: Sendable {
     private var exact: Set<String> = []
-    /// `.example.org` of `*.example.org`; "" of `*`.
-    private var suffixes: [String] = []
+    /// `.example.org` of `*.example.org`; "" of `*`. Each has the position of its first pattern.
+    private var suffixes: [Substring: Int] = [:]
 
     package init(_ patterns: [String]) {
-        for pattern in patterns {
+        for (position, pattern) in patterns.enumerated().reversed() {
             let name = pattern.lowercased()
             if name == "*" {
-                self.suffixes.append("")
+                self.suffixes[""] = position
             } else if name.hasPrefix("*.") {
                 let rest = String(name.dropFirst(2))
-                self.suffixes.append("." + (DomainName.ascii(rest) ?? rest))
+                self.suffixes[".\(DomainName.ascii(rest) ?? rest)"] = position
             } else {
                 self.exact.insert(DomainName.ascii(name) ?? name)
             }
@@ -24,13 +24,25 @@ package struct DomainPatterns: Sendable {
     /// The pattern that matches `domain`, if any. `domain` must be in lower case.
     package func pattern(of domain: String) -> String? {
         if self.exact.contains(domain) { return domain }
-        for suffix in self.suffixes where domain.hasSuffix(suffix) { return "*" + suffix }
-        return nil
+        return self.firstSuffix(of: domain[...]).map { "*\($0)" }
     }
 
     package func contain(_ domain: Substring) -> Bool {
         if self.exact.isEmpty && self.suffixes.isEmpty { return false }
-        let domain = String(domain)
-        return self.exact.contains(domain) || self.suffixes.contains { domain.hasSuffix($0) }
+        return self.exact.contains(String(domain)) || self.firstSuffix(of: domain) != nil
+    }
+
+    /// Looks up each parent of the domain, because there can be thousands of patterns.
+    private func firstSuffix(of domain: Substring) -> Substring? {
+        guard !self.suffixes.isEmpty else { return nil }
+        var first: (suffix: Substring, position: Int)? = self.suffixes[""].map { ("", $0) }
+        for index in domain.utf8.indices where domain.utf8[index] == UInt8(ascii: ".") {
+            let suffix = domain[index...]
+            guard let position = self.suffixes[suffix], position < first?.position ?? .max else {
+                continue
+            }
+            first = (suffix, position)
+        }
+        return first?.suffix
     }
 }
