@@ -17,7 +17,8 @@ struct DoctorCommand: APICommand, CommandWithExamples {
             Checks the settings, outbound connectivity, reverse DNS, SPF, DKIM, DMARC, \
             certificates and clocks on all nodes, and whether the seal key has been exported. A \
             smart host is tested with a sender and a recipient, but no mail is sent. The exit code \
-            is 10 if a check fails or gets no answer. Warnings do not affect the exit code.
+            is 10 if a check fails or gets no answer, and while the mail flow is impaired or \
+            stopped. Warnings do not affect the exit code.
             """)
     static let examples = [CommandExample("List the remaining setup steps.", "doctor")]
 
@@ -35,7 +36,7 @@ struct DoctorCommand: APICommand, CommandWithExamples {
         } catch {
             let file = self.config ?? api.terminal.settingsFile
             guard [.noNodeReachable, .configuration].contains(error.status), client.local != nil,
-                SetupFiles.exists(file)
+                SetupFiles.exists(file), !client.runsRelease(before: 6)
             else { throw error }
             answer = Answer(Self.withoutNode(file, api.terminal).json)
         }
