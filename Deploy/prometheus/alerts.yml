@@ -297,13 +297,6 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} does not run with the cluster's newest settings."
           runbook: Docs/Reference/Alerts.md#posthousesettingsoutdated
-      - alert: PosthouseWebhookMissing
-        expr: max by (job, namespace, service) (posthouse_warnings{kind="webhook_missing"}) > 0
-        for: 5m
-        labels: {severity: warning}
-        annotations:
-          summary: "The leader of {{ $labels.job }} lacks a webhook, so its events wait."
-          runbook: Docs/Reference/Alerts.md#posthousewebhookmissing
       # A probe follows each pause, so the gauge is 0 for moments even while nothing goes.
       - alert: PosthouseSitePaused
         expr: |

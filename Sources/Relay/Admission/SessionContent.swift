@@ -133,9 +133,6 @@ extension AdmissionSession {
         }
         let principal = self.principal
         self.policy.annotate(&message.envelope, of: principal, limit: self.userLimit)
-        if self.isKeptForOtherNodes, !message.envelope.facts.has(.isNotKept) {
-            message.envelope.facts[number: .keepsContent] = 1
-        }
         message.envelope.facts.classify(stated: principal.stream, header: message.lists)
         if self.placeholder.take()?.isFound == true,
             message.envelope.facts.isBulk || message.envelope.facts.has(.list)
@@ -200,14 +197,6 @@ extension AdmissionSession {
             envelope: pending.envelope, destinations: destinations,
             receivedFrom: pending.trace.origin, head: head,
             verdict: { verdict in self.conclude(pending, with: verdict) })
-    }
-
-    /// Whether the content is kept although this node's own settings do not ask for that.
-    private var isKeptForOtherNodes: Bool {
-        let account = self.principal.account
-        guard self.service.intake.othersKeepContent(of: account?.id), !self.principal.isRelay
-        else { return false }
-        return account?.isManaged != true || account?.options.keepContent == nil
     }
 
     private func conclude(_ pending: PendingMessage, with verdict: IntakeVerdict) {

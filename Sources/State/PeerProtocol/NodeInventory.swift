@@ -1,4 +1,4 @@
-// NodeInventory.swift - what only a node's own files say, as peers are told of it.
+// NodeInventory.swift - what a node tells its peers about its machine and its state.
 
 import Primitives
 
@@ -19,12 +19,13 @@ package struct NodeInventory: Equatable, Sendable {
     package let helo: String
     /// `delivery.source`.
     package let sources: [String]
-    /// The names of its `[[webhook]]` tables.
+    /// The names of the `[[webhook]]` tables. Only release 0.6.0 reads them, and it would warn of
+    /// every name that is missing.
     package let webhooks: [String]
     /// The id of the cluster's seal key if the node has it on its disk, else 0.
     package var sealKey: UInt64 = 0
     /// Stands for the version of the cluster's settings and for what is adopted; 0 without either.
-    /// Only the digests of nodes with the same basis can be compared.
+    /// Nodes with the same basis have the same shared settings.
     package var basis: UInt64 = 0
     /// The node's gate is closed, so the leader grants it no leases.
     package var withholdsMail = false

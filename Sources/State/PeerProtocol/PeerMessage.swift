@@ -33,7 +33,8 @@ package enum PeerMessage: Equatable, Sendable {
     case signed(request: UInt64, signature: [UInt8])
     /// Tells where a member is: the leader to a newcomer, or any member after a link has opened.
     case referral(leader: NodeName, host: String, port: UInt16)
-    case digests(SettingsDigests)
+    /// Only release 0.6.0 sends the digests of its routes and users. They are ignored.
+    case digests
     case signIn(SignInNote)
     /// Sent when a control link opens, and after a change.
     case inventory(NodeInventory)
@@ -118,12 +119,10 @@ package struct PeerStatus: Equatable, Sendable {
     package var state: StateDigest
     /// The sender's wall clock at sending; from 1970 to `wallMax`.
     package var wall: WallTime
-    /// `ClusterSettings.fileHash` of what the sender would propose if it led; 0: not known yet.
-    package var settings: UInt64
     package init(
         applied: LogPosition, durable: LogPosition, sessionsIn: UInt32, sessionsOut: UInt32,
         diskFreePermille: UInt16, refusesBodies: Bool, isDraining: Bool, state: StateDigest,
-        wall: WallTime, settings: UInt64
+        wall: WallTime
     ) {
         self.applied = applied
         self.durable = durable
@@ -134,17 +133,6 @@ package struct PeerStatus: Equatable, Sendable {
         self.isDraining = isDraining
         self.state = state
         self.wall = min(max(WallTime(milliseconds: 0), wall), Self.wallMax)
-        self.settings = settings
-    }
-}
-
-/// Digests of a node's routes and users. Sent when a control link opens, and after a reload.
-package struct SettingsDigests: Equatable, Sendable {
-    package var routes: UInt64
-    package var users: UInt64
-    package init(routes: UInt64, users: UInt64) {
-        self.routes = routes
-        self.users = users
     }
 }
 

@@ -124,9 +124,7 @@ extension PeerMessage {
         case .inventory(let inventory): inventory.put(&out)
         case .providerUse(let message): message.put(&out)
         case .exchange(let exchange): exchange.put(&out)
-        case .digests(let digests):
-            out.putU64(digests.routes)
-            out.putU64(digests.users)
+        case .digests: out.writeRepeatingByte(0, count: 16)
         case .referral(let leader, let host, let port):
             out.putString(leader)
             out.putString(host)
@@ -240,7 +238,8 @@ extension PeerMessage {
         case .providerUse: return .providerUse(try ProviderUse(&fields))
         case .exchange: return .exchange(try PeerExchange(&fields))
         case .digests:
-            return .digests(SettingsDigests(routes: try fields.u64(), users: try fields.u64()))
+            for _ in 0..<2 { _ = try fields.u64() }
+            return .digests
         case .referral:
             return .referral(
                 leader: try fields.string(atMost: Hello.nodeNameBytesMax),

@@ -86,7 +86,8 @@ extension PeerStatus {
         out.putU64(self.state.index)
         out.putU64(self.state.hash)
         out.putU64(UInt64(self.wall.milliseconds))
-        out.putU64(self.settings)
+        // Release 0.6.0 has a hash of its settings here, and does not compare the value 0.
+        out.putU64(0)
     }
 
     init(_ fields: inout PeerFields) throws(CodecError) {
@@ -96,7 +97,8 @@ extension PeerStatus {
             diskFreePermille: try fields.u16(), refusesBodies: try fields.bool(),
             isDraining: try fields.bool(),
             state: StateDigest(index: try fields.u64(), hash: try fields.u64()),
-            wall: try fields.wall(upTo: Self.wallMax), settings: try fields.u64())
+            wall: try fields.wall(upTo: Self.wallMax))
+        _ = try fields.u64()
         guard self.diskFreePermille <= 1000 else { throw .outOfRange("permille") }
     }
 }

@@ -30,6 +30,8 @@ package enum FeatureLevel {
     package static let holdCauses: UInt8 = 7
     /// A sender's `expires_in` does not end an archive copy.
     package static let lastingCopies: UInt8 = 7
+    /// No member has limits of its own for kept content.
+    package static let sharedRetention: UInt8 = 7
 }
 
 extension Command {

@@ -233,7 +233,7 @@ package struct PeerFuzz {
         case .sign:
             return .sign(request: self.number(), key: self.bytes(32), digest: self.bytes(32))
         case .signed: return .signed(request: self.number(), signature: self.bytes(256))
-        case .digests: return .digests(SettingsDigests(routes: self.number(), users: self.number()))
+        case .digests: return .digests
         case .signIn:
             return .signIn(SignInNote(user: self.number(), network: IPAddress(v4: 7), guess: 1))
         case .inventory:
@@ -258,8 +258,7 @@ package struct PeerFuzz {
                     refusesBodies: self.dice.chance(permille: 500),
                     isDraining: self.dice.chance(permille: 500),
                     state: StateDigest(index: self.number(), hash: self.number()),
-                    wall: WallTime(milliseconds: Int64(truncatingIfNeeded: self.number())),
-                    settings: self.number()))
+                    wall: WallTime(milliseconds: Int64(truncatingIfNeeded: self.number()))))
         case _:
             return .raft(self.bytes(self.dice.below(50)))
         }

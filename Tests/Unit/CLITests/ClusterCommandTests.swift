@@ -197,7 +197,7 @@ struct ClusterCommandTests {
     @Test func `the page says first why it is degraded and what to do, and last what is of note`() {
         let body = Self.degraded(
             [Self.line("voter_unreachable", "x"), Self.line("alarm_disk", "y\\u001b")],
-            notes: Array(repeating: Self.line("settings_differ", "z"), count: 3))
+            notes: Array(repeating: Self.line("restart_needed", "z"), count: 3))
         let node = FakeNode { _ in .init(status: 200, body: body) }
         let outcome = run("cluster", "status", "--verbose", "--server", node.url)
         #expect(outcome.status == 0 && outcome.messages == [], "\(outcome.messages)")

@@ -248,21 +248,12 @@ struct HealthReasonsTests {
         #expect(!ProblemKind.voterUnreachable.isAlarm)
     }
 
-    @Test func `settings that differ are a note, and the cluster stays healthy`() throws {
+    @Test func `a removed retention time is a note, and the cluster stays healthy`() throws {
         var facts = self.whole()
-        facts.settingsDiffer = ["b"]
+        facts.unstatedRetention = ["history.keep_content = 7d"]
         #expect(facts.health == .healthy)
         let note = try self.only(facts.notes)
-        #expect(note.label == .settingsDiffer && note.node == "b")
-        #expect(note.sentence.hasPrefix("settings differ on b:"))
-        for setting in [
-            "retry", "expire", "delay_notice", "connections_per_destination", "copies", "seeds",
-            "session_time", "hold_down", "clock_drift",
-        ] { #expect(note.remedy.contains(setting)) }
-        #expect(note.remedy.hasSuffix("identical in all files; then reload"))
-        facts.settingsDiffer = ["b", "c"]
-        #expect(try self.only(facts.notes).sentence.hasPrefix("settings differ on b and c:"))
-        #expect(try self.only(facts.notes).node == nil)
+        #expect(note.label == .retentionUnstated && note.sentence.contains("keep_content = 7d"))
     }
 
     @Test func `a log that an earlier release could read is a note, with who needs it`() throws {

@@ -33,7 +33,7 @@ struct NotificationTests {
 
     @Test func `a short problem and a minor one are not reported`() {
         var told: [NotifiedProblem] = []
-        let minor = StatusReason(.webhookMissing, "x")
+        let minor = StatusReason(.tableRows, "x")
         #expect(self.messages(for: 300, told: &told) { $0 < 15 ? [self.host] : [minor] } == [])
     }
 

@@ -39,11 +39,11 @@ import Testing
             no_settings node_failing node_frozen node_notice node_refusing node_starting
             not_founded oauth_failing pool_missing promotion proxy_failing reads_stalled
             refusals_ignored reload_refused reports_dropped reports_held restart_needed
-            routes_differ scrub_late seal_key_unsaved set_aside settings_differ
+            scrub_late seal_key_unsaved set_aside
             settings_overridden settings_refused site_alert site_deferring site_failing
-            site_paused site_suspended source_blocked stopping transfers_stalled users_differ
-            voter_refused voter_replaced voter_unreachable warm_up webhook_failing webhook_missing
-            webhooks_differ worker_unreachable zone_at_risk zone_copies_under_way zone_down
+            site_paused site_suspended source_blocked stopping transfers_stalled
+            voter_refused voter_replaced voter_unreachable warm_up webhook_failing
+            worker_unreachable zone_at_risk zone_copies_under_way zone_down
             zone_missing zone_voters_under_way
             """
         let labels = released.split(whereSeparator: \.isWhitespace).map { String($0) }

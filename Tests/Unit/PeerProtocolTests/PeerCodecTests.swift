@@ -49,11 +49,11 @@ struct PeerCodecTests {
                 applied: LogPosition(term: 1, index: 2), durable: LogPosition(term: 3, index: 4),
                 sessionsIn: 5, sessionsOut: 6, diskFreePermille: 1000, refusesBodies: true,
                 isDraining: false, state: StateDigest(index: 7, hash: 8),
-                wall: WallTime(milliseconds: 9), settings: 10)),
+                wall: WallTime(milliseconds: 9))),
         .sign(request: 1, key: [2, 3], digest: [4]),
         .signed(request: 1, signature: [5, 6]),
         .referral(leader: "d", host: "d.example", port: 7650),
-        .digests(SettingsDigests(routes: 1, users: 2)),
+        .digests,
         .providerUse(
             .answer(request: 1, [SourceUse(source: "::1", connections: 2, share: 3, hourly: 4)])),
         .inventory(
@@ -252,7 +252,7 @@ struct PeerCodecTests {
         var status = PeerStatus(
             applied: .zero, durable: .zero, sessionsIn: 0, sessionsOut: 0, diskFreePermille: 0,
             refusesBodies: false, isDraining: false, state: .none,
-            wall: WallTime(milliseconds: .max), settings: 0)
+            wall: WallTime(milliseconds: .max))
         #expect(status.wall == PeerStatus.wallMax)
         #expect(status.wall.rfc3339 == "9999-12-31T23:59:59.999Z")
         var bytes = Array(PeerFuzz.encoded(.status(status))[PeerFrame.headerBytes...])
@@ -267,7 +267,7 @@ struct PeerCodecTests {
         status = PeerStatus(
             applied: .zero, durable: .zero, sessionsIn: 0, sessionsOut: 0, diskFreePermille: 0,
             refusesBodies: false, isDraining: false, state: .none,
-            wall: WallTime(milliseconds: -1), settings: 0)
+            wall: WallTime(milliseconds: -1))
         #expect(status.wall == WallTime(milliseconds: 0))
     }
 

@@ -36,13 +36,10 @@ struct ProxySettingsTests {
         #expect(!found.joined().contains("xxx"))
     }
 
-    @Test func `a joining node gets the password, and the summary has none`() throws {
+    @Test func `a proxy gives its address, and its description has no password`() throws {
         let own = try SettingsParser.parse(good(Self.user + Self.password(bytes: 255)), path: "f")
         #expect(own.pools[0].publicAddresses == ["192.0.2.1"])
         #expect(own.pools[0].proxied[0].proxy.description == "socks5://192.0.2.1:1080")
-        #expect(own.routeSummary.contains("socks5") && !own.routeSummary.contains("xxx"))
-        let joined = try SettingsParser.parse(good(try #require(own.portableRoutes)), path: "f")
-        #expect(joined.pools == own.pools)
     }
 
     @Test func `a private address is unlikely to be the public one`() throws {

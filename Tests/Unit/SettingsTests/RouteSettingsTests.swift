@@ -131,52 +131,36 @@ struct RouteSettingsTests {
         #expect(found.contains { $0.what.contains("tls_override for p.test") } == isNamed)
     }
 
-    @Test func `a stated tls reaches other nodes, and leaves the summary of 0_4_0 alone`() throws {
+    @Test func `a stated tls reaches other nodes`() throws {
         let parse = { try SettingsParser.parse(good($0), path: "f", files: memory([:])) }
         let plain = try parse(Self.route(Self.all, "via = 'smtp://h.test'") + Self.partner)
         let text = Self.route(Self.all, "via = 'smtp://h.test'", "tls = 'may'") + Self.partner
         let stated = try parse(text)
         #expect(plain.routes[0].followsTLSOverrides)
-        #expect(stated.routeSummary == "* smtp://h.test:25 may\np.test encrypt \n")
-        #expect(plain.routeSummary == stated.routeSummary)
-        #expect(plain.optionalTLSSummary != stated.optionalTLSSummary)
-        for copy in [
-            stated, try parse(try #require(stated.portableRoutes)),
-            try layered("", over: try stored(anyListener + text)).settings,
-        ] {
+        for copy in [stated, try layered("", over: try stored(anyListener + text)).settings] {
             #expect(!copy.routes[0].followsTLSOverrides)
         }
     }
 
     @Test(arguments: ["", "tls = 'verify'", "tls = 'verify'\nmoves_keep_tls = false"])
-    func `a joining node demands the same TLS for moved mail`(keys: String) throws {
-        let parse = { try SettingsParser.parse(good($0), path: "f", files: memory([:])) }
-        let own = try parse(
-            Self.route(Self.all, "via = 'smtp://h.test'", "user = 'u'", "password = 'p'", keys))
-        let joined = try parse(try #require(own.portableRoutes)).routes[0]
-        #expect(joined.tls == .verify)
-        #expect((joined.tlsOfMovedMail != nil) == (keys == "tls = 'verify'"))
+    func `the stored settings demand the same TLS for moved mail`(keys: String) throws {
+        let text = Self.route(
+            Self.all, "via = 'smtp://h.test'", "user = 'u'", "password = 'p'", keys)
+        let route = try layered("", over: try stored(anyListener + text)).settings.routes[0]
+        #expect(route.tls == .verify)
+        #expect((route.tlsOfMovedMail != nil) == (keys == "tls = 'verify'"))
     }
 
-    @Test func `a joining node and the cluster get every key, and nodes compare them`() throws {
+    @Test func `the cluster gets every key of a route`() throws {
         let text = Self.route(
             "from = ['*@shop.test', '!a@*']", "via = 'mx://a.test'", "sign = 'once'",
             Self.fallback("smtps://b.test"), "user = 'u'", "password = 'hidden'")
         let parse = { try SettingsParser.parse(good($0), path: "f", files: memory([:])) }
         let settings = try parse(text)
         let bundle = try stored(anyListener + text)
-        #expect(!bundle.text.contains("hidden") && !settings.routeSummary.contains("hidden"))
-        for copy in [
-            try parse(try #require(settings.portableRoutes)),
-            try layered("", over: bundle).settings,
-        ] {
-            #expect(copy.routes.map(\.handover) == settings.routes.map(\.handover))
-            #expect(copy.routeSummary == settings.routeSummary)
-        }
-        for (old, new) in [("!a@", "!b@"), ("'once'", "false"), ("b.test", "c.test")] {
-            #expect(try parse(text.replacing(old, with: new)).routeSummary != settings.routeSummary)
-        }
-        let plain = try parse(Self.route(Self.all, Self.host))
-        #expect(plain.routeSummary == "* smtps://h.test:465 may\n")
+        #expect(!bundle.text.contains("hidden"))
+        let copy = try layered("", over: bundle).settings
+        #expect(copy.routes.map(\.handover) == settings.routes.map(\.handover))
+        #expect(copy.routes.map(\.from) == settings.routes.map(\.from))
     }
 }

@@ -7,13 +7,6 @@ struct ThrottleSettingsTests {
     private static let yahoo = "[[provider]]\nname = \"yahoo\"\n"
     private static let pool = "[[pool]]\nname = \"main\"\naddresses = [\"192.0.2.1\"]\n"
 
-    @Test func `nodes compare providers under their stored name`() {
-        var settings = Settings()
-        settings.providers = [Settings.Provider()]
-        settings.providers[0].name = "yahoo"
-        #expect(settings.routeSummary == "\n[[site]]\nname = \"yahoo\"\n")
-    }
-
     private static func rule(_ reply: String, _ reaction: String = "slower") -> String {
         "[[provider.on]]\nreply = '\(reply)'\ndo = '\(reaction)'\n"
     }
@@ -93,15 +86,9 @@ struct ThrottleSettingsTests {
         #expect(try self.parse(Self.pool + other("default")).defaultPool == "default")
     }
 
-    @Test func `a joining node gets the same tables, and no tables add nothing`() throws {
-        let first = try self.parse(
-            Self.yahoo + "rate = '5/m'\n" + Self.rule("a \"b\"", "pause 2h") + Self.pool
-                + "warm_up = 2028-02-29\n[[account]]\nname = 'a'\nnetworks = ['10.0.0.0/8']")
-        let second = try self.parse(StoredNames.current(toml: try #require(first.portableRoutes)))
-        #expect(withoutWarnings(first) == withoutWarnings(second))
-        #expect(first.pools[0].warmUp?.rfc3339 == "2028-02-29T00:00:00.000Z")
-        #expect(first.routeSummary.contains("5/m"))
-        #expect(try self.parse("").routeSummary == "")
+    @Test func `a warm-up begins at midnight UTC`() throws {
+        let settings = try self.parse(Self.pool + "warm_up = 2028-02-29\n")
+        #expect(settings.pools[0].warmUp?.rfc3339 == "2028-02-29T00:00:00.000Z")
     }
 
     @Test func `one address of a pool can warm up, with daily numbers of its own`() throws {
@@ -110,21 +97,10 @@ struct ThrottleSettingsTests {
         let lists = "warm_up_addresses = ['192.0.2.2']\nwarm_up_daily = [5, 5, 20]\n"
         let settings = try self.parse(pool + date + lists)
         #expect(settings.warmUps.mapValues(\.steps) == ["192.0.2.2": [5, 5, 20]])
-        #expect(try self.parse(try #require(settings.portableRoutes)).warmUps == settings.warmUps)
-        // Release 0.4.0 must be able to read and compare settings that use neither list.
         let plain = try self.parse(pool + date)
         #expect(plain.warmUps.count == 2)
-        #expect(!(plain.routeSummary + (plain.portableRoutes ?? "")).contains("warm_up_"))
         for fault in [lists, date + "warm_up_daily = [9, 8]", date + "warm_up_daily = [0]"] {
             #expect(throws: (any Error).self) { try self.parse(pool + fault) }
         }
-    }
-
-    @Test func `nodes that differ in their number of cells differ in their routes`() throws {
-        let summaries = try [1, 2, 3].map {
-            try self.parse("[delivery]\ncells = \($0)").routeSummary
-        }
-        #expect(Set(summaries).count == 3)
-        #expect(summaries[0] == "")
     }
 }

@@ -4,8 +4,8 @@
 // metrics call a provider a site. The catalogue knows only the names that people write.
 //
 // Everything that other nodes or scripts read has the stored names: the text of a version, the
-// routes for a joining node, the hashes of adopted settings, the summary that nodes compare, and
-// the keys of values in JSON. A settings file with a stored name is refused.
+// hashes of adopted settings, and the keys of values in JSON. A settings file with a stored name is
+// refused.
 
 package enum StoredNames {
     /// The two paths of a pair differ only in their last part.

@@ -3,8 +3,8 @@
 // A host that fails the route's requirement causes the switch to the fallback. Without inheritance,
 // the mail would then leave in plain text. The requirement is the one that moved mail keeps.
 //
-// Never     changes the fallback's own keys. The names of next hops and the digest of the routes
-//           come from those keys, and nodes compare both with release 0.6.0.
+// Never     changes the fallback's own keys. The names of next hops come from those keys, and must
+//           equal those of release 0.6.0.
 // See       Docs/Guides/Routes.md#tls-for-a-fallback.
 
 extension Settings.Route {
@@ -33,16 +33,16 @@ extension Check {
     func inheritTLS(in route: inout Settings.Route, _ path: String) {
         guard let level = route.tlsOfMovedMail else { return }
         for (index, var host) in route.fallbacks.enumerated() where host.socket == nil {
-            host.statedTLSKeys = ["tls", "min_tls"].filter {
+            let stated = ["tls", "min_tls"].filter {
                 self.places.written["\(path).fallback[\(index)].\($0)"] != nil
             }
-            if !host.statedTLSKeys.contains("tls") {
+            if !stated.contains("tls") {
                 // A private CA signs neither for the recipient's MX hosts nor for a provider at
                 // which the fallback signs in.
                 let sharesCA = level == .verify && host.namesHost && host.tls == .may
                 host.inheritedTLS = Settings.Route.InheritedTLS(
                     verifies: level == .verify,
-                    needsTLS13: route.minimumTLS == .tls13 && host.statedTLSKeys.isEmpty,
+                    needsTLS13: route.minimumTLS == .tls13 && stated.isEmpty,
                     ca: sharesCA ? route.ca : "")
             }
             route.fallbacks[index] = host

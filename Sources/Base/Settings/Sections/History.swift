@@ -74,8 +74,7 @@ extension Catalogue {
     static let history = Section<Settings.History>(
         name: "history", storage: .one(\.history),
         text: "The history records what happened to each recipient; see "
-            + "Docs/Guides/Troubleshooting.md#did-my-message-arrive. Use the same values on all "
-            + "nodes.",
+            + "Docs/Guides/Troubleshooting.md#did-my-message-arrive.",
         keys: [
             Key("enabled", .flag, \.enabled, "Whether this node stores events.").needsRestart,
             Key(
@@ -99,15 +98,13 @@ extension Catalogue {
             Key(
                 "keep_content", .duration("0s", to: "3650d"), \.keepContent,
                 "How long a message's content is retained after the message has left the queue. "
-                    + "0s disables retention. Unless the cluster's settings specify a value, "
-                    + "the longest time on any node applies."
+                    + "0s disables retention, and deletes the content that is retained already."
             ).ofLeader,
             Key(
                 "content_size", .size(10_000...100_000_000_000_000), \.contentBytes,
                 "The maximum size of all retained content, counting one compressed copy. At the "
                     + "limit, the oldest content of the accounts that use the most space is "
-                    + "deleted. Unless the cluster's settings specify a value, the largest size "
-                    + "on any node applies."
+                    + "deleted."
             ).ofLeader,
         ])
 

@@ -77,15 +77,6 @@ extension Settings {
         pools[index].addresses += own.filter { !self.pools[index].addresses.contains($0) }
         return pools
     }
-
-    /// For comparing nodes: each may list only the addresses of its own interfaces.
-    package var withoutPoolAddresses: Settings {
-        var settings = self
-        for index in self.pools.indices where self.pools[index].proxies.isEmpty {
-            settings.pools[index].addresses = []
-        }
-        return settings
-    }
 }
 
 extension WallTime {

@@ -32,9 +32,9 @@ extension Settings.Route {
             && (self.certificate.isEmpty || !self.user.isEmpty)
     }
 
-    /// `tls` as it appears in the names of next hops and in the digest of the routes. The queue
-    /// stores those names, and nodes compare both with release 0.6.0. That release verifies by
-    /// default only for OAuth, and for a password that would otherwise allow plain text.
+    /// `tls` as it appears in the names of next hops. The queue stores those names, so they must
+    /// equal those of release 0.6.0. That release verifies by default only for OAuth, and for a
+    /// password that would otherwise allow plain text.
     package var comparedTLS: TLS {
         guard self.verifiesForLogin, self.oauth.tokenURL == nil else { return self.tls }
         return self.scheme == .smtps || !self.certificate.isEmpty || !self.connects ? .may : .verify

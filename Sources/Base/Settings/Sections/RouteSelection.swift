@@ -35,10 +35,6 @@ extension Settings {
 extension Catalogue {
     package static let routeConditionNames: [String] = (conditionKeys + selectionKeys).map(\.name)
 
-    /// These keys decide which way mail takes, so all nodes should agree on them.
-    static let laterRouteKeyNames =
-        selectionKeys.map(\.name) + ["name", "pool", "expire", "weight"]
-
     /// The lists come first, because the order of the keys is part of the settings' hashes.
     static let selectionKeys: [Key<Settings.Route>] = [MailCondition.Kind.text, .size, .flag]
         .flatMap { kind in MailCondition.allCases.filter { $0.declaration.kind == kind } }

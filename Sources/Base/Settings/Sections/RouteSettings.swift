@@ -67,8 +67,6 @@ extension Settings {
         package var inheritedTLS: InheritedTLS?
         /// `tls` is inherited, so an override can still raise it.
         var hasInheritedLevel = false
-        /// The keys that a fallback states in place of its route's requirement.
-        var statedTLSKeys: [String] = []
         package var minimumTLS = MinimumTLS.tls12
         /// Words of `Settings.hideableExtensions`.
         package var hiddenExtensions: [String] = []
@@ -209,7 +207,6 @@ extension Settings.Route {
         route.verifiesForLogin = false
         route.movesKeepTLS = true
         route.inheritedTLS = nil
-        route.statedTLSKeys = []
         route.signing.addedFields = []
         route.ca = MemoryFile.path(of: self.ca)
         route.fallbacks = self.fallbacks.map(\.handover)

@@ -24,6 +24,8 @@ package struct JoinRequest: Document {
     package var replaces = false
     /// Only asks whether the request would be granted.
     package var isDryRun = false
+    /// The program reads the files' parts of the cluster's settings, which release 0.6.0 does not.
+    package var readsParts = false
     /// Among nodes without a cluster, the node with the highest stake founds the cluster.
     package var stake = 0
     /// In a dry run, this field requests the DNS plan of the cluster with this machine in it.
@@ -41,6 +43,7 @@ package struct JoinRequest: Document {
         visitor.visit("public_key", &self.publicKey)
         visitor.visit("replace", &self.replaces)
         visitor.visit("dry_run", &self.isDryRun)
+        visitor.visit("reads_parts", &self.readsParts)
         visitor.visit("stake", &self.stake)
         visitor.visitIfPresent("sender", &self.sender)
         visitor.visitIfPresent("signature", &self.signature)
@@ -68,16 +71,8 @@ package struct JoinAnswer: Document {
     /// Both are PEM.
     package var authority = ""
     package var certificate = ""
-    /// Lines of TOML for the tables `[cluster]` and `[delivery]`.
-    package var clusterSettings: [String] = []
-    package var deliverySettings: [String] = []
-    /// The issuing node's routes as TOML; "" if they depend on its files.
-    package var routes = ""
-    package var routeSummary = ""
-    /// A dry run must reveal no passwords, so it only says whether `routes` would be sent.
-    package var hasPortableRoutes = false
-    /// The node will get its settings from the cluster, so none come here.
-    package var keepsSettings = false
+    /// Only release 0.6.0 reads this: it must take no settings from the answer.
+    package var keepsSettings = true
     /// For a `tokenID`: SHA-256 of the node's certificate, and the proof for it. Both in base 64.
     package var fingerprint = ""
     package var proof = ""
@@ -103,11 +98,6 @@ package struct JoinAnswer: Document {
         visitor.visit("seeds", &self.seeds)
         visitor.visit("authority", &self.authority)
         visitor.visit("certificate", &self.certificate)
-        visitor.visit("cluster_settings", &self.clusterSettings)
-        visitor.visit("delivery_settings", &self.deliverySettings)
-        visitor.visit("routes", &self.routes)
-        visitor.visit("route_summary", &self.routeSummary)
-        visitor.visit("portable_routes", &self.hasPortableRoutes)
         visitor.visit("keeps_settings", &self.keepsSettings)
         visitor.visit("fingerprint", &self.fingerprint)
         visitor.visit("proof", &self.proof)

@@ -174,7 +174,7 @@ final class Issuer: JoinResponder {
             let spent = try Self.spending(record, request, authority.state)
             try Self.checkName(request, records, authority.state)
             let answer = try Self.issue(request, authority)
-            guard !request.isDryRun else { return answer.preview }
+            guard !request.isDryRun else { return JoinAnswer() }
             try authority.folder.replace(record, with: spent)
             return answer
         }
@@ -202,9 +202,9 @@ final class Issuer: JoinResponder {
             guard let row = state.roster.key(of: request.node, fingerprint: key),
                 !state.roster.isRevoked(row)
             else { throw Self.used(by: request.node) }
-            return request.isDryRun ? answer.preview : answer
+            return request.isDryRun ? JoinAnswer() : answer
         }
-        guard !request.isDryRun else { return answer.preview }
+        guard !request.isDryRun else { return JoinAnswer() }
         var batch = TableBatch()
         batch.put(spent, if: .version(token.version))
         batch.put(
@@ -280,24 +280,6 @@ final class Issuer: JoinResponder {
         answer.cluster = state.cluster.name
         answer.seeds = state.seeds
         answer.issuer = "\(state.name)@\(state.address)"
-        answer.routeSummary = state.settings.routeSummary
-        answer.keepsSettings = state.keepsSettings
-        // In the new machine's files, these would hide every later change of the cluster's.
-        guard !state.keepsSettings else { return answer }
-        answer.clusterSettings = state.settings.sharedClusterLines
-        answer.deliverySettings = state.settings.sharedDeliveryLines
-        answer.routes = state.settings.portableRoutes ?? ""
         return answer
-    }
-}
-
-extension JoinAnswer {
-    /// The answer to a dry run.
-    var preview: JoinAnswer {
-        var preview = JoinAnswer()
-        preview.routeSummary = self.routeSummary
-        preview.hasPortableRoutes = !self.routes.isEmpty
-        preview.keepsSettings = self.keepsSettings
-        return preview
     }
 }

@@ -40,7 +40,7 @@ extension Issuer {
         }
         try Self.checkName(request, state)
         let answer = try Self.issue(request, authority)
-        guard !request.isDryRun else { return answer.preview }
+        guard !request.isDryRun else { return JoinAnswer() }
         let key = try Authority.checked { try CertificateInfo(pem: answer.certificate) }
             .keyFingerprint.bytes
         var batch = TableBatch()

@@ -45,10 +45,9 @@ extension HealthInputs {
 
     /// Without a limit on their number.
     var notes: [StatusReason] {
-        let own = self.levelNotes
-        guard !self.isAlone else { return own + self.differences.notes(at: self.node) }
-        return own + self.zoneNotes + self.settingsNotes + self.members.flatMap(self.notes(on:))
-            + self.differences.notes(at: self.node)
+        let own = self.levelNotes + self.retentionNotes
+        guard !self.isAlone else { return own }
+        return own + self.zoneNotes + self.members.flatMap(self.notes(on:))
     }
 
     func names(_ list: [NodeName], _ word: String = "and") -> String {
@@ -263,17 +262,14 @@ extension HealthInputs {
         ]
     }
 
-    private var settingsNotes: [StatusReason] {
-        guard !self.settingsDiffer.isEmpty else { return [] }
-        let one = self.settingsDiffer.count == 1
+    private var retentionNotes: [StatusReason] {
+        guard !self.unstatedRetention.isEmpty else { return [] }
+        let times = self.unstatedRetention.prefix(3).joined(separator: ", ")
         return [
             StatusReason(
-                .settingsDiffer, on: one ? self.settingsDiffer[0] : nil,
-                "settings differ on \(self.names(self.settingsDiffer)): the values in the leader's "
-                    + "file apply until \(one ? "it leads" : "one of them leads")",
-                remedy: "make retry, expire, delay_notice and connections_per_destination of "
-                    + "[delivery], and copies, seeds, session_time, hold_down and clock_drift "
-                    + "of [cluster] identical in all files; then reload")
+                .retentionUnstated,
+                "the settings no longer have \(times): that time still applies to existing "
+                    + "content, but the content of new mail is no longer kept")
         ]
     }
 

@@ -1,6 +1,6 @@
 // KeptSweeper.swift - removes kept messages that are too old or too many: drives `ContentSweep`.
 //
-// Rule      the leader applies the members' `ContentPolicies` and the memory budget. Each node
+// Rule      the leader applies the `ContentPolicies` and the memory budget. Each node
 //           chooses the owners whose bodies give way on its own disk. If that disk is still short
 //           afterwards, the node stops the table from growing.
 // See       Docs/Internals/Storage.md#kept-content.

@@ -44,7 +44,6 @@ package struct EnrollmentState: Sendable {
     /// The value is nil if the cluster does not store the CA.
     package var authority: AuthorityRow?
     package var tokens: ResidentRows<JoinTokenRecord>
-    package var keepsSettings: Bool
     package var isReady: Bool
     package var now: WallTime
 }
@@ -119,7 +118,6 @@ extension NodeEnrollment {
             address: "\(mesh.settings.advertise ?? mesh.settings.listen)", seeds: seeds,
             members: members, removed: removed, roster: roster, authority: self.authority,
             tokens: context.machine.queue.records.tables.rows(JoinTokenRecord.self, at: now),
-            keepsSettings: context.machine.queue.records.settingsVersion > 0,
             isReady: context.phase == .ready && context.node?.hasQuorum == true,
             now: context.wallClock())
     }

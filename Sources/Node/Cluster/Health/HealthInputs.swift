@@ -82,32 +82,10 @@ package struct HealthInputs: Sendable {
     /// Nodes whose state differs from this node's.
     package var stateDiffers: [NodeName] = []
     package var members: [Member] = []
-    /// Nodes whose settings file differs from the settings in force.
-    package var settingsDiffer: [NodeName] = []
-    package var differences = Differences()
+    /// The times that apply to kept content although the settings no longer state them.
+    package var unstatedRetention: [String] = []
     /// Nil: the log is at the newest feature level.
     package var levelReadiness: LevelReadiness?
     /// This node handles no mail, because the cluster's feature level is too low for it.
     package var awaitsRaise = false
-}
-
-/// What not all nodes have in their files.
-package struct Differences: Sendable {
-    /// The connected peers whose routes, and whose users, are not those of this node.
-    package var routes: [NodeName] = []
-    package var users: [NodeName] = []
-    package var soleKeys: [NodeDKIMKeys] = []
-    /// Key files of domains that the cluster keeps too.
-    package var winningKeys: [NodeDKIMKeys] = []
-    /// The webhook names of each member that has reported them, this node included.
-    package var webhooks: [(node: NodeName, names: [String])] = []
-    package var leader: NodeName?
-    /// The settings by which data is deleted.
-    package var retention: [RetentionDifference] = []
-    /// The members whose unknown settings keep old content from being deleted.
-    package var unknownRetention: [NodeName] = []
-    /// The settings that wait for those members.
-    package var waitingSettings: [String] = []
-    /// The times that apply to kept content although no member states them any more.
-    package var unstatedRetention: [String] = []
 }

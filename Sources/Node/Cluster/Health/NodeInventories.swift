@@ -1,4 +1,4 @@
-// NodeInventories.swift - tells peers what only this node's files say, and knows theirs.
+// NodeInventories.swift - sends this node's inventory to its peers, and knows theirs.
 //
 // Takes     the settings in force; new links. The peers' inventories are in PeerDirectory.
 

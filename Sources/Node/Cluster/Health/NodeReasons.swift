@@ -31,6 +31,9 @@ extension Node {
         if !readiness.isNewest, !self.members.controller.isNewCluster, self.phase == .ready {
             inputs.levelReadiness = readiness
         }
+        if self.context.machine.queue.records.keptUsage.messages > 0 {
+            inputs.unstatedRetention = self.retention.policies.unstatedTimes
+        }
         guard !inputs.isAlone else { return inputs }
         inputs.waitsFor = self.bootstrap.wait?.sentence
         inputs.voters = self.context.machine.configuration.allVoters.map {
@@ -40,8 +43,6 @@ extension Node {
         self.addConditions(to: &inputs)
         inputs.copies = self.copiesInputs
         inputs.zones = self.zoneTolerance
-        inputs.settingsDiffer = self.differingSettings
-        inputs.differences = self.differences(among: nodes)
         if let enrollment = self.mesh?.enrollment, enrollment.awaitsMembers {
             inputs.rejoining = enrollment.waitReason
         }
@@ -131,45 +132,5 @@ extension Node {
             )
             .sorted(),
             takers: takers + (takesOwn ? 1 : 0))
-    }
-
-    private func differences(among nodes: [ClusterReport.Node]) -> Differences {
-        let own = self.context.clusterSettings.digests
-        let lines = self.directory.peers.filter { self.isComparable($0.name) }
-        let isSettling = self.context.kept.isSettling(at: SystemClock.bootTime())
-        let hasContent = self.context.machine.queue.records.keptUsage.messages > 0
-        let waiting = hasContent ? self.retention.policies.waitingSettings : []
-        return Differences(
-            routes: lines.filter { ($0.digests ?? own).routes != own.routes }.map(\.name),
-            users: lines.filter { ($0.digests ?? own).users != own.users }.map(\.name),
-            soleKeys: nodes.count > 1 ? self.signingKeys.notable.sole : [],
-            winningKeys: self.signingKeys.notable.winning,
-            webhooks: nodes.filter { self.isComparable($0.name) }.compactMap { node in
-                self.inventories[node.name].map { (node.name, $0.webhooks) }
-            }, leader: self.leaderName,
-            retention: isSettling ? [] : self.retention.differences,
-            unknownRetention: waiting.isEmpty ? [] : self.retention.unknown,
-            waitingSettings: waiting,
-            unstatedRetention: hasContent ? self.retention.policies.unstatedTimes : [])
-    }
-
-    /// Whether only its own files can make a node differ from this one, and not a version.
-    private func isComparable(_ name: NodeName) -> Bool {
-        let basis = self.context.kept.basis
-        return basis != .max && self.inventories[name]?.basis ?? 0 == basis
-    }
-
-    /// Nodes whose settings file differs from the settings in force, sorted by name.
-    private var differingSettings: [NodeName] {
-        guard !self.context.kept.isSettling(at: SystemClock.bootTime()) else { return [] }
-        let inForce = self.context.machine.queue.settings.comparedHash
-        let own = self.context.settingsHash
-        var names = own != 0 && own != inForce ? [self.identity.node] : []
-        // Seeds connect before the cluster exists. A node that has not joined yet reports 0.
-        for line in self.directory.peers where line.hasControl && self.isComparable(line.name) {
-            let said = line.status?.settings ?? 0
-            if said != 0, said != inForce { names.append(line.name) }
-        }
-        return names.sorted()
     }
 }

@@ -43,15 +43,15 @@ extension NodeContext {
         spreading.connections = self.clusterSettings.providerConnections
         let (own, leader) = (self.identity.node, self.machine.replica.raft.leader)
         spreading.leader = leader == self.machine.id ? own : self.directory.name(of: leader)
-        if !self.withholdsMail(own) { spreading.routes[own] = self.clusterSettings.digests.routes }
+        if !self.withholdsMail(own) { spreading.versions[own] = self.kept.basis }
         let peers = self.memberPeers
         for peer in self.directory.peers
         where peer.hasBulk && peers.takesWork(peer.name, peer.incarnation)
             && !self.withholdsMail(peer.name) && !self.directory.isSlow(peer.holder, at: now)
         {
-            spreading.routes[peer.name] = peer.digests?.routes
+            spreading.versions[peer.name] = peer.inventory?.basis
         }
-        for name in spreading.routes.keys {
+        for name in spreading.versions.keys {
             spreading.nodeConnections[name] = self.vitals.figure(LeasePlacement.figure, of: name)
             if self.vitals.figure(LeasePlacement.underusedFigure, of: name) != nil {
                 spreading.underused.insert(name)

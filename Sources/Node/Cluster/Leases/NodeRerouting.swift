@@ -3,8 +3,9 @@
 // Takes     Delivery's routes; a call each second.
 // Gives     `reroute` commands, one at a time.
 // Durable   nothing: a new leader, or one with new routes, reviews the whole queue.
-// Never     while the nodes' routes differ. Mail would be leased to a node with the old route.
-//           Only mail that an operator has moved is reviewed then, so that a move can always end.
+// Never     while a node that delivers has another version of the settings. It would take the mail
+//           by the old route. Only mail that an operator has moved is reviewed then, so that a
+//           move can always end.
 // See       MailQueue's Rerouting.
 
 import MailPolicy
@@ -23,7 +24,7 @@ struct Rerouting {
     fileprivate var isRunning = false
     fileprivate var moves = MoveWatch()
     var providerSearch = ProviderSearch()
-    /// Whether `review` began while the nodes had different routes.
+    /// Whether `review` began while the nodes had different versions.
     fileprivate var isOnlyForMoves = false
     /// The review begins anew after its round, so that frequent loads cannot starve its end.
     fileprivate var isReviewOutdated = false
@@ -60,7 +61,7 @@ extension Node {
     /// The routes, if some of them depend on providers and this node may reroute all mail now.
     var routesByProvider: RouteTable? {
         guard self.rerouting.routes?.selectsByProvider == true, self.mayReroute,
-            self.haveNodesSameRoutes
+            self.haveNodesSameVersion
         else { return nil }
         return self.rerouting.routes
     }
@@ -70,23 +71,23 @@ extension Node {
             && self.context.machine.session != .none && self.context.kept.isCurrent
     }
 
-    private var haveNodesSameRoutes: Bool {
-        let file = self.context.clusterSettings
-        return self.directory.peers.allSatisfy { peer in
-            peer.digests.map { $0.routes == file.digests.routes } ?? true
+    private var haveNodesSameVersion: Bool {
+        self.directory.peers.allSatisfy { peer in
+            guard peer.hasControl, let inventory = peer.inventory else { return true }
+            return inventory.withholdsMail || inventory.basis == self.context.kept.basis
         }
     }
 
     private func takeReroutingStep() {
         self.rerouting.isRunning = false
         guard let routes = self.rerouting.routes, self.mayReroute,
-            case let isOnlyForMoves = !self.haveNodesSameRoutes,
+            case let isOnlyForMoves = !self.haveNodesSameVersion,
             !isOnlyForMoves || self.context.machine.queue.core.hasMovedMail
         else {
             self.rerouting.term = nil
             return
         }
-        // Begin with the next call: a peer announces its routes a moment before it uses them.
+        // Begin with the next call: a peer may still be switching to the new routes.
         guard self.rerouting.term == self.context.machine.term,
             self.rerouting.isOnlyForMoves == isOnlyForMoves
         else {

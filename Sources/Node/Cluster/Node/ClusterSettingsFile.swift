@@ -1,7 +1,6 @@
-// ClusterSettingsFile.swift - the local settings that apply cluster-wide when this node leads.
+// ClusterSettingsFile.swift - the applied settings, in the form that the node's loop needs.
 
 import MailQueue
-import OpenSSL
 import PeerProtocol
 import Primitives
 import QueueModel
@@ -20,12 +19,6 @@ struct ClusterSettingsFile {
     let suppressionInterval: Duration
     let suppressionLifetime: Duration
     let brake: BrakePolicy
-    /// The digests of the settings that stay local, for peers to compare.
-    private(set) var digests: SettingsDigests
-    /// Those of `relay.users`, sorted.
-    private let users: [(name: String, line: String)]
-    /// The digest of the table of adopted objects, whose users `digests` leaves out.
-    private var adoptions: UInt64 = 0
     /// What `NodeInventory` says of the settings.
     let helo: String
     let sources: [String]
@@ -39,7 +32,6 @@ struct ClusterSettingsFile {
     let partRecipients: Int
     let rates: [String: AccountRate]
 
-    /// Reads the file of users, and blocks meanwhile.
     init(_ settings: Settings) {
         self.values = ClusterSettings(settings)
         self.copiesFollowVoters = settings.cluster.map { $0.copies == nil } ?? false
@@ -47,14 +39,6 @@ struct ClusterSettingsFile {
         self.suppressionInterval = settings.suppression.interval
         self.suppressionLifetime = settings.suppression.expireAfter
         self.brake = BrakePolicy(settings.brake)
-        let path = settings.relay.users
-        // Reception refuses settings whose users cannot be read.
-        let file = path.isEmpty ? nil : try? UserFile(saved: FileAccess.system.read(path))
-        self.users = (file?.names ?? []).sorted().map { ($0, file?.line(of: $0) ?? "") }
-        let routes = settings.withoutPoolAddresses.routeSummary
-        self.digests = SettingsDigests(
-            routes: SHA256.digest(Array((routes + settings.optionalTLSSummary).utf8)).a,
-            users: Self.digest(of: self.users))
         self.helo = settings.delivery.helo.isEmpty ? settings.node.hostname : settings.delivery.helo
         self.sources = settings.delivery.source
         self.webhooks = settings.webhooks.map(\.name)
@@ -70,33 +54,9 @@ struct ClusterSettingsFile {
             rates[account.name] = account.rate.map { AccountRate(count: $0.count, per: $0.per) }
         }
     }
-
-    /// Adopted users count from no file, so files may differ in them.
-    ///
-    /// - Returns: whether `digests` may have changed.
-    mutating func leaveOut(_ adopted: ResidentRows<AdoptedObject>, digest: UInt64) -> Bool {
-        guard digest != self.adoptions, !self.users.isEmpty else { return false }
-        self.adoptions = digest
-        let own = self.users.filter { user in
-            adopted[AdoptedObject.key(.user, Normalization.nfc(user.name) ?? user.name)] == nil
-        }
-        self.digests = SettingsDigests(routes: self.digests.routes, users: Self.digest(of: own))
-        return true
-    }
-
-    private static func digest(of users: [(name: String, line: String)]) -> UInt64 {
-        SHA256.digest(Array(users.map(\.line).joined().utf8)).a
-    }
 }
 
 extension ClusterSettings {
-    /// The default of `retry` changed in 0.6.0, which does not make the nodes' files differ.
-    var comparedHash: UInt64 {
-        var compared = self
-        if self.retry == Settings().delivery.retry { compared.retry = ClusterSettings().retry }
-        return compared.fileHash
-    }
-
     init(_ settings: Settings) {
         self.init()
         self.retry = settings.delivery.retry
@@ -114,25 +74,13 @@ extension ClusterSettings {
 }
 
 extension NodeContext {
-    func sendDigests(to peer: NodeName) {
-        _ = self.mesh?.send(.digests(self.clusterSettings.digests), to: peer)
-    }
-
-    /// Runs once a second, and after each adoption.
-    func followAdoptions() {
-        let rows = self.machine.queue.records.rows(AdoptedObject.self)
-        let digest = self.machine.queue.records.tables.digest(of: AdoptedObject.table)
-        guard self.clusterSettings.leaveOut(rows, digest: digest) else { return }
-        for line in self.directory.peers { self.sendDigests(to: line.name) }
-    }
-
     /// The settings to propose; nil if the replicated state already has them.
     var newSettings: ClusterSettings? {
         let wanted = self.wantedSettings
         return self.machine.queue.settings == wanted ? nil : wanted
     }
 
-    /// The settings from this node's file. Added voters raise the default R. Removed voters never
+    /// The applied settings. Added voters raise the default R. Removed voters never
     /// lower it below its value at bootstrap.
     var wantedSettings: ClusterSettings {
         // A node without the cluster's newest version must not undo it.
@@ -143,13 +91,5 @@ extension NodeContext {
             wanted.copies = max(wanted.copies, UInt32(majority))
         }
         return wanted
-    }
-
-    /// Hash of the settings this node would propose as leader; 0 unless they are its own.
-    var settingsHash: UInt64 {
-        switch self.phase {
-        case .starting, .opening: 0
-        case .ready, .stopping, .stopped: self.kept.isCurrent ? self.wantedSettings.comparedHash : 0
-        }
     }
 }

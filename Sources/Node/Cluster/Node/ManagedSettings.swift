@@ -31,16 +31,12 @@ import Synchronization
 package import Tables
 
 struct ManagedSettings {
-    /// After a version, the leader's values and the peers' reports follow within this time.
-    private static let settlingTime = Duration.seconds(3)
-
     /// Each of these three properties is nil if there is no such version.
     fileprivate var newest: SettingsVersion? { didSet { self.compare() } }
     fileprivate var applied: SettingsVersion? { didSet { self.compare() } }
     fileprivate var tried: SettingsVersion? { didSet { self.compare() } }
     fileprivate var adopted: ResidentRows<AdoptedObject>?
     fileprivate var adoptedDigest: UInt64 = 0
-    fileprivate var changedAt: Instant?
     /// The node may set cluster-wide values only while it runs with the newest version.
     private(set) var isCurrent = true
     private(set) var isPending = false
@@ -51,22 +47,17 @@ struct ManagedSettings {
         self.isPending = self.tried != self.newest
     }
 
-    /// Nodes with the same basis differ only by their own files. It is `.max` during a change.
+    /// Nodes with the same basis have the same shared settings. It is `.max` during a change.
     var basis: UInt64 { self.isPending ? .max : (self.applied?.number ?? 0) &+ self.adoptedDigest }
 
     /// The `basis` of a node that has applied the newest version.
     fileprivate var newestBasis: UInt64 { (self.newest?.number ?? 0) &+ self.adoptedDigest }
 
-    /// These two numbers are 0 if there is no such version.
+    /// The number is 0 if there is no such version.
     var appliedNumber: UInt64 { self.applied?.number ?? 0 }
-    var newestNumber: UInt64 { self.newest?.number ?? 0 }
 
     /// The node runs with some version, or the cluster keeps none.
     var hasSettings: Bool { !self.isPending && (self.isCurrent || self.applied != nil) }
-
-    func isSettling(at now: Instant) -> Bool {
-        self.isPending || self.changedAt.map { now - $0 < Self.settlingTime } == true
-    }
 }
 
 extension NodeAccess {
@@ -109,7 +100,7 @@ extension NodeAccess {
             (node.context.kept.tried, node.context.kept.applied) = (tried, applied)
             node.reviewSettings()
             guard isNew else { return }
-            node.context.kept.changedAt = SystemClock.bootTime()
+            node.retention.keep()
             node.proposeSuppressionPolicy()
             if node.phase == .ready, let settings = node.context.newSettings {
                 node.proposeAsLeader(Command(.settings(settings)))
@@ -150,6 +141,5 @@ extension Node {
         guard digest != self.context.kept.adoptedDigest else { return }
         self.context.kept.adoptedDigest = digest
         self.inventories.tellChanges()
-        self.context.followAdoptions()
     }
 }

@@ -472,8 +472,6 @@ extension Node {
 
     fileprivate func use(_ settings: ClusterSettingsFile) {
         self.context.clusterSettings = settings
-        self.context.followAdoptions()
-        for line in self.directory.peers { self.context.sendDigests(to: line.name) }
         if self.phase == .ready, let settings = self.context.newSettings {
             self.proposeAsLeader(Command(.settings(settings)))
         }

@@ -74,7 +74,6 @@ extension Node {
         self.reportBusyDelivery(at: now)
         self.retention.keep()
         self.newcomers.keep()
-        self.context.followAdoptions()
         self.history.reviewLimits()
         self.history.scrubIfDue(now)
     }

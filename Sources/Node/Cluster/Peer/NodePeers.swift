@@ -23,7 +23,6 @@ extension Node: PeerEvents {
         case .control:
             // Send the status first, so that a new leader knows its voters' clocks.
             _ = self.mesh?.send(.status(self.ownPeerStatus()), to: peer.node)
-            self.context.sendDigests(to: peer.node)
             self.inventories.linked(peer.node)
             self.controlLinkChanged(isUp: true)
             self.bootstrap.linked()
@@ -110,10 +109,10 @@ extension Node: PeerEvents {
             self.mesh?.refuseOldRelease(node)
         case .inventory(let inventory):
             self.receive(inventory, of: node)
-            self.retention.shareHostnames()
+            self.context.shareHostnames(self.retention.hostnames)
         case .providerUse(let message): self.surveys.receive(message, from: node)
         case .exchange(let exchange): self.requests.receive(exchange, from: node, incarnation)
-        case .digests(let digests): self.directory.note(digests, of: node)
+        case .digests: break
         case .referral(let name, let host, let port):
             self.members.dial(name, host: host, port: port)
         case .bodyOpen, .bodyChunk, .bodyEnd, .bodyWhole, .bodyStored, .bodyRefused,
@@ -290,8 +289,7 @@ extension Node: PeerEvents {
             refusesBodies: self.storage.level != .normal,
             isDraining: self.phase == .stopping || self.members.controller.drainingSince != nil
                 || self.shared.isLeaving.load(ordering: .relaxed),
-            state: self.checkpoints.hashes.newest, wall: self.context.machineClock(),
-            settings: self.context.settingsHash)
+            state: self.checkpoints.hashes.newest, wall: self.context.machineClock())
     }
 
     /// This node's handshake message.

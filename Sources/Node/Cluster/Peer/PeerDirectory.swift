@@ -29,8 +29,6 @@ struct PeerEntry {
     var condition: NodeCondition?
     /// The peer's last condition said so. The flag outlives the link.
     var isRolledBack = false
-    /// Nil without a control link.
-    var digests: SettingsDigests?
     /// Nil until the peer has told it. It outlives the link.
     var inventory: NodeInventory?
     /// When the first and the latest report arrived of those in a row that say that it drains.
@@ -95,7 +93,6 @@ struct PeerDirectory {
         case .control:
             self.peers[index].hasControl = false
             self.peers[index].clockEpoch = nil
-            self.peers[index].digests = nil
             self.peers[index].condition = nil
             self.peers[index].drainReports = nil
         case .bulk: self.peers[index].hasBulk = false
@@ -114,10 +111,6 @@ struct PeerDirectory {
         guard let index = self.index(of: name) else { return }
         self.peers[index].condition = condition
         self.peers[index].isRolledBack = condition?.isRolledBack ?? false
-    }
-
-    mutating func note(_ digests: SettingsDigests, of name: NodeName) {
-        if let index = self.index(of: name) { self.peers[index].digests = digests }
     }
 
     /// The report's transit time is negligible compared with the allowed clock skew.

@@ -68,10 +68,6 @@ package protocol MessageIntake: ProblemSink {
     /// Whether the operator's suppression list is in force. Cheap enough for every command.
     var suppresses: Bool { get }
 
-    /// Whether this account's content is kept because the settings of another node say so. Cheap
-    /// enough for every message.
-    func othersKeepContent(of account: AccountID?) -> Bool
-
     /// The host names of the cluster's members, in lower case. Cheap enough for every message.
     var hostnames: [String] { get }
 
@@ -179,7 +175,6 @@ extension MessageIntake {
     /// Without a cluster, only the node's own settings count.
     package var hostnames: [String] { [] }
     package var greetingMark: String { "" }
-    package func othersKeepContent(of account: AccountID?) -> Bool { false }
 
     package var transcripts: TranscriptRecorder? { nil }
 

@@ -14,8 +14,6 @@ extension ProblemKind {
         .recipientCheckFailing,
         .webhookFailing,
         .webhookDetour,
-        .webhookMissing,
-        .webhooksDiffer,
         .notifyFailing,
         .sealKeyUnsaved,
         .soleDKIMKey,
@@ -131,22 +129,6 @@ extension ProblemKind {
             """,
         remedy: "correct `[notify]` or its server, and run `posthouse check notify`; if the sender "
             + "is refused, set notify.from")
-
-    package static let webhookMissing = ProblemKind(
-        "webhook_missing", .warning, about: .webhook,
-        meaning: """
-            A webhook is configured on another node but not on the leader. The leader sends \
-            events only to the webhooks in its own settings, so this webhook receives none.
-            """,
-        remedy: "give all nodes the same [[webhook]] tables, and reload them")
-
-    package static let webhooksDiffer = ProblemKind(
-        "webhooks_differ", .note, about: .webhook,
-        meaning: """
-            A webhook is configured on the leader but not on some other nodes. If one of those \
-            nodes became the leader, the webhook's events would wait.
-            """,
-        remedy: "give all nodes the same [[webhook]] tables, and reload them")
 
     package static let sealKeyUnsaved = ProblemKind(
         "seal_key_unsaved", .note, about: .node,

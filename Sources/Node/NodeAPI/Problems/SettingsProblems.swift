@@ -1,4 +1,4 @@
-// SettingsProblems.swift - the problems of settings that are refused, unused or unequal.
+// SettingsProblems.swift - the problems of settings that are refused or unused.
 //
 // See       ProblemKind.swift, which explains a declaration.
 
@@ -10,12 +10,7 @@ extension ProblemKind {
         .settingsOverridden,
         .filesIgnored,
         .restartNeeded,
-        .settingsDiffer,
-        .retentionDiffers,
-        .retentionUnknown,
         .retentionUnstated,
-        .routesDiffer,
-        .usersDiffer,
         .tableMissing,
         .tableFile,
         .tableRows,
@@ -97,65 +92,12 @@ extension ProblemKind {
             """,
         remedy: "restart NODE")
 
-    package static let settingsDiffer = ProblemKind(
-        "settings_differ", .note, about: .node,
-        meaning: """
-            A node's file differs from the leader's file in a [setting that the leader \
-            decides](../Guides/Configure.md#settings-that-the-leader-decides).
-            """,
-        remedy: "give all nodes the same values, and reload them")
-
-    package static let retentionDiffers = ProblemKind(
-        "retention_differs", .note, about: .cluster,
-        meaning: """
-            The members have different values for a [setting that determines when data is \
-            deleted](../Guides/Configure.md#settings-by-which-data-is-deleted). The note lists \
-            each node's value. Before `cluster finalize`, the note also states which kept content \
-            will be deleted when you finalize the upgrade. The status shows at most 12 such notes.
-            """,
-        remedy: """
-            give all nodes the same value and reload, or store the settings in the cluster: \
-            `posthouse config adopt`
-            """)
-
-    package static let retentionUnknown = ProblemKind(
-        "retention_unknown", .note, about: .node,
-        meaning: """
-            Posthouse is not deleting old kept content, because the settings of a member are \
-            unknown. Upgrade or start that member. After `cluster finalize`, you can instead \
-            store the settings that the note lists in the cluster's settings.
-            """,
-        remedy: "upgrade or start NODE")
-
     package static let retentionUnstated = ProblemKind(
         "retention_unstated", .note, about: .cluster,
         meaning: """
-            No member sets a retention time for kept content any more, so existing content \
+            The settings no longer have a retention time for kept content, so existing content \
             expires after the time that was last configured. Set `history.keep_content`. The \
             value `"0s"` deletes the content.
             """,
         remedy: "set history.keep_content; \"0s\" deletes the content now")
-
-    package static let routesDiffer = ProblemKind(
-        "routes_differ", .note, about: .node,
-        meaning: """
-            A node's routes, TLS overrides, providers, IP pools or accounts differ from those of \
-            other nodes. For routes, Posthouse compares the conditions, next hops, TLS modes, \
-            replies and signing settings.
-            """,
-        remedy: """
-            any node may deliver any mail: give all nodes the same [[route]] tables and reload; \
-            [[provider]], [[pool]], [[account]] and delivery.cells must match too
-            """)
-
-    package static let usersDiffer = ProblemKind(
-        "users_differ", .note, about: .node,
-        meaning: """
-            A node's users file contains different users or password hashes than the files of \
-            other nodes. Adopted users are not compared.
-            """,
-        remedy: """
-            copy one node's file of relay.users to the others and reload, or store the users in \
-            the cluster: `posthouse config adopt`
-            """)
 }

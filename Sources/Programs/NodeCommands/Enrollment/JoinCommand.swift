@@ -35,8 +35,7 @@ struct JoinCommand: CLICommand {
     var tokenFile: String
     @Flag(help: "Replace a lost node that had the same name but a different address.")
     var replace = false
-    @Flag(help: "Keep this machine's routes and TLS overrides, even if the cluster's differ.")
-    var ownRoutes = false
+    @Flag(help: .private) var ownRoutes = false
     @Option(help: "This machine's DNS name, which is required for direct delivery.")
     var hostname: String?
     @Option(
@@ -45,6 +44,13 @@ struct JoinCommand: CLICommand {
             valueName: "address"))
     var publicAddress: [String] = []
     @OptionGroup var options: NewNodeOptions
+
+    func validate() throws {
+        guard self.ownRoutes else { return }
+        throw ValidationError(
+            "--own-routes no longer exists, because all nodes use the same routes. Leave it out, "
+                + "and add the routes that you need to the cluster: posthouse config add FILE")
+    }
 
     func perform(_ terminal: Terminal) throws(CommandFailure) {
         try Installation.change(self.options.config, terminal) { machine throws(CommandFailure) in
@@ -89,8 +95,7 @@ struct JoinCommand: CLICommand {
         _ = try Installation.checkedPublicAddresses(self.publicAddress)
         let key = try machine.nodeKey()
         var request = self.dryRun(client, node, key)
-        let preview = try client.ask(request)
-        let takesRoutes = try self.takesRoutes(machine, preview, from: client.address)
+        _ = try client.ask(request)
         try node.checkPort()
         request.isDryRun = false
         try service.whileStopped { () throws(CommandFailure) in
@@ -100,21 +105,15 @@ struct JoinCommand: CLICommand {
                 try machine.store("ca.pem", answer.authority, for: data)
                 try machine.store("node.pem", answer.certificate, for: data)
                 try data.retireNode(terminal)
-                let routes = takesRoutes ? StoredNames.current(toml: answer.routes) : ""
-                try machine.commit(
-                    [Self.heading(client)] + Self.lines(answer, node, machine), routes: routes,
-                    data, terminal)
+                let lines = machine.lines(for: node, cluster: answer.cluster, seeds: answer.seeds)
+                try machine.commit([Self.heading(client)] + lines, data, terminal)
                 try self.writeIdentity(Installation(machine.file, terminal), terminal)
                 terminal.tell(
                     "\(node.name) at \(node.address) is set up for cluster "
-                        + Human.safe(answer.cluster) + (routes.isEmpty ? "" : ", with its routes"))
+                        + Human.safe(answer.cluster))
             }
         }
-        terminal.tell(
-            preview.keepsSettings
-                ? "it gets its other settings from the cluster"
-                : "listeners, relay rules, postmaster, users and DKIM keys are not copied; "
-                    + "posthouse config adopt on a node that has them gives them to all nodes")
+        terminal.tell("it gets its other settings from the cluster")
         try self.start(service, client, machine.file, terminal)
     }
 
@@ -126,6 +125,7 @@ struct JoinCommand: CLICommand {
         request.publicKey = key.publicKey
         request.replaces = self.replace
         request.isDryRun = true
+        request.readsParts = true
         return request
     }
 
@@ -191,38 +191,6 @@ struct JoinCommand: CLICommand {
         terminal.tell(
             "\nthis node still needs these DNS records; posthouse dns shows them again:\n")
         terminal.write(plan.text)
-    }
-
-    /// Throws if this machine would route the cluster's mail in a way of its own.
-    private func takesRoutes(
-        _ machine: Installation, _ preview: JoinAnswer, from node: Endpoint
-    ) throws(CommandFailure) -> Bool {
-        let own = machine.settingsOfFiles.routeSummary
-        if self.ownRoutes || own.isEmpty && preview.keepsSettings { return false }
-        if own.isEmpty && preview.hasPortableRoutes { return true }
-        guard own != preview.routeSummary else { return false }
-        let step = preview.keepsSettings ? "delete this machine's" : "copy its"
-        throw CommandFailure(
-            .configuration,
-            "the routes here differ from those of \(node), and this node would deliver mail of the "
-                + "whole cluster; \(step) [[route]] and [[tls_override]] tables, "
-                + "and any [[provider]], "
-                + "[[pool]] and [[account]], and repeat this command, or add --own-routes")
-    }
-
-    /// Leaves out what the main file says already, so that later edits there take effect.
-    private static func lines(
-        _ answer: JoinAnswer, _ node: NewNode, _ machine: Installation
-    ) -> [String] {
-        let own = machine.settingsOfFiles
-        // Otherwise the values may come from the very drop-in that is being replaced.
-        let known =
-            SetupFiles.exists(machine.dropIn)
-            ? [] : own.sharedClusterLines + own.sharedDeliveryLines
-        let delivery = answer.deliverySettings.filter { !known.contains($0) }
-        var lines = machine.lines(for: node, cluster: answer.cluster, seeds: answer.seeds)
-        lines += answer.clusterSettings.filter { !known.contains($0) }
-        return delivery.isEmpty ? lines : lines + ["", "[delivery]"] + delivery
     }
 }
 

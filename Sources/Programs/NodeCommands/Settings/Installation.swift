@@ -76,12 +76,6 @@ struct Installation {
         }
     }
 
-    /// Without the version that a former cluster has stored here. A join sets that aside.
-    var settingsOfFiles: Settings {
-        // Files that are valid only with that version are reported when the join loads them.
-        (try? SettingsParser.load(self.file)) ?? self.settings
-    }
-
     /// The key that an earlier run has stored, else a new one.
     func nodeKey() throws(CommandFailure) -> KeyPair {
         let stored = try SetupFiles.read(self.pki("node.key"))
@@ -127,15 +121,12 @@ struct Installation {
     }
 
     /// Writes the drop-in, and takes it back if the settings as a whole are then invalid.
-    ///
-    /// - Parameter routes: TOML for a drop-in of their own; "": none.
-    func commit(
-        _ lines: [String], routes: String = "", _ data: DataDirectory, _ terminal: Terminal
-    ) throws(CommandFailure) {
+    func commit(_ lines: [String], _ data: DataDirectory, _ terminal: Terminal)
+        throws(CommandFailure)
+    {
         let folder = SetupFiles.parent(of: self.dropIn)
         let owner = data.owner.map { (uid_t(0), $0.group) }
         var files = [(self.dropIn, lines.joined(separator: "\n") + "\n")]
-        if !routes.isEmpty { files.insert((folder + "/cluster-routes.toml", routes), at: 0) }
         if !self.hasFile { files.append((self.file, self.firstFile)) }
         try SetupFiles.makeFolder(folder, mode: 0o755)
         var before: [(path: String, text: String?)] = []

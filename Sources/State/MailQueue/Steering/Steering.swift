@@ -13,8 +13,8 @@
 // Moved mail joins the queue group of its new pool or route, so a suspension of the old group no
 // longer stops it. The replicated queue cannot read the routes, so it uses the route's usual group,
 // which is stored in the rule. The leader's review of the routes corrects the exceptions, and
-// brings the mail back when the move ends. The leader reviews moved mail even while the nodes'
-// routes differ.
+// brings the mail back when the move ends. The leader reviews moved mail even while a node has
+// an older version of the settings.
 //
 // Since     `FeatureLevel.steering`.
 // See       SteeringTable.swift; Scheduler/RuleLimits.swift; Rerouting.swift (the end of a move).

@@ -1,6 +1,6 @@
 // ClusterSettings.swift - the settings that are part of the replicated state.
 //
-// See       Cluster/Node/ClusterSettingsFile, which takes them from the leader's file.
+// See       Cluster/Node/ClusterSettingsFile, which takes them from the applied settings.
 
 /// Settings that `apply` needs: replicated, so that all nodes decide alike.
 package struct ClusterSettings: Hashable, Sendable {

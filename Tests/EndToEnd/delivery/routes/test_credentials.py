@@ -250,7 +250,3 @@ def test_beside_the_earlier_release(rig: CredentialRig) -> None:
     new.start()
     wait_for("an attempt", lambda: new.attempts(to))
     rig.equal("the credentials", host.credentials, [])
-    rig.equal("the note", rig.relay.notes("routes_differ"), "")
-    new.settings["route"][1]["tls"] = "verify"
-    new.reload()
-    wait_for("the note about a real difference", lambda: rig.relay.notes("routes_differ"))

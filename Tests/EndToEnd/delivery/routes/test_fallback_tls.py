@@ -138,6 +138,5 @@ def test_names_beside_the_earlier_release(rig: FallbackRig) -> None:
     new.send(sent[1])
     wait_for("the attempts", lambda: all(new.attempts(to) for to in sent))
     rig.equal("the mail", host.arrivals, [])
-    rig.equal("the note", rig.relay.notes("routes_differ"), "")
     names = {entry["site"] for entry in new.get("/v1/queue/summary")["sites"]}
     rig.equal("the destinations", names, {f"smtp:{HOST}:{host.port}"})

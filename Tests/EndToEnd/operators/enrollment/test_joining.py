@@ -8,9 +8,10 @@ import subprocess
 
 import pytest
 
-from kit.node import SLOWNESS_LABELS
+from kit import releases
+from kit.node import SLOWNESS_LABELS, toml
 from kit.smtp_client import tls_context
-from kit.system import LOOPBACK, PATIENCE_SECONDS, Failure, wait_for
+from kit.system import LOOPBACK, PATIENCE_SECONDS, Failure, free_port, wait_for
 from operators.enrollment.machines import Ended, Machine, MachineRig
 
 VOTERS = "a:voter b:voter c:voter"
@@ -63,8 +64,12 @@ def test_a_cluster_outlives_its_first_node(rig: MachineRig) -> None:
     a.found()
     rig.exits(join(b, a, a.token(), "--node", "b"), 0)
     b.start()
-    routes = (b.folder / "posthouse.d/cluster-routes.toml").read_text()
-    rig.check("the first node's override", 'tls = "verify"' in routes, routes)
+    written = {path.name: path.read_text() for path in (b.folder / "posthouse.d").iterdir()}
+    rig.equal("the files that join writes", list(written), ["cluster.toml"])
+    rig.check("no copy of a shared setting", "expire" not in written["cluster.toml"], written)
+    effective = b.command("config", "show", "--effective")
+    rig.check("the first node's settings", all(
+        text in effective for text in ("x.test", 'expire = "2h"')), effective)
     shows(a, "healthy 0 a:voter b:worker")
     rig.exits(join(c, a, a.token(), "--node", "c"), 0)
     c.start()
@@ -202,29 +207,51 @@ def test_interrupted_commands_and_queued_mail(rig: MachineRig) -> None:
         key.stat().st_mode & 0o777 for key in (a.pki / "ca.key", b.pki / "node.key")], [0o600] * 2)
 
 
-def test_notes_until_all_nodes_have_the_same_files(rig: MachineRig) -> None:
+def test_files_of_a_joining_machine(rig: MachineRig) -> None:
     a, b = rig.machines("ab")
-    for number, machine in enumerate((a, b), 1):
-        (machine.folder / "users").write_text(f"ann:hash{number}\nbob:x\n")
-        machine.settings["relay"]["users"] = str(machine.folder / "users")
-        machine.settings["route"] = route(number)
-        machine.settings["delivery"]["enabled"] = False
-        machine.settings["dkim"] = {"keys": f"{machine.folder}/dkim/{{domain}}/{{selector}}.pem"}
-    rig.exits(a.offline("dkim", "new", "shop.test", "--ed25519"), 0)
+    a.settings["route"] = route(rig.host.port)
+    a.settings["delivery"]["enabled"] = False
+    b.settings["route"] = route(free_port())
+    b.path = b.folder / a.path.name
     a.found()
     token = a.token()
-    rig.exits(join(b, a, token), 78, "routes here differ")
-    rig.exits(join(b, a, token, "--own-routes"), 0)
+    rig.exits(join(b, a, token, "--own-routes"), 64, "same routes", "config add")
+    rig.exits(join(b, a, token), 0, str(b.path), "shared settings")
     b.start()
-    shows(a, "healthy 0 a:voter b:worker routes_differ users_differ dkim_key_single")
-    wait_for("the key's name", lambda: "only a has the DKIM key shop.test/" in b.run(
-        "cluster", "status").stdout)
-    b.settings["route"] = a.settings["route"]
-    (b.folder / "users").write_text("# copied\r\nbob:x\r\nann:hash1\r\n")
-    shutil.copytree(a.folder / "dkim", b.folder / "dkim")
-    b.reload()
-    for machine in a, b:
-        shows(machine, "healthy 0 a:voter b:worker")
+    b.send(to := rig.recipient())
+    rig.host.wait_for([to])
+
+
+def test_init_and_join_leave_shared_settings_to_commands(rig: MachineRig) -> None:
+    a, b = rig.machines("ab")
+    a.found()
+    b.enter(a)
+    for key, value in (("delivery.expire", "3d"), ("cluster.hold_down", "40s"),
+                       ("cluster.copies", "1"), ("cluster.clock_drift", "2")):
+        b.command("config", "set", key, value, "--yes")
+
+
+@pytest.mark.release("0.6.0")
+@pytest.mark.parametrize("is_in_file", [True, False])
+def test_join_by_the_previous_release(rig: MachineRig, is_in_file: bool) -> None:
+    """That release cannot read the routes that came from another node's files."""
+    a, b = rig.machines("ab")
+    a.program = b.program = releases.program("0.6.0")
+    a.settings["delivery"]["enabled"] = False
+    if is_in_file:
+        a.settings["route"] = route(rig.host.port)
+    a.found()
+    if not is_in_file:
+        a.command("config", "apply", "-", "--yes", content=toml({"route": route(rig.host.port)}))
+    a.stop()
+    a.program = rig.program
+    a.start()
+    if is_in_file:
+        rig.exits(join(b, a, a.token()), 65, "install", "0.7.0")
+        return
+    b.enter(a)
+    b.send(to := rig.recipient())
+    rig.host.wait_for([to])
 
 
 def test_limits_of_enrollment(rig: MachineRig) -> None:

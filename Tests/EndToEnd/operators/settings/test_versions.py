@@ -60,7 +60,6 @@ def test_versions(rig: SettingsRig) -> None:
         b.settings |= route(rig.host)
         b.restart()
         rig.says(a, "settings_overridden", "files of b", f"route ({b.path}:")
-        rig.says(a, "routes_differ", "of b")
         del b.settings["route"]
         b.reload()
         wait_for("no notes", lambda: not status(a))

@@ -104,7 +104,6 @@ tests:
       - {series: 'posthouse_warnings{job="b", kind="reports_dropped"}', values: 1x45}
       - {series: 'posthouse_warnings{job="b", kind="copies_held"}', values: 1x45}
       - {series: 'posthouse_held_reports{job="b"}', values: 7x45}
-      - {series: 'posthouse_warnings{job="b", kind="webhook_missing"}', values: 1x45}
       - {series: 'posthouse_warnings{job="b", kind="source_blocked"}', values: 1x45}
       - {series: 'posthouse_warnings{job="b", kind="host_unusable"}', values: 1x45}
     promql_expr_test:
@@ -120,7 +119,6 @@ tests:
           - {labels: '{alertname="PosthouseReportsHeld", job="b"}', value: 1}
           - {labels: '{alertname="PosthouseReportsDropped", job="b"}', value: 1}
           - {labels: '{alertname="PosthouseCopiesHeld", job="b"}', value: 1}
-          - {labels: '{alertname="PosthouseWebhookMissing", job="b"}', value: 1}
           - {labels: '{alertname="PosthouseSiteRefuses", job="b"}', value: 1}
           - {labels: '{alertname="PosthouseNextHostUnusable", job="b"}', value: 1}
 

@@ -230,11 +230,6 @@ def test_adoption(rig: Rig) -> None:
         rig.equal("a password that was changed since", code(c, "jörg", "fast"), 235)
         a.restart()
         rig.equal("the file's password", code(a, "ann", "of a"), 535)
-    with rig.case("only users that count make files differ"):
-        wait_for("a note on b alone", lambda: "users of b differ" in c.notes("users_differ"))
-        run(rig.folder, b.program, "user", "remove", "bob", "--file", b.settings["relay"]["users"])
-        b.reload()
-        wait_for("no note", lambda: not any(node.notes("users_differ") for node in rig.relays))
 
 
 def test_restore(rig: Rig) -> None:

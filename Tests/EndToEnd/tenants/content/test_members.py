@@ -1,10 +1,14 @@
-"""No node's default deletes the kept content of the cluster."""
+"""Only "0s" deletes kept content at once: not a removed line, an election or an upgrade."""
 
 import pytest
 
+from kit import releases
 from kit.node import Node, start_all, stop_all
 from kit.system import wait_for
 from tenants.content.content_rig import DISCARDED, ContentRig, listed
+
+DIFFERENCES = ("settings_differ", "retention_differs", "retention_unknown", "routes_differ",
+               "users_differ", "webhooks_differ", "webhook_missing")
 
 
 def lead(rig: ContentRig, node: Node) -> None:
@@ -16,16 +20,20 @@ def lead(rig: ContentRig, node: Node) -> None:
 
 
 def start(rig: ContentRig) -> list[str]:
-    """Only the node a states a time. Returns kept messages, beside one of the account shop."""
-    for node in rig.relays[1:]:
-        del node.settings["history"]["keep_content"]
+    """Returns kept messages, beside one of the account shop."""
     rig.start()
     shop = rig.customer()
     rig.relay.ask("account update shop --keep-content 1d")
     mail = {"from": "app@shop.test", "to": [DISCARDED], "text": "Hi."}
     kept = [rig.relay.send(DISCARDED) for _ in range(3)]
     rig.wait_until_kept(shop.request("/v1/messages", mail).id, *kept)
+    rig.settle()
     return kept
+
+
+def remove_time(*nodes: Node) -> None:
+    for node in nodes:
+        del node.settings["history"]["keep_content"]
 
 
 def check_sweep(rig: ContentRig, node: Node, kept: list[str]) -> None:
@@ -35,48 +43,105 @@ def check_sweep(rig: ContentRig, node: Node, kept: list[str]) -> None:
     """
     node.ask("account update shop --keep-content none")
     wait_for("the sweep", lambda: node.metrics().get("posthouse_kept_messages", 99) <= len(kept))
-    rig.equal("the kept messages", sorted(listed(node)), sorted(kept))
+    rig.settle()
+    rig.equal("the number of kept messages", node.metric("kept_messages"), len(kept))
 
 
-@pytest.mark.slow
-def test_longest_time_applies(rig: ContentRig) -> None:
-    rig.cluster()
-    a, b, c = rig.relays
-    c.settings["history"]["keep"] = "1d"
-    kept = start(rig)
+def start_previous_release(rig: ContentRig) -> list[str]:
     for node in rig.relays:
-        wait_for(f"the notes of {node.name}", lambda node=node: all(
-            words in node.notes("retention_differs")
-            for words in ("history.keep_content is 7d on a, but 0s on b, c",
-                          "history.keep is 7d on a, b, but 1d on c")))
-    kept.append(b.send(DISCARDED))
-    rig.wait_until_kept(*kept)
-    with rig.case("the only node that states the time is down, and the others have restarted"):
-        stop_all(rig.relays)
-        start_all([b, c])
-        check_sweep(rig, rig.leader(), kept)
-        rig.check("the note", "7d on a" in b.notes("retention_differs"))
-    with rig.case("the cluster's setting wins"):
-        b.command("config", "apply", "-", "--yes", content='[history]\nkeep_content = "1s"\n')
-        b.wait_for_metric("kept_messages", 0)
-        a.start()
-        wait_for("the end of the note", lambda: "keep_content" not in b.notes("retention_differs"))
+        node.program = releases.program("0.6.0")
+    return start(rig)
+
+
+def test_removed_time_on_a_single_node(rig: ContentRig) -> None:
+    node = rig.relay
+    kept = start(rig)
+    node.stop()
+    remove_time(node)
+    node.start()
+    check_sweep(rig, node, kept)
+    rig.equal("the kept messages", sorted(listed(node)), sorted(kept))
+    rig.check("the note", "keep_content = 7d" in node.notes("retention_unstated"))
+    node.command("config", "set", "history.keep_content", "0s", "--yes")
+    node.wait_for_metric("kept_messages", 0)
 
 
 @pytest.mark.slow
-def test_time_outlives_the_member_that_states_it(rig: ContentRig) -> None:
+def test_removed_time_outlasts_restarts_and_elections(rig: ContentRig) -> None:
     rig.cluster()
     a, b, c = rig.relays
     kept = start(rig)
-    lead(rig, b)
-    wait_for("the content on b", lambda: set(kept) <= set(listed(b)))
-    del a.settings["history"]["keep_content"]
+    c.stop()
+    remove_time(a, b, c)
     a.reload()
     wait_for("the note", lambda: "keep_content = 7d" in b.notes("retention_unstated"))
-    stop_all(rig.relays)
+    b.send(DISCARDED)
+    rig.wait_until_empty()
+    stop_all([a, b])
     start_all([b, c])
-    check_sweep(rig, rig.leader(), kept)
-    a.start()
+    lead(rig, c)
+    check_sweep(rig, c, kept)
+    rig.equal("the kept messages", sorted(listed(c)), sorted(kept))
     c.settings["history"]["keep_content"] = "0s"
     c.reload()
     b.wait_for_metric("kept_messages", 0)
+
+
+@pytest.mark.slow
+@pytest.mark.release("0.6.0")
+def test_upgrade_keeps_a_removed_time(rig: ContentRig) -> None:
+    rig.cluster()
+    kept = start_previous_release(rig)
+    remove_time(*rig.relays)
+    for node in rig.relays:
+        node.reload()
+    rig.settle()
+    for node in rig.relays:
+        node.stop()
+        node.program = rig.program
+        node.start()
+    rig.relay.ask("cluster finalize --yes")
+    check_sweep(rig, rig.leader(), kept)
+    rig.equal("the kept messages", sorted(listed(rig.relay)), sorted(kept))
+
+
+@pytest.mark.slow
+@pytest.mark.release("0.6.0")
+def test_longer_time_of_a_member_that_is_down(rig: ContentRig) -> None:
+    """Release 0.6.0 applies the longest time of any member."""
+    rig.cluster()
+    a, b, _ = rig.relays
+    for node in a, b:
+        node.settings["history"]["keep_content"] = "1ms"
+    kept = start_previous_release(rig)
+    stop_all(rig.relays)
+    a.program = b.program = rig.program
+    start_all([a, b])
+    check_sweep(rig, rig.leader(), kept)
+
+
+@pytest.mark.slow
+@pytest.mark.release("0.6.0")
+def test_leader_of_the_previous_release(rig: ContentRig) -> None:
+    """It sees no false differences, and heeds a longer time that only upgraded nodes have."""
+    rig.cluster()
+    a, b, old = rig.relays
+    for node in rig.relays:
+        node.settings["webhook"] = [
+            {"name": "crm", "url": "http://127.0.0.1:1/", "events": ["complained"]}]
+    kept = start_previous_release(rig)
+    for node in a, b:
+        node.stop()
+        node.program = rig.program
+        node.start()
+    old.stop()
+    old.start()
+    lead(rig, old)
+    rig.settle()
+    status = old.get("/v1/cluster")
+    labels = {one["label"] for one in status["notes"] + status["warnings"]}
+    rig.equal("differences", labels & set(DIFFERENCES), set())
+    old.settings["history"]["keep_content"] = "1ms"
+    old.reload()
+    check_sweep(rig, old, kept)
+    rig.equal("the kept messages", sorted(listed(old)), sorted(kept))

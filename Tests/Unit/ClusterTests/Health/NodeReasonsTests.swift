@@ -87,7 +87,7 @@ struct NodeReasonsTests {
         try await rig.end()
     }
 
-    @Test func `a drained node and other settings are notes at every node`() async throws {
+    @Test func `a drained node is a note at every node`() async throws {
         let rig = try ClusterRig()
         try await rig.start()
         for place in 0..<3 {
@@ -106,34 +106,13 @@ struct NodeReasonsTests {
             }
         }
         _ = try await rig.change(ClusterChange(.undrain, node: name), at: leader)
-        // Its file changes, and it does not lead.
-        var settings = rig.settings(other)
-        settings.delivery.expire = .seconds(1000)
-        rig.members[other].running.reload(settings)
         for place in 0..<3 {
-            try await rig.wait {
-                self.labels(await rig.status(place).notes) == [
-                    "settings_differ \(name)", "retention_differs -",
-                ]
-            }
-            #expect(await rig.status(place).health == .healthy)
-        }
-        // The leader's file is in force at once, and all others have what it had.
-        var leaders = rig.settings(leader)
-        leaders.delivery.expire = .seconds(1000)
-        rig.members[leader].running.reload(leaders)
-        let third = ClusterRig.names[(leader + 2) % 3]
-        for place in 0..<3 {
-            try await rig.wait {
-                self.labels(await rig.status(place).notes) == [
-                    "settings_differ \(third)", "retention_differs -",
-                ]
-            }
+            try await rig.wait { await rig.status(place).notes == [] }
         }
         try await rig.end()
     }
 
-    @Test func `R that follows the voters is no difference`() async throws {
+    @Test func `R follows the voters, unless the settings state it`() async throws {
         let rig = try ClusterRig()
         rig.seedCount = 1
         try await rig.start()

@@ -13,19 +13,6 @@ import Testing
 @testable import QueueModel
 
 @Suite("Warnings and losses", .timeLimit(.minutes(3))) struct WarningTests {
-    @Test func `a webhook that only some nodes have is a warning while another one leads`() {
-        var differences = Differences(webhooks: [
-            ("a", ["shop"]), ("b", ["shop", "crm"]), ("c", []),
-        ])
-        for (leader, labels) in [
-            ("a", [ProblemKind.webhookMissing, .webhooksDiffer]),
-            ("b", [.webhooksDiffer, .webhooksDiffer]), ("c", [.webhookMissing, .webhookMissing]),
-        ] {
-            differences.leader = leader
-            #expect(differences.notes(at: "a").map(\.label) == labels)
-        }
-    }
-
     @Test func `warnings come before other notes`() {
         let notes =
             (0..<40).map { _ in StatusReason(.noHistory, "x") } + [
@@ -83,15 +70,13 @@ import Testing
         let (other, third) = ((leader + 1) % 3, (leader + 2) % 3)
         var settings = rig.settings(other)
         settings.delivery.helo = "out.test"
-        settings.webhooks = [Settings.Webhook()]
         rig.members[other].running.reload(settings)
         let pool = SourceList(pools: [.init(name: "bulk", addresses: ["192.0.2.1"])])
         try await rig.on(other) { $0.throttle.sources = pool }
         for place in 0..<3 {
             try await rig.wait {
                 let status = await rig.status(place)
-                return status.warnings.map(\.label) == [.webhookMissing]
-                    && status.nodes[other].sending?.helo == "out.test" && status.health == .healthy
+                return status.nodes[other].sending?.helo == "out.test" && status.health == .healthy
             }
         }
         var removal = ClusterChange(.remove, node: ClusterRig.names[other], isDryRun: true)
@@ -107,7 +92,6 @@ import Testing
         }
         removal.givesUpAssets = true
         #expect(try await rig.change(removal, at: third, wait: .seconds(60)).isDone)
-        try await rig.wait { await rig.status(leader).warnings.isEmpty }
         try await rig.end()
     }
 }

@@ -26,7 +26,7 @@ private final class Senders {
         let session = self.rig.open(name, credit: 2000)
         self.sessions.append(session)
         self.addresses.append(own)
-        self.rules.spreading?.routes[name] = 1
+        self.rules.spreading?.versions[name] = 1
         guard !own.isEmpty else { return }
         let list = SourceList(pools: [.init(name: "default", addresses: own)])
         self.rig.send(session, .announceSources(list))

@@ -27,7 +27,7 @@ private final class Fleet {
         for node in self.sessions.count..<self.sessions.count + count {
             self.sessions.append(self.rig.open("n\(node)", credit: credit))
             self.delivered.append(0)
-            self.rules.spreading?.routes["n\(node)"] = 1
+            self.rules.spreading?.versions["n\(node)"] = 1
             if hasPool { self.announce(["192.0.2.\(node)"], of: node) }
         }
     }
@@ -186,9 +186,9 @@ struct SpreadingTests {
         credit: UInt32, leases: [Int]
     ) {
         let fleet = Fleet(2, credit: credit)
-        fleet.rules.spreading?.routes["n0"] = nil
+        fleet.rules.spreading?.versions["n0"] = nil
         fleet.accept(10)
-        fleet.rules.spreading?.routes["n0"] = 1
+        fleet.rules.spreading?.versions["n0"] = 1
         #expect(fleet.move() == leases[0])
         #expect(fleet.leases == leases)
     }
@@ -249,9 +249,9 @@ struct SpreadingTests {
     @Test func `new mail goes to the node that holds a provider's only connection`() {
         let fleet = Fleet(2)
         fleet.rules.spreading?.connections["big.example"] = 1
-        fleet.rules.spreading?.routes["n1"] = nil
+        fleet.rules.spreading?.versions["n1"] = nil
         fleet.accept(3)
-        fleet.rules.spreading?.routes["n1"] = 1
+        fleet.rules.spreading?.versions["n1"] = 1
         fleet.accept(1)
         #expect(fleet.leases == [4, 0])
     }
@@ -274,8 +274,8 @@ struct SpreadingTests {
         let fleet = Fleet(8, hasPool: true)
         fleet.add(1)
         fleet.rules.spreading?.leader = nil
-        fleet.rules.spreading?.routes["n2"] = nil
-        fleet.rules.spreading?.routes["n3"] = 2
+        fleet.rules.spreading?.versions["n2"] = nil
+        fleet.rules.spreading?.versions["n3"] = 2
         fleet.announce([], of: 4)
         fleet.announce(["2001:db8::1"], of: 5)
         fleet.rig.apply(Command(.drain(node: "n6", draining: true)))

@@ -1,12 +1,12 @@
-// MemberRetention.swift - the table of each node's settings by which data is deleted.
+// MemberRetention.swift - the table of the members' host names, and of the limits of kept content.
 //
-// Why       what a node states must also count while that node is down. Each node writes its row.
-//           For the same reason, the row has the node's host name; see `ResultsField`.
+// Why       a host name must be known while its node is down, and a limit must outlast its removal
+//           from the settings. Each node writes its row.
 // Format    key: the node's name. Value: varint version and the host name; then for each setting
 //           its name, its account, u8 source (255 for an inherited limit) and varint amount. Unless
 //           the limit is inherited, u8 unit and an unused varint follow.
 // Never     read by `apply`.
-// See       Cluster's NodeRetention; Docs/Internals/Storage.md#whose-settings-delete.
+// See       Cluster's RetentionRecorder; Docs/Internals/Storage.md#which-limits-delete.
 
 package import Primitives
 package import Tables
@@ -17,7 +17,7 @@ package struct MemberRetention: TableRow {
         kind: .resident(bytesMax: 32 << 20), backup: .omitted)
 
     package struct Setting: Hashable, Comparable, Sendable {
-        /// The key with its table, such as `history.keep`.
+        /// The key with its table, such as `history.keep_content`.
         package let name: String
         /// The name of the `[[account]]` that has the key; empty for other tables.
         package let account: String
@@ -36,7 +36,7 @@ package struct MemberRetention: TableRow {
         /// Raw values are stored.
         package enum Unit: UInt8, Sendable { case milliseconds, bytes }
 
-        /// Raw values are stored. Only `history.keep_content` tells a default from a file's value.
+        /// Raw values are stored. Every stated value is `file`; only 0.6.0 writes `cluster`.
         package enum Source: UInt8, Sendable { case file, cluster, preset }
 
         package let amount: Int
@@ -48,8 +48,6 @@ package struct MemberRetention: TableRow {
             self.unit = unit
             self.source = source
         }
-
-        package var isClusters: Bool { self.source == .cluster }
     }
 
     private static let inheritedMark: UInt8 = 255
@@ -60,8 +58,8 @@ package struct MemberRetention: TableRow {
     package var hostname = ""
     /// Never iterated in its own order.
     package var values: [Setting: Value] = [:]
-    /// The limits of kept content, in milliseconds or bytes, that this node does not state, but
-    /// that a member states or has stated last. Never iterated in its own order.
+    /// The limits of kept content, in milliseconds or bytes, that the settings have stated
+    /// last, and no longer state. Never iterated in its own order.
     package var inherited: [Setting: Int] = [:]
 
     package init(node: NodeName) { self.node = node }
