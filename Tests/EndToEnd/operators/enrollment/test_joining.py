@@ -9,7 +9,7 @@ import subprocess
 import pytest
 
 from kit import releases
-from kit.node import SLOWNESS_LABELS, toml
+from kit.node import SLOWNESS_LABELS
 from kit.smtp_client import tls_context
 from kit.system import LOOPBACK, PATIENCE_SECONDS, Failure, free_port, wait_for
 from operators.enrollment.machines import Ended, Machine, MachineRig
@@ -212,12 +212,16 @@ def test_files_of_a_joining_machine(rig: MachineRig) -> None:
     a.settings["route"] = route(rig.host.port)
     a.settings["delivery"]["enabled"] = False
     b.settings["route"] = route(free_port())
-    b.path = b.folder / a.path.name
+    (b.folder / "posthouse.d").mkdir()
+    (extra := b.folder / "posthouse.d/extra.toml").write_text("[relay]\nmax_recipients = 77\n")
     a.found()
     token = a.token()
     rig.exits(join(b, a, token, "--own-routes"), 64, "same routes", "config add")
-    rig.exits(join(b, a, token), 0, str(b.path), "shared settings")
+    rig.exits(join(b, a, token), 0, f"{b.path} will be ignored",
+              f"{extra} will be added for all nodes")
     b.start()
+    wait_for("the added setting", lambda: "max_recipients = 77" in a.command(
+        "config", "show", "--effective"))
     b.send(to := rig.recipient())
     rig.host.wait_for([to])
 
@@ -238,11 +242,10 @@ def test_join_by_the_previous_release(rig: MachineRig, is_in_file: bool) -> None
     a, b = rig.machines("ab")
     a.program = b.program = releases.program("0.6.0")
     a.settings["delivery"]["enabled"] = False
-    if is_in_file:
-        a.settings["route"] = route(rig.host.port)
+    a.settings["route"] = route(rig.host.port)
     a.found()
     if not is_in_file:
-        a.command("config", "apply", "-", "--yes", content=toml({"route": route(rig.host.port)}))
+        a.command("config", "adopt", "--yes")
     a.stop()
     a.program = rig.program
     a.start()

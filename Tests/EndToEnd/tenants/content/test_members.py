@@ -4,7 +4,7 @@ import pytest
 
 from kit import releases
 from kit.node import Node, start_all, stop_all
-from kit.system import wait_for
+from kit.system import LOOPBACK, free_port, wait_for
 from tenants.content.content_rig import DISCARDED, ContentRig, listed
 
 DIFFERENCES = ("settings_differ", "retention_differs", "retention_unknown", "routes_differ",
@@ -100,7 +100,7 @@ def test_upgrade_keeps_a_removed_time(rig: ContentRig) -> None:
         node.stop()
         node.program = rig.program
         node.start()
-    rig.relay.ask("cluster finalize --yes")
+    rig.relay.ask("cluster finalize")
     check_sweep(rig, rig.leader(), kept)
     rig.equal("the kept messages", sorted(listed(rig.relay)), sorted(kept))
 
@@ -126,9 +126,10 @@ def test_leader_of_the_previous_release(rig: ContentRig) -> None:
     """It sees no false differences, and heeds a longer time that only upgraded nodes have."""
     rig.cluster()
     a, b, old = rig.relays
+    (secret := rig.folder / "secret").write_text("whsec_" + "A" * 32)
+    webhook = {"url": f"http://{LOOPBACK}:{free_port()}/", "secret_file": str(secret)}
     for node in rig.relays:
-        node.settings["webhook"] = [
-            {"name": "crm", "url": "http://127.0.0.1:1/", "events": ["complained"]}]
+        node.settings["webhook"] = [webhook]
     kept = start_previous_release(rig)
     for node in a, b:
         node.stop()
