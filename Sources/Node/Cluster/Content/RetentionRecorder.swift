@@ -74,7 +74,8 @@ final class RetentionRecorder {
             members: context.machine.queue.roster.members.map(\.node),
             table: context.machine.queue.records.tables.digest(of: MemberRetention.table),
             version: context.kept.appliedNumber,
-            isCurrent: context.phase == .ready && context.kept.isCurrent && !context.withholdsMail,
+            isCurrent: context.phase == .ready && context.kept.isCurrent && !context.kept.isPending
+                && !context.withholdsMail,
             isFinalized: context.machine.queue.level >= FeatureLevel.sharedRetention)
         guard inputs != self.inputs else { return }
         self.inputs = inputs

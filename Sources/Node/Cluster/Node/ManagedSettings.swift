@@ -99,8 +99,8 @@ extension NodeAccess {
             let isNew = node.context.kept.applied != applied
             (node.context.kept.tried, node.context.kept.applied) = (tried, applied)
             node.reviewSettings()
-            guard isNew else { return }
             node.retention.keep()
+            guard isNew else { return }
             node.proposeSuppressionPolicy()
             if node.phase == .ready, let settings = node.context.newSettings {
                 node.proposeAsLeader(Command(.settings(settings)))
