@@ -34,7 +34,6 @@ package enum PeerFrameKind: UInt8, Hashable, Sendable, CaseIterable {
     case sign = 24
     case signed = 25
     case referral = 26
-    case digests = 27
     case providerUse = 29
     case inventory = 30
     case signIn = 31
@@ -72,7 +71,7 @@ package enum PeerFrameKind: UInt8, Hashable, Sendable, CaseIterable {
     package var payloadBytesMax: Int {
         switch self {
         case .hello: PeerFrame.greetingBytesMax
-        case .goodbye, .referral, .digests: 2048
+        case .goodbye, .referral: 2048
         case .providerUse: 32 << 10
         case .exchange: PeerExchange.bytesMax + 128
         case .inventory: 132 << 10

@@ -33,8 +33,6 @@ package enum PeerMessage: Equatable, Sendable {
     case signed(request: UInt64, signature: [UInt8])
     /// Tells where a member is: the leader to a newcomer, or any member after a link has opened.
     case referral(leader: NodeName, host: String, port: UInt16)
-    /// Only release 0.6.0 sends the digests of its routes and users. They are ignored.
-    case digests
     case signIn(SignInNote)
     /// Sent when a control link opens, and after a change.
     case inventory(NodeInventory)
@@ -119,6 +117,9 @@ package struct PeerStatus: Equatable, Sendable {
     package var state: StateDigest
     /// The sender's wall clock at sending; from 1970 to `wallMax`.
     package var wall: WallTime
+    /// Release 0.6.0 sends a hash of its settings here, and does not compare the value 0.
+    var unusedHash: UInt64 = 0
+
     package init(
         applied: LogPosition, durable: LogPosition, sessionsIn: UInt32, sessionsOut: UInt32,
         diskFreePermille: UInt16, refusesBodies: Bool, isDraining: Bool, state: StateDigest,

@@ -28,7 +28,6 @@ extension PeerMessage {
         case .sign: .sign
         case .signed: .signed
         case .referral: .referral
-        case .digests: .digests
         case .signIn: .signIn
         case .inventory: .inventory
         case .providerUse: .providerUse
@@ -69,7 +68,7 @@ extension PeerMessage {
             .fetchedEvents(_, let blocks):
             blocks
         case .raft, .forward, .forwardRefused, .renew, .renewed, .bootstrap, .status, .sign,
-            .signed, .referral, .digests, .signIn, .inventory, .providerUse,
+            .signed, .referral, .signIn, .inventory, .providerUse,
             .bodyOpen, .bodyEnd, .bodyStored, .bodyRefused, .bodyAbandoned, .fetchBody,
             .fetchedHead, .fetchFailed, .fetchMore, .fetchEnded, .snapshotOffer, .snapshotDone,
             .snapshotAnswer, .fetchEvents, .exchange:
@@ -124,7 +123,6 @@ extension PeerMessage {
         case .inventory(let inventory): inventory.put(&out)
         case .providerUse(let message): message.put(&out)
         case .exchange(let exchange): exchange.put(&out)
-        case .digests: out.writeRepeatingByte(0, count: 16)
         case .referral(let leader, let host, let port):
             out.putString(leader)
             out.putString(host)
@@ -185,7 +183,7 @@ extension PeerMessage {
             out.writeInteger(verdict.rawValue)
             out.putU64(taken)
         case .raft, .forward, .forwardRefused, .renew, .renewed, .bootstrap, .status, .sign,
-            .signed, .referral, .digests, .signIn, .inventory, .providerUse,
+            .signed, .referral, .signIn, .inventory, .providerUse,
             .exchange:
             unreachable("a message of the control connection")
         }
@@ -237,9 +235,6 @@ extension PeerMessage {
         case .inventory: return .inventory(try NodeInventory(&fields))
         case .providerUse: return .providerUse(try ProviderUse(&fields))
         case .exchange: return .exchange(try PeerExchange(&fields))
-        case .digests:
-            for _ in 0..<2 { _ = try fields.u64() }
-            return .digests
         case .referral:
             return .referral(
                 leader: try fields.string(atMost: Hello.nodeNameBytesMax),
@@ -308,7 +303,7 @@ extension PeerMessage {
             let verdict = SnapshotVerdict(rawValue: try fields.u8()) ?? .refused
             return .snapshotAnswer(id: id, verdict, takenBytes: try fields.u64())
         case .hello, .goodbye, .alive, .raft, .forward, .forwardRefused, .renew, .renewed,
-            .bootstrap, .status, .sign, .signed, .referral, .digests, .signIn,
+            .bootstrap, .status, .sign, .signed, .referral, .signIn,
             .inventory, .providerUse, .exchange:
             unreachable("a kind of the bulk connection")
         }

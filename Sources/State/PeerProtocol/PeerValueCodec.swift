@@ -86,8 +86,7 @@ extension PeerStatus {
         out.putU64(self.state.index)
         out.putU64(self.state.hash)
         out.putU64(UInt64(self.wall.milliseconds))
-        // Release 0.6.0 has a hash of its settings here, and does not compare the value 0.
-        out.putU64(0)
+        out.putU64(self.unusedHash)
     }
 
     init(_ fields: inout PeerFields) throws(CodecError) {
@@ -98,7 +97,7 @@ extension PeerStatus {
             isDraining: try fields.bool(),
             state: StateDigest(index: try fields.u64(), hash: try fields.u64()),
             wall: try fields.wall(upTo: Self.wallMax))
-        _ = try fields.u64()
+        self.unusedHash = try fields.u64()
         guard self.diskFreePermille <= 1000 else { throw .outOfRange("permille") }
     }
 }

@@ -233,7 +233,6 @@ package struct PeerFuzz {
         case .sign:
             return .sign(request: self.number(), key: self.bytes(32), digest: self.bytes(32))
         case .signed: return .signed(request: self.number(), signature: self.bytes(256))
-        case .digests: return .digests
         case .signIn:
             return .signIn(SignInNote(user: self.number(), network: IPAddress(v4: 7), guess: 1))
         case .inventory:

@@ -53,7 +53,6 @@ struct PeerCodecTests {
         .sign(request: 1, key: [2, 3], digest: [4]),
         .signed(request: 1, signature: [5, 6]),
         .referral(leader: "d", host: "d.example", port: 7650),
-        .digests,
         .providerUse(
             .answer(request: 1, [SourceUse(source: "::1", connections: 2, share: 3, hourly: 4)])),
         .inventory(

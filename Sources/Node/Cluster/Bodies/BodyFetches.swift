@@ -103,7 +103,7 @@ final class BodyFetches {
         case .fetchFailed(let request, let why):
             self.fetch(request, of: holder)?.fail(.told(why))
         case .raft, .forward, .forwardRefused, .renew, .renewed, .bootstrap, .status, .sign,
-            .signed, .referral, .digests, .signIn, .inventory, .providerUse,
+            .signed, .referral, .signIn, .inventory, .providerUse,
             .bodyOpen, .bodyChunk, .bodyEnd, .bodyWhole, .bodyStored, .bodyRefused,
             .bodyAbandoned, .snapshotOffer, .snapshotPiece, .snapshotDone, .snapshotAnswer,
             .fetchEvents, .fetchedEvents, .exchange:

@@ -93,7 +93,7 @@ final class NodeBodies: @unchecked Sendable {
         case .fetchBody, .fetchMore, .fetchEnded, .fetchedHead, .fetchedPiece, .fetchFailed:
             self.fetches.receive(message, from: holder)
         case .raft, .forward, .forwardRefused, .renew, .renewed, .bootstrap, .status, .sign,
-            .signed, .referral, .digests, .signIn, .inventory, .providerUse,
+            .signed, .referral, .signIn, .inventory, .providerUse,
             .snapshotOffer, .snapshotPiece, .snapshotDone, .snapshotAnswer, .fetchEvents,
             .fetchedEvents, .exchange:
             return

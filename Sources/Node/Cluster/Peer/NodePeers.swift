@@ -112,7 +112,6 @@ extension Node: PeerEvents {
             self.context.shareHostnames(self.retention.hostnames)
         case .providerUse(let message): self.surveys.receive(message, from: node)
         case .exchange(let exchange): self.requests.receive(exchange, from: node, incarnation)
-        case .digests: break
         case .referral(let name, let host, let port):
             self.members.dial(name, host: host, port: port)
         case .bodyOpen, .bodyChunk, .bodyEnd, .bodyWhole, .bodyStored, .bodyRefused,

@@ -46,7 +46,7 @@ final class NodeSnapshots {
         case .snapshotAnswer(let id, let verdict, let taken):
             self.sender.answered(id, verdict, taken, holder)
         case .raft, .forward, .forwardRefused, .renew, .renewed, .bootstrap, .status, .sign,
-            .signed, .referral, .digests, .signIn, .inventory, .providerUse,
+            .signed, .referral, .signIn, .inventory, .providerUse,
             .bodyOpen,
             .bodyChunk, .bodyEnd, .bodyWhole, .bodyStored, .bodyRefused, .bodyAbandoned,
             .fetchBody, .fetchMore, .fetchEnded, .fetchedHead, .fetchedPiece, .fetchFailed,

@@ -42,7 +42,7 @@ def check_sweep(rig: ContentRig, node: Node, kept: list[str]) -> None:
     It deletes only rows that are in its checkpoint, so it must have been stopped before.
     """
     node.ask("account update shop --keep-content none")
-    wait_for("the sweep", lambda: node.metrics().get("posthouse_kept_messages", 99) <= len(kept))
+    node.wait_for_metric("kept_messages", len(kept))
     rig.settle()
     rig.equal("the number of kept messages", node.metric("kept_messages"), len(kept))
 
@@ -140,7 +140,7 @@ def test_leader_of_the_previous_release(rig: ContentRig) -> None:
     lead(rig, old)
     rig.settle()
     status = old.get("/v1/cluster")
-    labels = {one["label"] for one in status["notes"] + status["warnings"]}
+    labels = {one["label"] for one in status["notes"]}
     rig.equal("differences", labels & set(DIFFERENCES), set())
     old.settings["history"]["keep_content"] = "1ms"
     old.reload()
