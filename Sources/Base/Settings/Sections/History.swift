@@ -76,7 +76,8 @@ extension Catalogue {
         text: "The history records what happened to each recipient; see "
             + "Docs/Guides/Troubleshooting.md#did-my-message-arrive.",
         keys: [
-            Key("enabled", .flag, \.enabled, "Whether this node stores events.").needsRestart,
+            Key("enabled", .flag, \.enabled, "Whether this node stores events.").needsRestart
+                .perNode,
             Key(
                 "keep", .duration("1s", to: "3650d"), \.keep,
                 "How long events are retained."),
@@ -89,7 +90,8 @@ extension Catalogue {
             Key(
                 "size", .size(100_000...1_000_000_000_000), \.bytes,
                 "The maximum disk space for events. At the limit, the oldest events are deleted "
-                    + "early."),
+                    + "early."
+            ).perNode,
             Key(
                 "subjects", .flag, \.subjects,
                 "Whether the subjects of new messages are recorded. Viewing and searching "
@@ -99,13 +101,13 @@ extension Catalogue {
                 "keep_content", .duration("0s", to: "3650d"), \.keepContent,
                 "How long a message's content is retained after the message has left the queue. "
                     + "0s disables retention, and deletes the content that is retained already."
-            ).ofLeader,
+            ),
             Key(
                 "content_size", .size(10_000...100_000_000_000_000), \.contentBytes,
                 "The maximum size of all retained content, counting one compressed copy. At the "
                     + "limit, the oldest content of the accounts that use the most space is "
                     + "deleted."
-            ).ofLeader,
+            ),
         ])
 
     static let webhook = Section<Settings.Webhook>(
@@ -113,7 +115,7 @@ extension Catalogue {
         check: { $0.webhooks(&$1) },
         text: "An HTTP endpoint that receives events; see Docs/Guides/Webhooks.md. The leader "
             + "sends the events, so configure the same webhooks on all voters.",
-        keys: webhookKeys, synonyms: ["secret": "secret_file"], owner: .leader)
+        keys: webhookKeys, synonyms: ["secret": "secret_file"])
 
     private static var webhookKeys: [Key<Settings.Webhook>] {
         let example = "\"https://app.example/hooks/mail\""
