@@ -231,7 +231,7 @@ package enum MetricCatalogue {
             labels: "cause: other_cluster, other_incarnation, other_seeds, peers_disagree"),
         entry(
             "peer_skipped_frames_total", .counter,
-            "Frames from other nodes that were skipped because their type needs a later version."),
+            "Frames from other nodes that were skipped because another release has sent them."),
         entry(
             "queue_messages", .gauge, "Deliveries in the queue of the whole cluster.",
             labels: "state: due, leased, deferred, held, scheduled",

@@ -1,4 +1,4 @@
-// Origins.swift - where certain settings are written, and which settings are the cluster's.
+// Origins.swift - where certain settings are written, and which files the cluster has parts of.
 
 /// Any two are equal: a setting that moves to another line has not changed.
 package struct Origins: Hashable, Sendable {
@@ -9,8 +9,10 @@ package struct Origins: Hashable, Sendable {
 
     private var places: [String: String] = [:]
 
-    /// The settings whose values come from the cluster, such as `history.keep` or `account`.
-    package var ofCluster: Set<String> = []
+    /// The names of the files of which the applied version has parts, such as "posthouse.toml".
+    package var storedFiles: [String] = []
+    /// No shared setting comes from a file, so release 0.6.0 finds them all in the version.
+    package var areAllOfCommands = false
 
     /// Those of the cluster's settings; see `EmptyCondition`.
     package var emptyConditions: [SettingsFault] = []

@@ -70,6 +70,8 @@ package struct CombinedSettings: Sendable {
             throw faults
         }
         self.settings.memoryFiles = named.held
+        self.settings.origins.storedFiles = bundle.parts?.names ?? []
+        self.settings.origins.areAllOfCommands = bundle.parts?.isEmpty != false
         self.overrides = keys.overrides
         self.path = files.path
         self.documents = keys.documents + stored

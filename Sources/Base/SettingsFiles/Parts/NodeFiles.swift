@@ -49,6 +49,12 @@ package struct NodeFiles: Sendable {
         self.hasFolder = true
     }
 
+    /// The files that have shared entries, without the copies that `join` of 0.6.0 has made.
+    package var filesWithSharedEntries: [(name: String, path: String)] {
+        self.machine.names.filter { self.shared[$0] != nil && !FileParts.joinCopies.contains($0) }
+            .map { ($0, FileParts.file(of: $0, beside: self.path) ?? self.path) }
+    }
+
     /// Reads the files that the shared entries name.
     package func readInputs() -> FileParts {
         FileParts(self.shared.mapValues { FilePart(reading: $0, self.access) })

@@ -71,6 +71,8 @@ package struct JoinAnswer: Document {
     /// Both are PEM.
     package var authority = ""
     package var certificate = ""
+    /// The names of the files of which the cluster has parts. Release 0.6.0 sends none.
+    package var storedFiles: [String]?
     /// Only release 0.6.0 reads this: it must take no settings from the answer.
     package var keepsSettings = true
     /// For a `tokenID`: SHA-256 of the node's certificate, and the proof for it. Both in base 64.
@@ -98,6 +100,7 @@ package struct JoinAnswer: Document {
         visitor.visit("seeds", &self.seeds)
         visitor.visit("authority", &self.authority)
         visitor.visit("certificate", &self.certificate)
+        visitor.visitIfPresent("stored_files", &self.storedFiles)
         visitor.visit("keeps_settings", &self.keepsSettings)
         visitor.visit("fingerprint", &self.fingerprint)
         visitor.visit("proof", &self.proof)

@@ -160,6 +160,12 @@ final class Issuer: JoinResponder {
         let (found, first) = try await self.find(node) { $0.secretHash == hash }
         _ = try Self.spending(found, request, first)
         guard first.isReady else { throw NodeError.noQuorum }
+        guard request.readsParts || first.settings.origins.areAllOfCommands else {
+            throw JoinRefusal(
+                .request,
+                "this release cannot get the settings that the cluster has from files; install "
+                    + "release \(Version.text) on this machine, and repeat this command")
+        }
         // A cluster that has just been founded may not have stored its authority yet.
         _ = await self.keepUp(node)
         if try await Self.authority(of: node).state.authority != nil {
@@ -280,6 +286,7 @@ final class Issuer: JoinResponder {
         answer.cluster = state.cluster.name
         answer.seeds = state.seeds
         answer.issuer = "\(state.name)@\(state.address)"
+        answer.storedFiles = state.settings.origins.storedFiles
         return answer
     }
 }

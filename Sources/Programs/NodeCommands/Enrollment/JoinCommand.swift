@@ -13,6 +13,7 @@ import DKIM
 import OpenSSL
 import Operations
 import Settings
+import SettingsFiles
 
 struct JoinCommand: CLICommand {
     static let configuration = CommandConfiguration(
@@ -111,10 +112,28 @@ struct JoinCommand: CLICommand {
                 terminal.tell(
                     "\(node.name) at \(node.address) is set up for cluster "
                         + Human.safe(answer.cluster))
+                Self.tellOfSharedSettings(in: machine, answer, terminal)
             }
         }
         terminal.tell("it gets its other settings from the cluster")
         try self.start(service, client, machine.file, terminal)
+    }
+
+    /// A new node submits only the files whose names the cluster lacks.
+    private static func tellOfSharedSettings(
+        in machine: Installation, _ answer: JoinAnswer, _ terminal: Terminal
+    ) {
+        // `try?`: the files have just been loaded.
+        guard let stored = answer.storedFiles, let files = try? NodeFiles(machine.file) else {
+            return
+        }
+        for (name, path) in files.filesWithSharedEntries {
+            let effect =
+                stored.contains(name)
+                ? "ignored, because the cluster already has a file of that name"
+                : "added for all nodes when this node starts"
+            terminal.tell("the shared settings in \(path) will be \(effect)")
+        }
     }
 
     private func dryRun(_ client: JoinClient, _ node: NewNode, _ key: KeyPair) -> JoinRequest {
