@@ -9,7 +9,7 @@ import subprocess
 import pytest
 
 from kit import releases
-from kit.node import SLOWNESS_LABELS
+from kit.node import SLOWNESS_LABELS, toml
 from kit.smtp_client import tls_context
 from kit.system import LOOPBACK, PATIENCE_SECONDS, Failure, free_port, wait_for
 from operators.enrollment.machines import Ended, Machine, MachineRig
@@ -52,9 +52,10 @@ def queued(machine: Machine) -> int:
 def test_a_cluster_outlives_its_first_node(rig: MachineRig) -> None:
     """All machines have the same name, as after an installation."""
     a, b, c = machines = rig.machines("aaa")
-    a.settings["route"] = route(rig.host.port)
-    a.settings["tls_override"] = [{"domains": ["x.test"], "tls": "verify"}]
-    a.settings["delivery"]["expire"] = "2h"
+    (a.folder / "posthouse.d").mkdir()
+    (a.folder / "posthouse.d/mail.toml").write_text(toml({
+        "route": route(rig.host.port), "delivery": {"expire": "2h"},
+        "tls_override": [{"domains": ["x.test"], "tls": "verify"}]}))
     for machine in machines:
         machine.settings["delivery"]["enabled"] = False
     a.start()
@@ -213,14 +214,14 @@ def test_files_of_a_joining_machine(rig: MachineRig) -> None:
     a.settings["delivery"]["enabled"] = False
     b.settings["route"] = route(free_port())
     (b.folder / "posthouse.d").mkdir()
-    (extra := b.folder / "posthouse.d/extra.toml").write_text("[relay]\nmax_recipients = 77\n")
+    (extra := b.folder / "posthouse.d/extra.toml").write_text("[relay]\nmax_recipients = 177\n")
     a.found()
     token = a.token()
     rig.exits(join(b, a, token, "--own-routes"), 64, "same routes", "config add")
     rig.exits(join(b, a, token), 0, f"{b.path} will be ignored",
               f"{extra} will be added for all nodes")
     b.start()
-    wait_for("the added setting", lambda: "max_recipients = 77" in a.command(
+    wait_for("the added setting", lambda: "max_recipients = 177" in a.command(
         "config", "show", "--effective"))
     b.send(to := rig.recipient())
     rig.host.wait_for([to])
