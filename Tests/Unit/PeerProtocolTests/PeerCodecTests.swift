@@ -50,8 +50,6 @@ struct PeerCodecTests {
                 sessionsIn: 5, sessionsOut: 6, diskFreePermille: 1000, refusesBodies: true,
                 isDraining: false, state: StateDigest(index: 7, hash: 8),
                 wall: WallTime(milliseconds: 9))),
-        .sign(request: 1, key: [2, 3], digest: [4]),
-        .signed(request: 1, signature: [5, 6]),
         .referral(leader: "d", host: "d.example", port: 7650),
         .providerUse(
             .answer(request: 1, [SourceUse(source: "::1", connections: 2, share: 3, hourly: 4)])),

@@ -137,7 +137,7 @@ struct RouteSettingsTests {
         let text = Self.route(Self.all, "via = 'smtp://h.test'", "tls = 'may'") + Self.partner
         let stated = try parse(text)
         #expect(plain.routes[0].followsTLSOverrides)
-        for copy in [stated, try layered("", over: try stored(anyListener + text)).settings] {
+        for copy in [stated, try combined("", over: try stored(anyListener + text)).settings] {
             #expect(!copy.routes[0].followsTLSOverrides)
         }
     }
@@ -146,7 +146,7 @@ struct RouteSettingsTests {
     func `the stored settings demand the same TLS for moved mail`(keys: String) throws {
         let text = Self.route(
             Self.all, "via = 'smtp://h.test'", "user = 'u'", "password = 'p'", keys)
-        let route = try layered("", over: try stored(anyListener + text)).settings.routes[0]
+        let route = try combined("", over: try stored(anyListener + text)).settings.routes[0]
         #expect(route.tls == .verify)
         #expect((route.tlsOfMovedMail != nil) == (keys == "tls = 'verify'"))
     }
@@ -159,7 +159,7 @@ struct RouteSettingsTests {
         let settings = try parse(text)
         let bundle = try stored(anyListener + text)
         #expect(!bundle.text.contains("hidden"))
-        let copy = try layered("", over: bundle).settings
+        let copy = try combined("", over: bundle).settings
         #expect(copy.routes.map(\.handover) == settings.routes.map(\.handover))
         #expect(copy.routes.map(\.from) == settings.routes.map(\.from))
     }
