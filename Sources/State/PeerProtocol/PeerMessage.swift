@@ -29,7 +29,6 @@ package enum PeerMessage: Equatable, Sendable {
     case status(PeerStatus)
     /// Tells where a member is: the leader to a newcomer, or any member after a link has opened.
     case referral(leader: NodeName, host: String, port: UInt16)
-    case digests(SettingsDigests)
     case signIn(SignInNote)
     /// Sent when a control link opens, and after a change.
     case inventory(NodeInventory)
@@ -112,12 +111,13 @@ package struct PeerStatus: Equatable, Sendable {
     package var state: StateDigest
     /// The sender's wall clock at sending; from 1970 to `wallMax`.
     package var wall: WallTime
-    /// `ClusterSettings.fileHash` of what the sender would propose if it led; 0: not known yet.
-    package var settings: UInt64
+    /// Release 0.6.0 sends a hash of its settings here, and does not compare the value 0.
+    var unusedHash: UInt64 = 0
+
     package init(
         applied: LogPosition, durable: LogPosition, sessionsIn: UInt32, sessionsOut: UInt32,
         diskFreePermille: UInt16, refusesBodies: Bool, isDraining: Bool, state: StateDigest,
-        wall: WallTime, settings: UInt64
+        wall: WallTime
     ) {
         self.applied = applied
         self.durable = durable
@@ -128,17 +128,6 @@ package struct PeerStatus: Equatable, Sendable {
         self.isDraining = isDraining
         self.state = state
         self.wall = min(max(WallTime(milliseconds: 0), wall), Self.wallMax)
-        self.settings = settings
-    }
-}
-
-/// Digests of a node's routes and users. Sent when a control link opens, and after a reload.
-package struct SettingsDigests: Equatable, Sendable {
-    package var routes: UInt64
-    package var users: UInt64
-    package init(routes: UInt64, users: UInt64) {
-        self.routes = routes
-        self.users = users
     }
 }
 

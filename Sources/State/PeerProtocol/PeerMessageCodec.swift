@@ -26,7 +26,6 @@ extension PeerMessage {
         case .bootstrap: .bootstrap
         case .status: .status
         case .referral: .referral
-        case .digests: .digests
         case .signIn: .signIn
         case .inventory: .inventory
         case .providerUse: .providerUse
@@ -67,7 +66,7 @@ extension PeerMessage {
             .fetchedEvents(_, let blocks):
             blocks
         case .raft, .forward, .forwardRefused, .renew, .renewed, .bootstrap, .status,
-            .referral, .digests, .signIn, .inventory, .providerUse,
+            .referral, .signIn, .inventory, .providerUse,
             .bodyOpen, .bodyEnd, .bodyStored, .bodyRefused, .bodyAbandoned, .fetchBody,
             .fetchedHead, .fetchFailed, .fetchMore, .fetchEnded, .snapshotOffer, .snapshotDone,
             .snapshotAnswer, .fetchEvents, .exchange:
@@ -115,9 +114,6 @@ extension PeerMessage {
         case .inventory(let inventory): inventory.put(&out)
         case .providerUse(let message): message.put(&out)
         case .exchange(let exchange): exchange.put(&out)
-        case .digests(let digests):
-            out.putU64(digests.routes)
-            out.putU64(digests.users)
         case .referral(let leader, let host, let port):
             out.putString(leader)
             out.putString(host)
@@ -178,7 +174,7 @@ extension PeerMessage {
             out.writeInteger(verdict.rawValue)
             out.putU64(taken)
         case .raft, .forward, .forwardRefused, .renew, .renewed, .bootstrap, .status,
-            .referral, .digests, .signIn, .inventory, .providerUse,
+            .referral, .signIn, .inventory, .providerUse,
             .exchange:
             unreachable("a message of the control connection")
         }
@@ -222,8 +218,6 @@ extension PeerMessage {
         case .inventory: return .inventory(try NodeInventory(&fields))
         case .providerUse: return .providerUse(try ProviderUse(&fields))
         case .exchange: return .exchange(try PeerExchange(&fields))
-        case .digests:
-            return .digests(SettingsDigests(routes: try fields.u64(), users: try fields.u64()))
         case .referral:
             return .referral(
                 leader: try fields.string(atMost: Hello.nodeNameBytesMax),
@@ -292,7 +286,7 @@ extension PeerMessage {
             let verdict = SnapshotVerdict(rawValue: try fields.u8()) ?? .refused
             return .snapshotAnswer(id: id, verdict, takenBytes: try fields.u64())
         case .hello, .goodbye, .alive, .raft, .forward, .forwardRefused, .renew, .renewed,
-            .bootstrap, .status, .referral, .digests, .signIn,
+            .bootstrap, .status, .referral, .signIn,
             .inventory, .providerUse, .exchange:
             unreachable("a kind of the bulk connection")
         }
