@@ -177,9 +177,9 @@ struct Serve: AsyncParsableCommand {
         let opened = Opened()
         Task {
             for await signal in signals {
-                if opened.isOpen.load(ordering: .acquiring) {
+                if signal == .sighup || opened.isOpen.load(ordering: .acquiring) {
                     source.yield(signal)
-                } else if signal != .sighup {
+                } else {
                     // No mail was accepted yet, and the disk needs no clean shutdown. Exit now,
                     // because the wait for peers may never end.
                     StandardError.limitLastWrites(exitingWith: ExitStatus.ok.rawValue)

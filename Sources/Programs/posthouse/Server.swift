@@ -146,6 +146,7 @@ final class Server: Sendable {
             start.found.loaded, path: start.path, ignoresCluster: start.ignoresCluster,
             node: node.access)
         let submitter = InputSubmitter(start.found, services.config, reloader)
+        if !start.ignoresCluster { await submitter.noteNewNode() }
         services.config.attach(reloader, submitter, adoptables: services.adoptables)
         Self.attachChecks(to: services, resolver: resolver)
         let webhooks = Webhooks(services.webhooks, resolver: resolver, loop: loops.next())

@@ -63,6 +63,16 @@ struct SubmissionTests {
         #expect(settings.relay.maxErrors == 7 && settings.relay.maxReceived == 60)
     }
 
+    @Test func `two nodes edit different keys of one route`() throws {
+        let old = signedInRoute("a.example", password: "old")
+        var fleet = Fleet()
+        for node in ["1", "2"] { try fleet.submit(node, old) }
+        try fleet.submit("1", signedInRoute("a.example", password: "new"))
+        try fleet.submit("2", old + "messages_per_connection = 7\n")
+        let route = try fleet.settings.routes[0]
+        #expect(route.password == "new" && route.messagesPerConnection == 7)
+    }
+
     @Test func `a network that one node has removed does not return with another edit`() throws {
         var fleet = Fleet()
         for node in ["1", "2"] { try fleet.submit(node, "[relay]\nallow = ['10.1.0.0/16']") }

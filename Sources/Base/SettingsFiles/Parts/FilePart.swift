@@ -37,7 +37,9 @@ struct FilePart: Hashable, Sendable {
 
     /// Applies the edits from `base` to `ours` to this part, which is the cluster's.
     func merging(from base: FilePart, to ours: FilePart) -> FilePart {
-        let entries = ThreeWayMerge(base: base.entries, ours: ours.entries, theirs: self.entries)
+        let edited = PartEntry.mergingTables(
+            base: base.entries, ours: ours.entries, theirs: self.entries)
+        let entries = ThreeWayMerge(base: base.entries, ours: edited, theirs: self.entries)
         var part = FilePart(entries: entries.result(by: \.identity))
         for (key, path) in part.namedFiles {
             part.files[path] = Self.content(

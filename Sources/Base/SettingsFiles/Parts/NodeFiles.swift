@@ -89,9 +89,9 @@ package struct NodeFiles: Sendable {
     package static func dataDirectory(of path: String) -> String {
         var access = FileAccess.system
         access.read = { file throws(FileAccess.Failure) in
-            let lines = SavedText.lines(
-                of: SavedText.readLeniently(try FileAccess.system.read(file)), edges: .lineEnds
-            ).map(\.text)
+            // The caller reports a file that cannot be read.
+            let text = SavedText.readLeniently((try? FileAccess.system.read(file)) ?? [])
+            let lines = SavedText.lines(of: text, edges: .lineEnds).map(\.text)
             do throws(SettingsFault) {
                 _ = try SettingsParser.document(lines.joined(separator: "\n"), file: file)
                 return Array(lines.joined(separator: "\n").utf8)

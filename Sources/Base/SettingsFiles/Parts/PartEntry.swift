@@ -84,6 +84,32 @@ struct PartEntry: Hashable, Sendable {
     }
 }
 
+// MARK: Merging
+
+extension PartEntry {
+    /// Returns our entries. A table that both sides have edited gets the edited keys of both.
+    static func mergingTables(base: [Self], ours: [Self], theirs: [Self]) -> [Self] {
+        func edits(_ entries: [Self], against others: [Self]) -> [Identity: RawNode] {
+            let known = Set(others)
+            let tables = entries.filter { $0.kind == .table && !known.contains($0) }
+            return Dictionary(tables.map { ($0.identity, $0.value) }) { first, _ in first }
+        }
+        guard theirs != base, theirs != ours else { return ours }
+        let (before, newer) = (edits(base, against: ours), edits(theirs, against: base))
+        return ours.map { entry in
+            guard let old = before[entry.identity], var value = newer[entry.identity] else {
+                return entry
+            }
+            for key in (old.entries + entry.value.entries).map(\.key)
+            where entry.value[key] != old[key] {
+                value[key] = entry.value[key]
+            }
+            let lines = value == entry.value ? entry.lines : [entry.line]
+            return Self(section: entry.section, kind: .table, value: value, lines: lines)
+        }
+    }
+}
+
 // MARK: Documents
 
 extension PartEntry {

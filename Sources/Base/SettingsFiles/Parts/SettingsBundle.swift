@@ -18,6 +18,7 @@
 //
 // See       BundleBuilder, which creates bundles; OpenParts; Docs/Internals/Secrets.md#parts.
 
+import MemoryFiles
 package import Primitives
 package import Settings
 
@@ -208,6 +209,9 @@ package struct SettingsBundle: Hashable, Sendable {
     static func isCredential(key: String) -> Bool {
         Self.credentialEndings.contains(where: key.hasSuffix)
     }
+
+    /// Whether the commands' part needs files or secrets.
+    package var refersToFiles: Bool { self.text.contains("\"\(MemoryFile.prefix)") }
 
     /// What the commands' part states.
     func writtenSettings() throws(SettingsFaults) -> [WrittenSetting] {

@@ -17,6 +17,8 @@ package struct Submission: Sendable {
         case newNode
         /// The node has run 0.6.0 with these files, and must keep its effective settings.
         case upgradedNode
+        /// The node has been restored from a backup, which may be older than its files.
+        case restoredNode
         case lastSubmission(FileParts)
         /// The operator wants these files to count as they are.
         case operatorsWish
@@ -36,10 +38,18 @@ package struct Submission: Sendable {
     /// The settings in which an upgraded node differs from the nodes that were upgraded before it.
     package func upgradeDifferences(from present: SettingsBundle) throws(SettingsFaults) -> [String]
     {
-        guard self.basis == .upgradedNode, present.parts != nil else { return [] }
-        let own = try OpenParts(present.converted(with: self.inputs)).meanings
-        let shared = try OpenParts(present).meanings
-        return Set(own.keys).union(shared.keys).filter { own[$0] != shared[$0] }.sorted()
+        guard self.basis == .upgradedNode, let parts = present.parts else { return [] }
+        func differences(_ a: SettingsBundle, _ b: SettingsBundle) throws(SettingsFaults) -> Set<
+            String
+        > {
+            let (first, second) = (try OpenParts(a).meanings, try OpenParts(b).meanings)
+            return Set(first.keys).union(second.keys).filter { first[$0] != second[$0] }
+        }
+        let own = try present.converted(with: self.inputs)
+        // If the files agree, a command has added to them since the first node's upgrade.
+        let ofFiles = try differences(
+            SettingsBundle(parts: own.parts ?? FileParts()), SettingsBundle(parts: parts))
+        return try differences(own, present).intersection(ofFiles).sorted()
     }
 
     /// Returns the next version, and this node's settings with that version.
@@ -97,6 +107,7 @@ package struct Submission: Sendable {
             where parts.parts[name] == nil {
                 parts[name] = part
             }
+        case .restoredNode: parts.parts.merge(try self.countingInputs(present).parts) { $1 }
         case .operatorsWish:
             let inputs = try self.countingInputs(present)
             for name in self.files.machine.names where !FileParts.joinCopies.contains(name) {
@@ -105,9 +116,12 @@ package struct Submission: Sendable {
                 }
             }
         case .lastSubmission(let last):
+            let adopted = present.files.isEmpty ? [] : try last.adopted(by: present.adoptedHashes)
             for name in Set(last.names + self.inputs.names) where last[name] != self.inputs[name] {
                 parts[name] = parts[name].merging(from: last[name], to: self.inputs[name])
-                bundle.updateFiles(from: last[name], to: self.inputs[name])
+                bundle.updateFiles(
+                    from: last[name].removing { !adopted.contains($0.setting) },
+                    to: self.inputs[name])
             }
         }
         bundle.parts = parts
@@ -124,23 +138,32 @@ package struct Submission: Sendable {
     /// The settings in which the files differ from the version, each with its file and line.
     package func differences(from bundle: SettingsBundle) throws(SettingsFaults) -> [String] {
         let parts = bundle.parts ?? FileParts()
-        guard self.inputs.parts.contains(where: { parts[$0.key] != $0.value }) else { return [] }
+        let names = (self.inputs.names + parts.names).distinct.filter {
+            parts[$0] != self.inputs[$0] && !FileParts.joinCopies.contains($0)
+        }
+        guard !names.isEmpty else { return [] }
         let inputs = try self.countingInputs(bundle)
-        let commands = PartEntry.all(in: try bundle.openCommands(version: nil))
+        // A node without shared entries, such as one that has joined, is not managed by files.
+        guard !inputs.isEmpty else { return [] }
+        let commands = FilePart(
+            entries: PartEntry.all(in: try bundle.openCommands(version: nil)), files: bundle.files)
         let stated = Dictionary(
-            grouping: commands + parts.parts.values.flatMap(\.entries), by: \.identity)
-        return inputs.names.filter { !inputs[$0].entries.isEmpty }.flatMap { name in
+            grouping: commands.entries + parts.parts.values.flatMap(\.entries), by: \.identity)
+        let present = Set(self.inputs.parts.values.flatMap(\.entries))
+        return names.flatMap { name in
             let (own, stored) = (inputs[name], parts[name])
             let file = FileParts.file(of: name, beside: self.files.path) ?? self.files.path
             let unused = own.entries.filter { entry in
                 stated[entry.identity]?.contains(where: entry.meansSame) != true
-                    || entry.namedFiles.contains { own.differs(from: stored, in: $0.path) }
+                    || entry.namedFiles.contains {
+                        own.differs(
+                            from: stored.files[$0.path] == nil ? commands : stored, in: $0.path)
+                    }
             }
-            let present = Set(self.inputs[name].entries)
             let lacking = stored.entries.filter { !present.contains($0) }
             let places =
                 unused.map { ($0.setting, "\(file):\($0.line)") }
-                + lacking.map { ($0.setting, file) }
+                + lacking.map { ($0.setting, "missing in \(file)") }
             var seen: Set<String> = []
             return places.filter { seen.insert($0.0).inserted }.map { "\($0) (\($1))" }
         }

@@ -81,13 +81,15 @@ extension ConfigService {
         (plan.document.base, plan.document.version) = (newest?.number ?? 0, newest?.number ?? 0)
         if let seen = options.base, seen != plan.document.base { throw Self.overtaken(by: newest) }
         let present = try newest.map(self.present)
-        if case .adopt = change, present?.isWhole == false {
+        if change.submission != nil, present?.isWhole == false,
+            present?.bundle.refersToFiles == true
+        {
             throw APIError(
                 .badSettings,
                 "the files and secrets of version \(plan.document.base) are lost; give them again "
                     + "with posthouse config apply FILE, and then repeat this command")
         }
-        let old = try await self.withParts(present?.bundle, plan.earlier)
+        let old = try await self.withParts(present, plan.earlier)
         let bundle = try await self.bundle(for: change, over: old, &plan)
         if !change.isExact { try Self.checkConditions(of: bundle, over: present?.bundle) }
         if case .submit(let submission) = change {
@@ -140,7 +142,7 @@ extension ConfigService {
         if let own, !isForced { try Self.checkNewDomains(of: own, over: settings) }
         plan.document.nodes = try await self.check(
             bundle, isFirst: plan.earlier.isEmpty, isForced: isForced,
-            mayForce: change.submission == nil)
+            filesOver: change.submission == nil ? nil : present ?? SettingsBundle())
         let known = Set(settings.warnings.map(\.what))
         plan.document.warnings += (own?.warnings ?? []).filter { !known.contains($0.what) }
             .map { $0.text(in: self.reloader.path) }
@@ -216,7 +218,7 @@ extension ConfigService {
             number, time: SystemClock.wallTime(), by: Self.shortened(by),
             summary: Self.shortened(plan.summary), text: text,
             adoptedHashes: rest.plainAdoptedHashes,
-            hasFiles: !rest.files.isEmpty,
+            hasFiles: !rest.files.isEmpty || rest.parts?.isEmpty == false,
             rest: try await self.node.seal.seal(
                 rest.encoded, for: SettingsVersion.table, RowKey(number: number)))
         switch try await self.node.tables.change(version.batch(after: plan.earlier), audit: audit) {
@@ -343,12 +345,18 @@ extension ConfigService {
         return bundle
     }
 
+    /// - Parameter present: the newest version, if the change comes from a node's files.
     private func check(
-        _ bundle: SettingsBundle, isFirst: Bool, isForced: Bool, mayForce: Bool
+        _ bundle: SettingsBundle, isFirst: Bool, isForced: Bool, filesOver present: SettingsBundle?
     ) async throws(APIError) -> [NodeVerdict] {
         let verdicts = await self.node.verdicts(on: .checkSettings, bundle.encoded)
-        let refusals = verdicts.filter { $0.kind == .refuses }
+        var refusals = verdicts.filter { $0.kind == .refuses }
         let isAccepted = verdicts.contains { $0.kind == .accepts }
+        if let present, isAccepted, !refusals.isEmpty {
+            // A reload has no --force, so a node's standing fault must not block all files.
+            let standing = await self.node.verdicts(on: .checkSettings, present.encoded)
+            refusals.removeAll(where: standing.contains)
+        }
         if isAccepted, isForced || refusals.isEmpty { return verdicts }
         guard !refusals.isEmpty else {
             let seconds = NodeAccess.verdictTimeout.components.seconds
@@ -364,7 +372,7 @@ extension ConfigService {
         let others = isFirst ? "stop handling mail" : "keep the version before"
         let force =
             " With --force, the nodes that accept the settings use them; the others \(others)."
-        lines.append("Nothing was stored." + (isAccepted && mayForce ? force : ""))
+        lines.append("Nothing was stored." + (isAccepted && present == nil ? force : ""))
         throw APIError(.badSettings, lines.joined(separator: "\n"))
     }
 

@@ -26,11 +26,20 @@ struct UpgradeRefusal: APIErrorConvertible {
 
 extension ConfigService {
     /// The result has no parts only if no node has converted its files yet.
-    func withParts(_ stored: SettingsBundle?, _ versions: [SettingsVersion]) async throws
+    func withParts(
+        _ stored: (bundle: SettingsBundle, isWhole: Bool)?, _ versions: [SettingsVersion]
+    ) async throws
         -> SettingsBundle
     {
-        let bundle = stored ?? SettingsBundle()
+        var bundle = stored?.bundle ?? SettingsBundle()
         guard bundle.parts == nil else { return bundle }
+        guard stored?.isWhole != false else {
+            // The parts were lost with the seal key. A running node still has them in memory.
+            let current = await self.reloader.current
+            bundle.parts =
+                current.version == nil ? FileParts() : current.bundle?.parts ?? FileParts()
+            return bundle
+        }
         // A version whose secrets are lost has no parts to take.
         var earlier = versions.reversed().lazy.compactMap { try? self.bundle(of: $0) }
             .first { $0.parts != nil }

@@ -3,8 +3,10 @@
 // The record is written after the cluster has stored the submission. After a crash in between, the
 // node submits the same edits again, which changes nothing.
 //
-// Format    the file `inputs`: u8 format; varint version; blob of the machine's keys; bool, and if
-//           it is set, u64 data key and blob of the sealed shared entries.
+// A node without a record has run 0.6.0. So a new or restored node gets one with its data.
+//
+// Format    the file `inputs`: u8 format; u8 kind; varint version; blob of the machine's keys; bool,
+//           and if it is set, u64 data key and blob of the sealed shared entries.
 // Threads   all calls block on file I/O.
 // See       Docs/Internals/Secrets.md#inputs.
 
@@ -22,17 +24,27 @@ struct InputRecord: Equatable, Sendable {
     private static let bytesMax = 1 << 30
     private static let key = RowKey("inputs")
 
+    /// The raw values are stored.
+    enum Kind: UInt8 { case submitted, newNode, restoredNode }
+
+    var kind: Kind
     /// The newest version at the time of the submission, or 0.
-    var version: UInt64
+    var version: UInt64 = 0
     /// A member starts with these keys if its files have become faulty.
-    var machine: FileParts
-    /// The value is nil if the entries were lost with the seal key.
+    var machine = FileParts()
+    /// The value is nil before the first submission, and without the seal key.
     var inputs: FileParts?
+
+    var basis: Submission.Basis {
+        self.inputs.map { .lastSubmission($0) }
+            ?? (self.kind == .restoredNode ? .restoredNode : .newNode)
+    }
 
     /// - Parameter keyring: may be nil if there are no shared entries.
     func write(to directory: String, _ keyring: SealKeyring?) throws(FileFault) {
         var writer = ByteWriter()
         writer.u8(Self.format)
+        writer.u8(self.kind.rawValue)
         writer.varint(self.version)
         writer.blob(self.machine.encoded)
         let inputs = self.inputs ?? FileParts()
@@ -51,10 +63,13 @@ struct InputRecord: Equatable, Sendable {
                 return nil
             }
             var reader = ByteReader(bytes)
-            guard try reader.u8() == Self.format else { return nil }
+            guard try reader.u8() == Self.format, let kind = Kind(rawValue: try reader.u8()) else {
+                return nil
+            }
             var record = InputRecord(
-                version: try reader.varint(), machine: try FileParts(encoded: reader.blob()),
-                inputs: FileParts())
+                kind: kind, version: try reader.varint(),
+                machine: try FileParts(encoded: reader.blob()),
+                inputs: kind == .submitted ? FileParts() : nil)
             guard try reader.bool() else { return record }
             let sealed = Sealed(
                 dataKey: try reader.u64(), bytes: try reader.blob(atMost: Self.bytesMax))
@@ -101,8 +116,8 @@ package struct SavedSettings: Sendable {
             self.fault = error
         }
         self.record = InputRecord.read(in: directory, keyring)
-        if let inputs = self.record?.inputs {
-            self.basis = .lastSubmission(inputs)
+        if let record {
+            self.basis = record.basis
         } else if !InputRecord.exists(in: directory), DiskFiles().exists("\(directory)/identity") {
             self.basis = .upgradedNode
         }

@@ -13,14 +13,16 @@ enum SubmissionOutcome {
     case differs(SettingsRefusal)
     /// The cluster stores nothing at present.
     case notStored(reason: String)
+    /// The node cannot open the newest version, and `SettingsStatus` says why.
+    case lacksVersion
 
     func problem(of name: NodeName) -> StatusReason? {
         switch self {
-        case .accepted: nil
+        case .accepted, .lacksVersion: nil
         case .refused(let refusal):
             StatusReason(
                 .reloadRefused,
-                "\(name) has refused its settings files, and goes on with the last version: "
+                "\(name) has refused its settings files, so their changes do not apply: "
                     + refusal.shortened)
         case .differs(let refusal):
             StatusReason(

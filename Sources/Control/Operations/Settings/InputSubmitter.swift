@@ -28,6 +28,8 @@ import SettingsFiles
 package actor InputSubmitter {
     /// Each round is won by one node, so this many can submit at the same moment.
     private static let attemptsMax = 20
+    /// After this many failures to store its files, a starting node goes on with the last version.
+    private static let failuresMax = 3
 
     private let config: ConfigService
     private let reloader: SettingsReloader
@@ -40,6 +42,10 @@ package actor InputSubmitter {
     private var latest: Submission?
     /// Whether `latest` still has to be submitted.
     private var isDue = true
+    /// An operator has asked for that, by a reload.
+    private var isDeliberate = false
+    /// The attempts that have failed although the node had a quorum.
+    private var failures = 0
     private var isRunning = false
     private var status: InputStatus
     private var narrowingNotes: [String] = []
@@ -58,20 +64,24 @@ package actor InputSubmitter {
         self.status = InputStatus(config.node, name: reloader.started.node.name)
     }
 
+    /// Call as soon as the data directory exists, so that no later start mistakes a new node for an
+    /// upgraded one.
+    package func noteNewNode() async {
+        guard self.basis == .newNode, self.record == nil else { return }
+        let machine = await self.reloader.current.own.machine
+        await self.write(InputRecord(kind: .newNode, machine: machine))
+    }
+
     /// Call once the node has caught up, and before it applies the newest version.
     package func start() async {
-        // Nobody can finalize a cluster that has a node of 0.6.0. This node has been restored.
-        if self.basis == .upgradedNode, await self.node.peekLevel() > FeatureLevel.oldestServed {
-            self.basis = .newNode
-        }
         // A new node fetches the seal key within moments. If it does not, the attempt reports it.
-        if self.node.seal.keyringRow != nil { _ = try? await self.node.seal.keyring() }
+        _ = await self.keyring()
         self.isRunning = true
         await self.jobs.run {
             if await self.latest == nil {
                 _ = await self.submitFiles()
             } else {
-                await self.submitLatest(isDeliberate: false)
+                await self.submitLatest()
             }
         }
         await self.reloader.onNewVersion { [jobs] in Task { await jobs.run { await self.follow() } }
@@ -135,21 +145,23 @@ package actor InputSubmitter {
             await self.conclude(self.basis == .upgradedNode ? .differs(error) : .refused(error))
             return error
         }
-        switch await self.submitLatest(isDeliberate: true) {
+        self.isDeliberate = true
+        switch await self.submitLatest() {
         case .refused(let refusal), .differs(let refusal): return refusal
-        case .accepted, .notStored: return nil
+        case .accepted, .notStored, .lacksVersion: return nil
         }
     }
 
     @discardableResult
-    private func submitLatest(isDeliberate: Bool) async -> SubmissionOutcome {
+    private func submitLatest() async -> SubmissionOutcome {
         guard let latest else { return .accepted }
-        let outcome = await self.submit(latest, isDeliberate: isDeliberate)
+        let outcome = await self.submit(latest, isDeliberate: self.isDeliberate)
         await self.conclude(outcome)
         return outcome
     }
 
     private func submit(_ files: Submission, isDeliberate: Bool) async -> SubmissionOutcome {
+        await self.openRecord()
         var submission = files
         submission.basis = self.basis
         for _ in 0..<Self.attemptsMax {
@@ -164,11 +176,18 @@ package actor InputSubmitter {
     private func attempt(_ given: Submission, isDeliberate: Bool) async -> SubmissionOutcome? {
         var submission = given
         let newest = await self.node.managedSettings()
-        if await self.hasNothingNew(given, over: newest) { return .accepted }
-        guard await self.node.tryReadBarrier() else {
-            return .notStored(reason: "the node has no quorum")
-        }
+        if let newest, !self.canReplace(newest, with: given) { return .lacksVersion }
         do {
+            if self.hasNothingNew(given, over: newest) {
+                guard given.files.machine != self.record?.machine else { return .accepted }
+                // The record must get no faulty key. This check needs no quorum.
+                let present = try newest.map(self.config.bundle) ?? SettingsBundle()
+                _ = try await self.config.applying(given, to: present)
+                return .accepted
+            }
+            guard await self.node.tryReadBarrier() else {
+                return .notStored(reason: "the node has no quorum")
+            }
             if !isDeliberate {
                 submission.basis = try await self.basisWithoutStoredEdits(of: given)
             }
@@ -184,6 +203,8 @@ package actor InputSubmitter {
             return .accepted
         } catch let error as UpgradeRefusal {
             return .differs(error.refusal)
+        } catch let faults as SettingsFaults {
+            return .refused(SettingsRefusal(faults))
         } catch let error as APIError where error.code == .badSettings {
             let refusal = SettingsRefusal(
                 faults: error.reason.split(separator: "\n").map(String.init))
@@ -195,17 +216,38 @@ package actor InputSubmitter {
         }
     }
 
-    private func hasNothingNew(_ submission: Submission, over newest: SettingsVersion?) async
-        -> Bool
-    {
+    private func hasNothingNew(_ submission: Submission, over newest: SettingsVersion?) -> Bool {
         guard submission.basis == .lastSubmission(submission.inputs) else { return false }
         guard let newest else { return submission.inputs.isEmpty }
-        // A version that cannot be opened is reported by itself.
-        return (try? self.config.bundle(of: newest)).map { $0.parts != nil } ?? true
+        // A version whose parts were lost with the seal key gets them again.
+        return (try? self.config.bundle(of: newest))?.parts != nil
     }
 
-    /// Another node may have stored the same edit, and somebody may have undone it since. Only a
-    /// reload submits such an edit again.
+    /// A version that was lost with the seal key can be replaced only if the commands' part needs
+    /// no secrets, and this node has files to give.
+    private func canReplace(_ newest: SettingsVersion, with submission: Submission) -> Bool {
+        // `present` fails while the seal key is on its way.
+        guard let (bundle, isWhole) = try? self.config.present(newest) else { return false }
+        return isWhole || !bundle.refersToFiles && !submission.inputs.isEmpty
+    }
+
+    /// The seal key may have arrived since the start.
+    private func openRecord() async {
+        guard self.record?.kind == .submitted, self.record?.inputs == nil,
+            let keyring = await self.keyring()
+        else { return }
+        let directory = self.reloader.started.node.data
+        self.record = await BlockingWork.run { InputRecord.read(in: directory, keyring) }
+        self.basis = self.record?.basis ?? .newNode
+    }
+
+    private func keyring() async -> SealKeyring? {
+        // A node that lacks the seal key reports that by itself.
+        self.node.seal.keyringRow == nil ? nil : try? await self.node.seal.keyring()
+    }
+
+    /// Another node may have stored the same edit, and somebody may have undone it since. Unless a
+    /// reload has found the edit, it then counts as submitted.
     private func basisWithoutStoredEdits(of submission: Submission) async throws -> Submission.Basis
     {
         guard case .lastSubmission(var last) = submission.basis else { return submission.basis }
@@ -220,15 +262,26 @@ package actor InputSubmitter {
     }
 
     private func conclude(_ outcome: SubmissionOutcome) async {
-        var holdsMail = false
+        var holdsMail = true
         self.isDue = true
         switch outcome {
         case .accepted:
             self.isDue = false
+            self.isDeliberate = false
+            holdsMail = false
             if let latest { await self.save(latest) }
-        case .refused: break
-        case .differs: holdsMail = true
-        case .notStored: holdsMail = await !self.couldHandleMail()
+        case .refused:
+            // A restored node has no last version, only the backup's.
+            let newest = await self.node.managedSettings().flatMap {
+                try? self.config.bundle(of: $0)
+            }
+            holdsMail =
+                self.basis == .restoredNode || newest?.parts == nil && self.record?.inputs == nil
+        case .differs, .lacksVersion: break
+        case .notStored:
+            // Without a quorum, nothing is gained by releasing the mail.
+            if await self.node.inspect({ _, state in state.hasQuorum }) { self.failures += 1 }
+            holdsMail = self.failures < Self.failuresMax
         }
         self.status.report(outcome, from: "inputs")
         if !holdsMail { await self.reloader.releaseMail() }
@@ -236,20 +289,18 @@ package actor InputSubmitter {
         await self.compareFiles()
     }
 
-    /// If not, nothing is gained by releasing the mail before the files are stored.
-    private func couldHandleMail() async -> Bool {
-        let lacksKey = await self.node.managedSettings().map(self.node.lacksKey) ?? false
-        return await self.node.inspect { _, state in state.hasQuorum } && !lacksKey
-    }
-
     private func save(_ submission: Submission) async {
         let (inputs, machine) = (submission.inputs, submission.files.machine)
         self.basis = .lastSubmission(inputs)
         guard self.record?.inputs != inputs || self.record?.machine != machine else { return }
         let version = await self.node.managedSettings()?.number ?? 0
-        let record = InputRecord(version: version, machine: machine, inputs: inputs)
+        await self.write(
+            InputRecord(kind: .submitted, version: version, machine: machine, inputs: inputs))
+    }
+
+    private func write(_ record: InputRecord) async {
         do {
-            let keyring = inputs.isEmpty ? nil : try await self.node.seal.keyring()
+            let keyring = record.inputs?.isEmpty == false ? try await self.node.seal.keyring() : nil
             let directory = self.reloader.started.node.data
             try await BlockingWork.run { Result { try record.write(to: directory, keyring) } }.get()
             self.record = record
@@ -295,9 +346,12 @@ package actor InputSubmitter {
 
     private func tryAgain() async {
         guard self.isRunning, let latest else { return }
-        // A file that has been edited again waits for the next reload.
-        if self.isDue, (try? await self.read())?.inputs != latest.inputs { return }
-        await self.submitLatest(isDeliberate: false)
+        // A file that has been edited again waits for the next reload, unless mail waits for it.
+        if self.isDue, case let now = try? await self.read(), now?.inputs != latest.inputs {
+            guard let now, await self.reloader.holdsMail else { return self.planRetry() }
+            self.take(now)
+        }
+        await self.submitLatest()
     }
 
     // MARK: Secret files.
@@ -329,6 +383,7 @@ package actor InputSubmitter {
         let submission = Submission(
             NodeFiles(self.reloader.path, machine: machine), inputs: inputs, basis: self.basis)
         let outcome = await self.submit(submission, isDeliberate: true)
+        if case .lacksVersion = outcome { return false }
         if let problem = outcome.problem(of: self.name) {
             self.status.report(outcome, from: "input secrets")
             for (path, _) in secrets {

@@ -172,7 +172,9 @@ package struct StartingSettings: Sendable {
     ) throws(SettingsRefusal) -> (LoadedSettings, isAlone: Bool) {
         // Each attempt that fails leaves the first faults as the right ones.
         let alone = try? LoadedSettings(alone: path, files: files)
-        let recorded = saved.record.map { NodeFiles(path, machine: $0.machine, files.access) }
+        let recorded = saved.record.flatMap {
+            $0.machine.isEmpty ? nil : NodeFiles(path, machine: $0.machine, files.access)
+        }
         let isMember = (recorded ?? own)?.isClustered == true
         let bundle = saved.version?.bundle ?? SettingsBundle()
         let hasWorked = bundle.parts != nil || saved.record?.inputs?.isEmpty == true

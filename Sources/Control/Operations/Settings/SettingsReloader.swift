@@ -57,7 +57,7 @@ package actor SettingsReloader {
     /// This is false until the listeners of `current` are open.
     private var isInUse = false
     /// The node handles no mail until its files are submitted; see InputSubmitter.
-    private var holdsMail: Bool
+    private(set) var holdsMail: Bool
     private var hasBegun = false
     private var onNewVersion: (@Sendable () -> Void)?
     private(set) var status = SettingsStatus()

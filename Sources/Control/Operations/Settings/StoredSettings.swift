@@ -59,7 +59,7 @@ struct OpenVersion: Sendable {
         guard rest != nil || !row.hasFiles else {
             throw SettingsRefusal(
                 "the files and secrets of version \(row.number) were lost with the seal key; give "
-                    + "them again with posthouse config apply FILE")
+                    + "them again with \(row.remedyOfLoss)")
         }
         var bundle = SettingsBundle(plainPartOf: row)
         do {

@@ -84,7 +84,7 @@ package struct Replacement {
     }
 
     private static func isStorage(_ name: String) -> Bool {
-        ["identity", "founding", "fenced", "journal", "bodies", "settings"].contains(name)
+        ["identity", "founding", "fenced", "journal", "bodies", "settings", "inputs"].contains(name)
             || name == JournalEnd.name || name.hasPrefix("queue.") && name.contains(".sqlite")
     }
 

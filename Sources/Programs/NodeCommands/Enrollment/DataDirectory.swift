@@ -117,7 +117,9 @@ struct DataDirectory {
             guard SetupFiles.exists(mark) else { return false }
             try SetupFiles.makeFolder(target, mode: 0o700)
             for name in try SetupFiles.list(self.path)
-            where name == "settings" || prefixes.contains(where: { name.hasPrefix($0) }) {
+            where ["settings", "inputs"].contains(name)
+                || prefixes.contains(where: { name.hasPrefix($0) })
+            {
                 try SetupFiles.move("\(self.path)/\(name)", to: "\(target)/\(name)")
             }
             try SetupFiles.move(mark, to: target + "/identity")

@@ -1,6 +1,7 @@
 """A node's files are inputs of the cluster's settings, which all nodes obey."""
 
 import shutil
+import signal
 from pathlib import Path
 
 from kit.messages import PASSWORD
@@ -8,7 +9,7 @@ from kit.node import Node, Table, start_all, stop_all, toml
 from kit.smtp_client import Client, encoded
 from kit.system import LOOPBACK, wait_for
 
-from .settings_rig import SettingsRig, route, status, version
+from .settings_rig import SettingsRig, apply, route, status, version
 
 REFUSED = "settings not reloaded"
 
@@ -67,9 +68,9 @@ def test_old_files_undo_nothing(rig: InputsRig) -> None:
         b.settings["access"] = block("old", "two")
         b.reload()
         rig.blocks("one", "two")
-    with rig.case("an emptied node with the old file"):
+    with rig.case("a node without its last submission"):
         c.stop()
-        (c.data / "inputs").unlink()
+        (c.data / "inputs").write_bytes(b"damaged")
         c.start()
         rig.blocks("one", "two")
     with rig.case("a deliberate return to the old file"):
@@ -110,9 +111,9 @@ def test_deleted_file_stays_deleted(rig: InputsRig) -> None:
         drop_in(a, "").mkdir()
         a.reload()
         rig.blocks()
-    with rig.case("a new node has the file, and a further one"):
+    with rig.case("a node without its last submission has the file, and a further one"):
         b.stop()
-        (b.data / "inputs").unlink()
+        (b.data / "inputs").write_bytes(b"damaged")
         drop_in(b, "two.toml").write_text(toml({"access": block("two")}))
         b.start()
         rig.blocks("two")
@@ -269,3 +270,80 @@ def test_users_of_an_old_file_do_not_return(rig: InputsRig) -> None:
                 client.hello()
                 reply = client.say("AUTH PLAIN " + encoded(f"\0{name}\0{PASSWORD}"))
                 rig.equal(f"the login of {name}", reply.code, code)
+
+
+def test_faulty_keys_of_the_machine_are_not_recorded(rig: InputsRig) -> None:
+    a, _, _ = rig.start_cluster(access=block("old"))
+    for text in ("[[dns]]\ndnssec = false\n", '[node]\nloops = "many"\n'):
+        drop_in(a, "bad.toml").write_text(text)
+        a.reload(REFUSED)
+        for _ in range(2):
+            a.restart()
+            rig.says(a, "reload_refused", "bad.toml:")
+        rig.blocks("old")
+
+
+def test_reload_while_waiting_for_a_quorum(rig: InputsRig) -> None:
+    a, b, c = rig.start_cluster(access=block("old"))
+    stop_all([a, b, c])
+    a.launch()
+    a.wait_for_log("listening admin")
+    a.settings["access"] = block("one")
+    a.path.write_text(toml(a.settings))
+    a.daemon.process.send_signal(signal.SIGHUP)
+    start_all([b, c])
+    a.wait_for_log("settings reloaded")
+    rig.blocks("one")
+
+
+def test_edit_of_a_node_that_fetches_the_seal_key(rig: InputsRig) -> None:
+    _, _, c = rig.start_cluster(access=block("old"))
+    c.stop()
+    (c.data / "seal.key").unlink()
+    c.settings["access"] = block("one")
+    c.start()
+    rig.blocks("one")
+
+
+def test_restore(rig: InputsRig) -> None:
+    node, backup = rig.relay, str(rig.folder / "backup")
+
+    def restore(*lost: str) -> None:
+        node.stop()
+        for name in lost:
+            (node.data / name).unlink()
+        rig.exits(node.offline("backup", "restore", backup, "--yes", "--force"), 0)
+        node.start()
+
+    node.settings["access"] = block("old")
+    node.start()
+    node.command("config", "add", "-", content=toml({"access": block("one")}))
+    node.command("backup", "save", backup)
+    with rig.case("the files are newer than the backup"):
+        node.settings["access"] = block("two")
+        node.reload()
+        restore()
+        rig.blocks("one", "two")
+    with rig.case("the seal key is lost"):
+        restore("seal.key")
+        rig.blocks("one", "two")
+    with rig.case("the files are lost too"):
+        node.settings = {name: node.settings[name] for name in ("node", "admin", "listener", "dns")}
+        restore("seal.key")
+        rig.says(node, "no_settings", "lost with the seal key", "config submit")
+        node.command("config", "submit", "--yes")
+        wait_for("the end of the problem", lambda: "no_settings" not in status(node))
+
+
+def test_commands_get_no_file_by_naming_its_path(rig: InputsRig) -> None:
+    node, path = rig.relay, rig.folder / "blocked"
+    path.write_text("*@old.test\n")
+    node.settings["access"] = [{"from_file": str(path), "do": "refuse"}]
+    node.start()
+    apply(node, {"access": [{"to_file": str(path), "do": "refuse"}]}, {str(path): b"a@b.test\n"})
+    path.write_text("*@one.test\n")
+    node.reload()
+    rig.blocks("one")
+    node.command("config", "export", str(export := rig.folder / "export"))
+    rig.equal("exported files with the node's lines", [
+        file for file in export.iterdir() if "one.test" in file.read_text()], [])

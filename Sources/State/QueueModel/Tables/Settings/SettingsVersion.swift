@@ -25,7 +25,7 @@ package struct SettingsVersion: SealedRow {
     package let text: String
     /// `SettingsBundle.plainAdoptedHashes`, likewise.
     package let adoptedHashes: [UInt64]
-    /// Whether `text` refers to files or secrets.
+    /// Whether `text` refers to files or secrets, or nodes have submitted entries from their files.
     package let hasFiles: Bool
     /// The `SettingsBundle` without its text.
     package let rest: Sealed
@@ -47,7 +47,14 @@ package struct SettingsVersion: SealedRow {
     package var secrets: [Sealed] { self.hasFiles ? [self.rest] : [] }
 
     package var lossNotice: String {
-        "the files and passwords of the cluster's settings: posthouse config apply FILE"
+        "the files and passwords of the cluster's settings: \(self.remedyOfLoss)"
+    }
+
+    /// If `text` refers to nothing, `rest` has only what nodes have submitted from their files.
+    package var remedyOfLoss: String {
+        self.text.contains("\"cluster:")
+            ? "posthouse config apply FILE"
+            : "the nodes' settings files, or posthouse config submit"
     }
 
     package static func inUse(_ rows: [Self]) -> [Self] { rows.suffix(1) }
