@@ -234,6 +234,7 @@ package struct SectionText: Sendable {
         package var content: KeyContent
         /// Whether a file of posthouse.d adds to this list instead of replacing it.
         package var isAdditive: Bool
+        package var release: Release
         /// Checks a value, and returns it as TOML in its standard spelling.
         package var spell: @Sendable (RawNode) throws(ValueFault) -> String
 
@@ -245,6 +246,7 @@ package struct SectionText: Sendable {
             )
             (self.owner, self.content) = (key.owner, key.content)
             self.showsExample = key.showsExample
+            self.release = key.release
             self.isAdditive = key.add != nil
             self.spell = { node throws(ValueFault) in
                 var table = Table()

@@ -22,19 +22,20 @@ extension SettingsBundle {
         "cluster.renewal", "cluster.dot_guard",
     ]
 
+    static func wasDecidedByLeader(_ setting: String) -> Bool {
+        Self.settingsOfLeader.contains(where: setting.hasPrefix)
+    }
+
     /// - Parameter earlier: the last version with parts, if a node of 0.6.0 has stored this one
     ///   after it. What that version has combined with the files stays.
     package func converted(with inputs: FileParts, after earlier: SettingsBundle = SettingsBundle())
         throws(SettingsFaults) -> SettingsBundle
     {
         let stored = try self.writtenSettings()
-        let forced = FileParts(inputs.parts.filter { $0.key.hasSuffix("override.toml") }).settings
         let hashes = Set(self.adoptedHashes).subtracting(earlier.adoptedHashes).sorted()
-        let ofLeader = stored.map(\.name).filter {
-            Self.settingsOfLeader.contains(where: $0.hasPrefix)
-        }
+        let ofLeader = stored.map(\.name).filter(Self.wasDecidedByLeader)
         let parts = inputs.removing(
-            try inputs.adopted(by: hashes).subtracting(forced).union(ofLeader))
+            try inputs.adopted(by: hashes).subtracting(inputs.forced).union(ofLeader))
         let hidden = parts.settings.intersection(stored.map(\.name))
         var bundle = self
         if !hidden.isEmpty {
@@ -44,8 +45,68 @@ extension SettingsBundle {
                 adoptedHashes: self.adoptedHashes
             ) { self.files[$0] ?? earlier.files[$0] }
         }
-        bundle.parts = parts
+        bundle.parts = try parts.withoutCopiedDefaults()
         return bundle
+    }
+
+    /// The content of the file that `relay.users` names.
+    package func users() throws(SettingsFaults) -> UserFile {
+        let open = try OpenParts(self)
+        let value = WrittenSetting.all(of: open.reading).first { $0.name == "relay.users" }
+        // Loading the settings reports a faulty file.
+        return (try? UserFile(saved: value?.values.first.flatMap(open.content) ?? [])) ?? UserFile()
+    }
+
+    /// Returns the parts after the upgrade of a further node, whose files mean the same.
+    ///
+    /// The first upgraded node may have had only copies of a setting, or no file of users because
+    /// all users are adopted. The original files take those settings over, so that edits count.
+    func parts(afterUpgradeOf inputs: FileParts) throws(SettingsFaults) -> FileParts {
+        let parts = self.parts ?? FileParts()
+        let stated = parts.settings.union(try self.writtenSettings().map(\.name))
+        let moved = parts.settings.subtracting(parts.originals.settings)
+            .union(Set(["relay.users"]).subtracting(stated))
+            .intersection(inputs.originals.settings)
+        var result = parts.removing(moved)
+        for (name, part) in inputs.parts {
+            let own = part.removing { !moved.contains($0.setting) }
+            guard !own.entries.isEmpty || !FileParts.joinCopies.contains(name) else { continue }
+            result[name].entries += own.entries
+            result[name].files.merge(own.files) { stored, _ in stored }
+            result[name].included.merge(own.included) { stored, _ in stored }
+        }
+        return result
+    }
+}
+
+extension Submission {
+    /// The users in which an upgraded node differs from the nodes that were upgraded before it.
+    package func differingUsers(from present: SettingsBundle) throws(SettingsFaults) -> [String] {
+        let own = try present.converted(with: self.inputs).users()
+        let shared = try present.users()
+        return Set(own.names + shared.names).sorted().filter {
+            own.hash(of: $0) != shared.hash(of: $0) || own.stream(of: $0) != shared.stream(of: $0)
+        }
+    }
+
+    /// Describes the machine's keys that applied only because they are in override.toml.
+    package func lostOverrides(over present: SettingsBundle) throws(SettingsFaults)
+        -> [SettingsFault]
+    {
+        let open = try OpenParts(present, mainFile: self.files.path)
+        let keys = MachineKeys(self.files, over: open, adopted: present.adoptedHashes)
+        let lost = self.files.machine.forced.subtracting(keys.settings.map(\.name))
+        let stored = try present.writtenSettings()
+        let reading = Reading(self.files.documents, mainFile: self.files.path, isLayer: true)
+        return WrittenSetting.all(of: reading).filter { own in
+            let other = stored.first { $0.name == own.name }?.meaningHash(present.content)
+            return lost.contains(own.name) && other != own.meaningHash(self.files.access.content)
+        }.map {
+            $0.place.fault(
+                "this release would ignore \($0.name) in override.toml, because the value is an "
+                    + "adopted one or the first listener, and would use the cluster's instead",
+                "store this value with posthouse config edit, change it, or remove the lines")
+        }
     }
 }
 
@@ -63,22 +124,21 @@ extension FileParts {
         return Set(adopted.map(\.name))
     }
 
-    /// If the first upgraded node had only copies of a setting, the original files take it over.
-    /// The caller has found that both mean the same.
-    func replacingJoinCopies(with inputs: FileParts) -> FileParts {
-        func originals(_ all: FileParts) -> FileParts {
-            FileParts(all.parts.filter { !Self.joinCopies.contains($0.key) })
-        }
-        let moved = self.settings.subtracting(originals(self).settings)
-            .intersection(originals(inputs).settings)
-        var result = self.removing(moved)
-        for (name, part) in inputs.parts {
-            let own = part.removing { !moved.contains($0.setting) }
-            guard !own.entries.isEmpty || !Self.joinCopies.contains(name) else { continue }
-            result[name].entries += own.entries
-            result[name].files.merge(own.files) { stored, _ in stored }
-            result[name].included.merge(own.included) { stored, _ in stored }
-        }
-        return result
+    /// The settings that applied even if they were adopted.
+    fileprivate var forced: Set<String> {
+        FileParts(self.parts.filter { $0.key.hasSuffix("override.toml") }).settings
+    }
+
+    fileprivate var originals: FileParts {
+        FileParts(self.parts.filter { !Self.joinCopies.contains($0.key) })
+    }
+
+    /// `join` also copied defaults. As parts, they would hide a later edit of the main file.
+    fileprivate func withoutCopiedDefaults() throws(SettingsFaults) -> FileParts {
+        let copied = self.settings.subtracting(self.originals.settings)
+        guard !copied.isEmpty else { return self }
+        let meanings = try OpenParts(SettingsBundle(parts: self)).meanings
+        return self.removing(
+            copied.filter { SettingsBundle.wasDecidedByLeader($0) && meanings[$0] == nil })
     }
 }

@@ -34,12 +34,14 @@ package struct Submission: Sendable {
     }
 
     /// The settings in which an upgraded node differs from the nodes that were upgraded before it.
+    /// See `differingUsers` for `relay.users`.
     package func upgradeDifferences(from present: SettingsBundle) throws(SettingsFaults) -> [String]
     {
         guard self.basis == .upgradedNode, present.parts != nil else { return [] }
         let own = try OpenParts(present.converted(with: self.inputs)).meanings
         let shared = try OpenParts(present).meanings
-        return Set(own.keys).union(shared.keys).filter { own[$0] != shared[$0] }.sorted()
+        return Set(own.keys).union(shared.keys).subtracting(["relay.users"])
+            .filter { own[$0] != shared[$0] }.sorted()
     }
 
     /// Returns the next version, and this node's settings with that version.
@@ -91,7 +93,7 @@ package struct Submission: Sendable {
         guard var parts = present.parts else { return try present.converted(with: self.inputs) }
         var bundle = present
         switch self.basis {
-        case .upgradedNode: parts = parts.replacingJoinCopies(with: self.inputs)
+        case .upgradedNode: parts = try present.parts(afterUpgradeOf: self.inputs)
         case .newNode:
             for (name, part) in try self.countingInputs(present).parts
             where parts.parts[name] == nil {

@@ -45,14 +45,9 @@ extension ConfigService {
     func applying(_ submission: Submission, to present: SettingsBundle) async throws
         -> SettingsBundle
     {
-        try await BlockingWork.run { () -> Result<SettingsBundle, any Error> in
-            Result {
-                let differing = try submission.upgradeDifferences(from: present)
-                guard differing.isEmpty else {
-                    throw UpgradeRefusal(differing: differing, path: submission.files.path)
-                }
-                return try submission.checked(over: present, version: nil).bundle
-            }
+        try await self.refuseDifferences(of: submission, from: present)
+        return try await BlockingWork.run { () -> Result<SettingsBundle, any Error> in
+            Result { try submission.checked(over: present, version: nil).bundle }
         }.get()
     }
 

@@ -53,7 +53,7 @@ struct CheckConfigCommand: CLICommand {
         let check = ConfigCheck(node.settings, now: terminal.wallTime)
         let certificates = check.certificates
         node.settings.lookups.attach(RemoteTables(config: self.config))
-        let upgrade = UpgradeCheck(node.settings, running: AdminClient.running(self.config))
+        let upgrade = UpgradeCheck(node, running: AdminClient.running(self.config))
         let faults =
             access.faults + certificates.faults + self.closingFaults(of: node.combined)
             + upgrade.faults

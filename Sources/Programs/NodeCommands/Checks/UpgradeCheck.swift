@@ -12,7 +12,8 @@ struct UpgradeCheck {
     let faults: [SettingsFault]
 
     /// - Parameter running: the node of these settings. Only an earlier release has faults here.
-    init(_ settings: Settings, running: AdminClient?) {
+    init(_ node: NodeSettings, running: AdminClient?) {
+        let settings = node.settings
         guard let running, running.runsRelease(before: 7) else {
             self.faults = []
             return
@@ -26,6 +27,7 @@ struct UpgradeCheck {
             + HTTPUpgradeCheck(settings: settings, running: running).faults
             + settings.routes.compactMap(Self.fault)
             + settings.origins.emptyConditions
+            + SettingsUpgradeCheck(node: node, running: running).faults
     }
 
     /// This release would raise the level by itself, and works beside no node before 0.6.0.

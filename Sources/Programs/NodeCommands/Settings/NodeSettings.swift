@@ -18,6 +18,9 @@ struct NodeSettings {
     let differing: [String]
     /// What other parts still give to the lists that the files narrow.
     let narrowingNotes: [String]
+    let submission: Submission
+    /// The bundle of `newest`, or an empty one.
+    let present: SettingsBundle
 
     var settings: Settings { self.combined.settings }
 
@@ -28,6 +31,8 @@ struct NodeSettings {
         let (bundle, combined) = try submission.checked(
             over: saved.bundle ?? SettingsBundle(), version: saved.number)
         self.combined = combined
+        self.submission = submission
+        self.present = saved.bundle ?? SettingsBundle()
         self.version = saved.bundle?.text.isEmpty == false ? saved.number : nil
         self.newest = saved.number
         self.differing = try submission.differences(from: bundle)
