@@ -6,8 +6,8 @@ from pathlib import Path
 from kit import releases
 from kit.node import Node, Table, toml
 from kit.smtp_client import Client
-from kit.system import PATIENCE_SECONDS, wait_for
-from operators.settings.settings_rig import SettingsRig, version
+from kit.system import PATIENCE_SECONDS, is_listening, wait_for
+from operators.settings.settings_rig import SettingsRig, status, version
 
 EARLIER = releases.program("0.6.0")
 BAD_SETTINGS = 78
@@ -61,6 +61,8 @@ class FilesRig(SettingsRig):
         """Starts the new release on the node, which must store nothing and handle no mail."""
         before = self.leader().get("/v1/config")["version"]
         self.launch(node, self.program)
+        wait_for("the admin port", lambda: is_listening(int(node.admin.rpartition(":")[2])))
+        wait_for("the comparison", lambda: "differs from" in status(node).get("no_settings", ""))
         self.says(node, "no_settings", *words)
         self.equal("the readiness", node.request("/readyz").status, 503)
         self.equal("the version", self.leader().get("/v1/config")["version"], before)

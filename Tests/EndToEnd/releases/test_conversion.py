@@ -89,8 +89,9 @@ def test_copies_of_join(rig: FilesRig, order: str) -> None:
         rig.callback(machine.kill)
     a, b, c = machines.values()
     a.settings |= route(rig.host)
-    a.settings["route"].append({"domains": ["login.test"], "via": "smtp://next.test", "user": "app",
-                                "password_file": write_secret(a.folder / "password", b"secret\n")})
+    a.settings["route"].insert(0, {
+        "domains": ["login.test"], "via": "smtp://next.test", "user": "app",
+        "password_file": write_secret(a.folder / "password", b"secret\n")})
     a.settings["delivery"]["delay_notice"] = "2h"
     a.found()
     for machine in b, c:
@@ -98,7 +99,7 @@ def test_copies_of_join(rig: FilesRig, order: str) -> None:
     a.reaches("healthy a:voter b:voter c:voter")
     rig.upgrade(*(machines[name] for name in order))
     rig.goes_to(rig.host, a, b, c)
-    a.settings["route"][:1] = route(rig.other)["route"]
+    a.settings["route"][1:] = route(rig.other)["route"]
     a.settings["delivery"] |= {"delay_notice": "1h", "expire": "3d"}
     a.reload()
     rig.catch_up()

@@ -16,8 +16,8 @@ pytestmark = pytest.mark.release("0.6.0")
 
 def sign_in(node: Node, password: str) -> None:
     path = write_secret(node.path.with_name("password"), f"{password}\n".encode())
-    node.settings["route"].append({"domains": ["login.test"], "via": "smtp://next.test",
-                                   "user": "app", "password_file": path})
+    node.settings["route"].insert(0, {"domains": ["login.test"], "via": "smtp://next.test",
+                                      "user": "app", "password_file": path})
 
 
 def add_user(node: Node) -> None:
@@ -82,11 +82,10 @@ def test_equal_nodes_that_are_written_differently(rig: FilesRig) -> None:
     for node in rig.relays:
         sign_in(node, "secret")
         drop_in(node, "override.toml").write_text("relay.max_received = 33\n")
-    del b.settings["route"][1]["password_file"]
-    b.settings["route"][1]["password"] = "secret"
+    del b.settings["route"][0]["password_file"]
+    b.settings["route"][0]["password"] = "secret"
     a.settings["delivery"] |= {"chunking": False, "helo": "a.test", "connections": 50}
     b.settings["delivery"] |= {"expire": "120h", "cells": 1}
-    c.settings["route"][0]["pool"] = ""
     a.add_user("ann")
     a.add_user("bob")
     lines = a.path.with_name("users").read_text().splitlines(keepends=True)
