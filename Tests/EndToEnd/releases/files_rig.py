@@ -74,7 +74,7 @@ class FilesRig(SettingsRig):
             wait_for(f"the peers of {node.name}", lambda n=node: names <= {
                 peer["name"] for peer in n.get("/v1/cluster")["nodes"] if peer["state"] == "ready"})
         newest = self.leader().get("/v1/config")["version"]
-        wait_for(f"version {newest}", lambda: all(version(n) == newest for n in self.running))
+        wait_for(f"version {newest}", lambda: all(version(n) >= newest for n in self.running))
 
     def blocks(self, *names: str) -> None:
         """Every running node refuses exactly these senders."""

@@ -32,21 +32,21 @@ def effective(node: Node) -> dict[str, str]:
 
 def test_single_node_keeps_every_value(rig: FilesRig) -> None:
     node = rig.relay
-    node.settings["relay"] |= {"max_received": 31, "max_recipients": 41}
+    node.settings["relay"] |= {"max_received": 31, "max_recipients": 141}
     rig.start()
     node.command("config", "adopt", "--yes")
-    for key, value in {"relay.max_received": "32", "relay.max_recipients": "42",
+    for key, value in {"relay.max_received": "32", "relay.max_recipients": "142",
                        "delivery.expire": "3d"}.items():
         node.command("config", "set", key, value, "--yes")
     node.command("config", "add", "-", "--yes", content=toml({"access": block("stored")}))
     node.settings["access"] = block("filed")
     node.settings["delivery"]["expire"] = "4d"
-    drop_in(node, "override.toml").write_text("relay.max_recipients = 41\n")
+    drop_in(node, "override.toml").write_text("relay.max_recipients = 141\n")
     node.restart()
     before = effective(node)
     rig.equal("an adopted line, override.toml, and a setting of the leader", [
         before[key] for key in ("relay.max_received", "relay.max_recipients", "delivery.expire")],
-        ["32", "41", '"3d"'])
+        ["32", "141", '"3d"'])
     for step in rig.upgrade, lambda node: node.restart(), rig.go_back, rig.upgrade:
         step(node)
         after = effective(node)

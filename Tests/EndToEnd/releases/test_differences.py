@@ -213,5 +213,5 @@ def test_adopted_machine_key_in_override(rig: FilesRig) -> None:
     drop_in(node, "override.toml").write_text(toml({"delivery": {"connections": 50}}))
     node.reload()
     rig.exits(rig.check_config(node), 0)
-    node.command("config", "set", "delivery.connections", "60", "--yes")
+    rig.exits(node.run("config", "set", "delivery.connections", "60", "--yes"), 10, "stored")
     rig.exits(rig.check_config(node), BAD_SETTINGS, "override.toml:2", "delivery.connections")
