@@ -51,6 +51,12 @@ class FilesRig(SettingsRig):
             self.exits(self.check_config(node), 0)
             self.launch(node, self.program)
             node.wait_until_ready()
+            self.equal(f"refusals of {node.name}", node.daemon.find("files are not stored"), [])
+
+    def becomes_ready(self, node: Node) -> None:
+        """A node that differs has also written the line "ready"."""
+        node.wait_until_ready()
+        wait_for(f"{node.name} to handle mail", lambda: node.request("/readyz").status == 200)
 
     def go_back(self, *nodes: Node) -> None:
         for node in nodes:

@@ -72,7 +72,7 @@ def test_credentials(rig: FilesRig) -> None:
     rig.stays_unready(a, "route (b)")
     write_secret(b.path.with_name("password"), b"new\n")
     b.reload()
-    a.wait_until_ready()
+    rig.becomes_ready(a)
     rig.upgrade(b, c)
 
 
@@ -106,7 +106,7 @@ def test_default_that_only_a_peer_states(rig: FilesRig) -> None:
     rig.exits(rig.check_config(a), BAD_SETTINGS, "delivery.chunking", "upgrade b first")
     rig.exits(rig.check_config(b), 0)
     rig.launch(a, rig.program)
-    a.wait_until_ready()
+    rig.becomes_ready(a)
 
 
 def test_adopted_users_need_no_file(rig: FilesRig) -> None:
@@ -181,7 +181,7 @@ def test_later_node(rig: FilesRig, remedy: str) -> None:
         b.reload()
     else:
         b.command("config", "submit", "--yes")
-    b.wait_until_ready()
+    rig.becomes_ready(b)
     rig.blocks("filed" if remedy == "same files" else "edited")
 
 

@@ -80,7 +80,8 @@ package struct PeerComparison: Sendable {
         }
         let unstated = try presence.sharedMeanings()
         let meanings = try values.sharedMeanings()
-        values.adoptedHashes = Set(present.adoptedHashes).union(meanings.values).sorted()
+        values.adoptedHashes = Set(present.adoptedHashes).union(meanings.values)
+            .union(own.map { $0.meaningHash(open.content) }).sorted()
         self.presenceProbe = presence
         self.valueProbe = values
         self.dropped = parts.settings.intersection(stored.map(\.name)).sorted()

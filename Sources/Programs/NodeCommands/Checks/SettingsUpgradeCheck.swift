@@ -10,7 +10,6 @@ import API
 import CLI
 import Operations
 import Primitives
-import QueueModel
 import Settings
 import SettingsFiles
 
@@ -67,9 +66,8 @@ struct SettingsUpgradeCheck {
         // The upgraded node repeats the comparison before it handles mail.
         guard let status = try? self.running.call(API.clusterStatus).value else { return [] }
         let own = self.node.settings.node.name
-        let peers = status.nodes.filter {
-            $0.name != own && $0.featureLevel != Int(FeatureLevel.newest)
-        }
+        // The running node reports no feature level above its own, so the release must tell.
+        let peers = status.nodes.filter { $0.name != own && $0.version?.hasPrefix("0.6.") != false }
         guard !peers.isEmpty else { return [] }
         let (presence, values) = self.answers(to: comparison)
         let users = status.notes.filter { $0.label == "users_differ" }.map {
