@@ -114,7 +114,7 @@ package final class Services: Sendable {
     }
 
     /// What `config adopt` hands over besides the settings. `any`: each has its type.
-    package var adoptables: [any AdoptableInput] { [AdoptableUsers(self.config)] }
+    package var adoptables: [any AdoptableInput] { [AdoptableUsers(self.config), self.domains] }
 
     /// Begins the periodic work. Call once, before the node starts.
     package func monitor() {
@@ -138,6 +138,8 @@ package final class Services: Sendable {
         self.tokens.use(settings)
     }
 }
+
+extension DomainService: AdoptableInput {}
 
 extension QueueService: TenantQueue {
     package func drop(_ filter: QueueFilter, reason: String, by: String) async throws(NodeError) {

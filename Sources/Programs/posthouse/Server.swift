@@ -141,11 +141,12 @@ final class Server: Sendable {
         let services = Services(node.access, settings, admission: admission)
         await Self.monitor(services, delivery, settings)
         await tokens.attach(services.queue)
-        services.domains.start(resolver: resolver, files: signer)
+        await services.domains.start(settings, resolver: resolver, signer: signer)
         let reloader = SettingsReloader(
             start.found.loaded, path: start.path, ignoresCluster: start.ignoresCluster,
             node: node.access)
         let submitter = InputSubmitter(start.found, services.config, reloader)
+        if !start.ignoresCluster { await submitter.noteNewNode() }
         services.config.attach(reloader, submitter, adoptables: services.adoptables)
         Self.attachChecks(to: services, resolver: resolver)
         let webhooks = Webhooks(services.webhooks, resolver: resolver, loop: loops.next())
@@ -190,6 +191,7 @@ final class Server: Sendable {
     ) async throws(StartFailure) {
         do {
             try await node.start()
+            await services.domains.submitKeyFilesAtStart()
             if settings.isDev { try await services.accounts.createDevAccount() }
         } catch {
             throw StartFailure(remedy: "\(error)")

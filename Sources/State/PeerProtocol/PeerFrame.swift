@@ -31,10 +31,7 @@ package enum PeerFrameKind: UInt8, Hashable, Sendable, CaseIterable {
     case renewed = 20
     case bootstrap = 21
     case status = 23
-    case sign = 24
-    case signed = 25
     case referral = 26
-    case digests = 27
     case providerUse = 29
     case inventory = 30
     case signIn = 31
@@ -72,7 +69,7 @@ package enum PeerFrameKind: UInt8, Hashable, Sendable, CaseIterable {
     package var payloadBytesMax: Int {
         switch self {
         case .hello: PeerFrame.greetingBytesMax
-        case .goodbye, .referral, .digests: 2048
+        case .goodbye, .referral: 2048
         case .providerUse: 32 << 10
         case .exchange: PeerExchange.bytesMax + 128
         case .inventory: 132 << 10
@@ -87,8 +84,7 @@ package enum PeerFrameKind: UInt8, Hashable, Sendable, CaseIterable {
         case .fetchEvents: 24
         case .fetchedEvents: PeerMessage.blocksBytesMax + 8
         case .snapshotOffer: PeerMessage.configurationBytesMax + 64
-        case .signed: PeerMessage.signatureBytesMax + 8
-        case .forwardRefused, .status, .sign, .signIn, .bodyOpen, .bodyStored, .bodyRefused,
+        case .forwardRefused, .status, .signIn, .bodyOpen, .bodyStored, .bodyRefused,
             .bodyAbandoned, .fetchBody, .fetchFailed, .fetchMore, .fetchEnded, .snapshotDone,
             .snapshotAnswer:
             128

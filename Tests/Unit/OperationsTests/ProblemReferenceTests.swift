@@ -31,19 +31,19 @@ import Testing
             alarm_state_differs all_drained apply_stalled auth_failing behind certificate_expired
             certificate_expiring client_refused clock_differs comes_back complaints_uncounted
             content_gives_way copies_lost copies_nodes copies_setting copies_under_way
-            copies_unreachable demotion disk_failed disk_slow disk_stalled dkim_file_wins
-            dkim_key_single dns_silent dnssec_unavailable draining drop_stuck feature_level
+            copies_unreachable demotion disk_failed disk_slow disk_stalled
+            dns_silent dnssec_unavailable draining drop_stuck feature_level
             files_ignored filter_failing host_not_found host_unusable key_expiring leaving
             mail_failing mail_held mail_refused mail_stuck memory_full memory_low memory_too_small
             more network_slow no_bodies no_descriptors no_history no_quorum no_seal_key
             no_settings node_failing node_frozen node_notice node_refusing node_starting
             not_founded oauth_failing pool_missing promotion proxy_failing reads_stalled
             refusals_ignored reload_refused reports_dropped reports_held restart_needed
-            routes_differ scrub_late seal_key_unsaved set_aside settings_differ
+            scrub_late seal_key_unsaved set_aside
             settings_overridden settings_refused site_alert site_deferring site_failing
-            site_paused site_suspended source_blocked stopping transfers_stalled users_differ
-            voter_refused voter_replaced voter_unreachable warm_up webhook_failing webhook_missing
-            webhooks_differ worker_unreachable zone_at_risk zone_copies_under_way zone_down
+            site_paused site_suspended source_blocked stopping transfers_stalled
+            voter_refused voter_replaced voter_unreachable warm_up webhook_failing
+            worker_unreachable zone_at_risk zone_copies_under_way zone_down
             zone_missing zone_voters_under_way
             """
         let labels = released.split(whereSeparator: \.isWhitespace).map { String($0) }

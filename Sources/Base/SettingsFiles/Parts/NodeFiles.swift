@@ -49,6 +49,12 @@ package struct NodeFiles: Sendable {
         self.hasFolder = true
     }
 
+    /// The files that have shared entries, without the copies that `join` of 0.6.0 has made.
+    package var filesWithSharedEntries: [(name: String, path: String)] {
+        self.machine.names.filter { self.shared[$0] != nil && !FileParts.joinCopies.contains($0) }
+            .map { ($0, FileParts.file(of: $0, beside: self.path) ?? self.path) }
+    }
+
     /// Reads the files that the shared entries name.
     package func readInputs() -> FileParts {
         FileParts(self.shared.mapValues { FilePart(reading: $0, self.access) })
@@ -83,9 +89,9 @@ package struct NodeFiles: Sendable {
     package static func dataDirectory(of path: String) -> String {
         var access = FileAccess.system
         access.read = { file throws(FileAccess.Failure) in
-            let lines = SavedText.lines(
-                of: SavedText.readLeniently(try FileAccess.system.read(file)), edges: .lineEnds
-            ).map(\.text)
+            // The caller reports a file that cannot be read.
+            let text = SavedText.readLeniently((try? FileAccess.system.read(file)) ?? [])
+            let lines = SavedText.lines(of: text, edges: .lineEnds).map(\.text)
             do throws(SettingsFault) {
                 _ = try SettingsParser.document(lines.joined(separator: "\n"), file: file)
                 return Array(lines.joined(separator: "\n").utf8)

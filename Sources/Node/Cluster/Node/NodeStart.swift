@@ -382,7 +382,7 @@ extension Node {
         self.memory.keep()
         self.owners.keep()
         self.retention.keep()
-        self.signingKeys.refresh()
+        self.signingKeys.tellHolder()
         self.feedback.makeSecretIfWanted()
         self.throttle.eachSecond()
         self.checkQuota()
@@ -472,8 +472,6 @@ extension Node {
 
     fileprivate func use(_ settings: ClusterSettingsFile) {
         self.context.clusterSettings = settings
-        self.context.followAdoptions()
-        for line in self.directory.peers { self.context.sendDigests(to: line.name) }
         if self.phase == .ready, let settings = self.context.newSettings {
             self.proposeAsLeader(Command(.settings(settings)))
         }

@@ -74,13 +74,12 @@ extension Node {
         self.reportBusyDelivery(at: now)
         self.retention.keep()
         self.newcomers.keep()
-        self.context.followAdoptions()
         self.history.reviewLimits()
         self.history.scrubIfDue(now)
     }
 
     private func refreshSharedPolicies() {
-        self.signingKeys.refresh()
+        self.signingKeys.tellHolder()
         self.feedback.makeSecretIfWanted()
         self.seal.review()
         self.inventories.tellChanges()

@@ -14,12 +14,8 @@ extension ProblemKind {
         .recipientCheckFailing,
         .webhookFailing,
         .webhookDetour,
-        .webhookMissing,
-        .webhooksDiffer,
         .notifyFailing,
         .sealKeyUnsaved,
-        .soleDKIMKey,
-        .dkimFileWins,
     ]
 
     package static let noSealKey = ProblemKind(
@@ -132,22 +128,6 @@ extension ProblemKind {
         remedy: "correct `[notify]` or its server, and run `posthouse check notify`; if the sender "
             + "is refused, set notify.from")
 
-    package static let webhookMissing = ProblemKind(
-        "webhook_missing", .warning, about: .webhook,
-        meaning: """
-            A webhook is configured on another node but not on the leader. The leader sends \
-            events only to the webhooks in its own settings, so this webhook receives none.
-            """,
-        remedy: "give all nodes the same [[webhook]] tables, and reload them")
-
-    package static let webhooksDiffer = ProblemKind(
-        "webhooks_differ", .note, about: .webhook,
-        meaning: """
-            A webhook is configured on the leader but not on some other nodes. If one of those \
-            nodes became the leader, the webhook's events would wait.
-            """,
-        remedy: "give all nodes the same [[webhook]] tables, and reload them")
-
     package static let sealKeyUnsaved = ProblemKind(
         "seal_key_unsaved", .note, about: .node,
         meaning: """
@@ -156,24 +136,4 @@ extension ProblemKind {
             """,
         remedy: "make the key's file writable, or run `posthouse seal export FILE` and copy the "
             + "exported key to that path")
-
-    package static let soleDKIMKey = ProblemKind(
-        "dkim_key_single", .note, about: .node,
-        meaning: """
-            A [DKIM key file](../Guides/Files.md#dkim-keys) exists on only one node. While that \
-            node is down, mail that needs the key waits in the queue.
-            """,
-        remedy: """
-            run `posthouse config adopt` on NODE, or copy its key files to a second node with \
-            rsync -a
-            """)
-
-    package static let dkimFileWins = ProblemKind(
-        "dkim_file_wins", .note, about: .node,
-        meaning: """
-            A node has a [DKIM key file](../Guides/Files.md#dkim-keys) for a domain that is also \
-            stored in the cluster. Posthouse signs with the key in the file, and you cannot \
-            change the domain. Delete the file, or [adopt it](../Guides/Files.md#adopted-files).
-            """,
-        remedy: "delete the file, or run `posthouse config adopt` on NODE")
 }
