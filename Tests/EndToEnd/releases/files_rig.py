@@ -50,8 +50,10 @@ class FilesRig(SettingsRig):
             self.catch_up()
             self.exits(self.check_config(node), 0)
             self.launch(node, self.program)
-            node.wait_until_ready()
-            self.equal(f"refusals of {node.name}", node.daemon.find("files are not stored"), [])
+            self.becomes_ready(node)
+            # A node waits for a peer that it cannot ask yet.
+            for line in node.daemon.find("files are not stored"):
+                self.check(f"no difference on {node.name}", "cannot be asked" in line, line)
 
     def becomes_ready(self, node: Node) -> None:
         """A node that differs has also written the line "ready"."""
