@@ -36,6 +36,7 @@ package struct Submission: Sendable {
     }
 
     /// The settings in which an upgraded node differs from the nodes that were upgraded before it.
+    /// See `differingUsers` for `relay.users`.
     package func upgradeDifferences(from present: SettingsBundle) throws(SettingsFaults) -> [String]
     {
         guard self.basis == .upgradedNode, let parts = present.parts else { return [] }
@@ -49,7 +50,8 @@ package struct Submission: Sendable {
         // If the files agree, a command has added to them since the first node's upgrade.
         let ofFiles = try differences(
             SettingsBundle(parts: own.parts ?? FileParts()), SettingsBundle(parts: parts))
-        return try differences(own, present).intersection(ofFiles).sorted()
+        return try differences(own, present).intersection(ofFiles).subtracting(["relay.users"])
+            .sorted()
     }
 
     /// Returns the next version, and this node's settings with that version.
@@ -101,7 +103,7 @@ package struct Submission: Sendable {
         guard var parts = present.parts else { return try present.converted(with: self.inputs) }
         var bundle = present
         switch self.basis {
-        case .upgradedNode: parts = parts.replacingJoinCopies(with: self.inputs)
+        case .upgradedNode: parts = try present.parts(afterUpgradeOf: self.inputs)
         case .newNode:
             for (name, part) in try self.countingInputs(present).parts
             where parts.parts[name] == nil {
