@@ -197,7 +197,7 @@ private struct MemoryNames {
         return document.replacingHeldTexts { key, content, path in
             guard content == .file else { return path }
             if !document.isOfCommands, let own = self.local[path],
-                own == nil || own == part.files[path]
+                own == nil || own.flatMap({ part.files[path]?.isSame(as: $0) }) == true
             {
                 return path
             }

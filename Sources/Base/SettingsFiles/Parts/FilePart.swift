@@ -24,6 +24,27 @@ struct FilePart: Hashable, Sendable {
 
     var namedFiles: [(key: String, path: String)] { self.entries.flatMap(\.namedFiles) }
 
+    static func == (a: FilePart, b: FilePart) -> Bool {
+        a.entries == b.entries && Self.areSame(a.files, b.files)
+            && Self.areSame(a.included, b.included)
+    }
+
+    static func areSame(_ a: Contents, _ b: Contents) -> Bool {
+        a.count == b.count && a.allSatisfy { b[$0.key]?.isSame(as: $0.value) == true }
+    }
+
+    /// The names of the settings whose entries and files are the same in the other part.
+    func settings(unchangedIn other: FilePart) -> Set<String> {
+        let others = Dictionary(grouping: other.entries, by: \.setting)
+        let same = Dictionary(grouping: self.entries, by: \.setting).filter { setting, entries in
+            entries == others[setting]
+                && entries.flatMap(\.namedFiles).allSatisfy {
+                    self.files[$0.path]?.isSame(as: other.files[$0.path] ?? []) == true
+                }
+        }
+        return Set(same.keys)
+    }
+
     /// Returns the part without some settings, and without the files that only they name.
     func removing(where isRemoved: (PartEntry) -> Bool) -> FilePart {
         let entries = self.entries.filter { !isRemoved($0) }
@@ -66,9 +87,10 @@ struct FilePart: Hashable, Sendable {
         -> [UInt8]?
     {
         guard let ours, let theirs else { return theirs ?? ours }
-        if ours == base { return theirs }
-        guard let base, theirs != base, theirs != ours, !SettingsBundle.isCredential(key: key)
-        else { return ours }
+        guard let base else { return ours }
+        if ours.isSame(as: base) { return theirs }
+        if theirs.isSame(as: base) || theirs.isSame(as: ours) { return ours }
+        guard !SettingsBundle.isCredential(key: key) else { return ours }
         let hasNames = Self.keysOfNamedLines.contains(key)
         let lines = [base, ours, theirs].map {
             Self.lines(of: $0, hasContinuations: key == "alias.file")
@@ -106,14 +128,17 @@ extension FilePart {
         }
     }
 
-    func encode(into writer: inout ByteWriter) {
-        writer.varint(self.entries.count)
-        for entry in self.entries { entry.encode(into: &writer) }
+    func encode(into writer: inout PieceWriter) {
+        var entries = ByteWriter()
+        entries.varint(self.entries.count)
+        for entry in self.entries { entry.encode(into: &entries) }
+        writer.append(entries.bytes)
         for contents in [self.files, self.included] {
-            writer.varint(contents.count)
+            writer.small.varint(contents.count)
             for (path, bytes) in contents.byName {
-                writer.string(path)
-                writer.blob(bytes)
+                writer.small.string(path)
+                writer.small.varint(bytes.count)
+                writer.append(bytes)
             }
         }
     }

@@ -12,6 +12,10 @@ import Settings
 
 package struct FileParts: Hashable, Sendable {
     static let mainName = "posthouse.toml"
+    /// The largest element of `pieces`.
+    package static let pieceBytesMax = 1 << 20
+    /// A larger file, or a larger list of entries, shares no piece with other values.
+    package static let smallPieceBytesMax = 64 << 10
     private static let format: UInt8 = 1
 
     var parts: [String: FilePart] = [:]
@@ -62,6 +66,15 @@ package struct FileParts: Hashable, Sendable {
         return found.byName.map { ($0.key, $0.value) }
     }
 
+    /// Whether `check config` might warn of the permissions of a file that the parts name.
+    func namesExposedFile(_ access: FileAccess) -> Bool {
+        self.parts.values.flatMap(\.namedFiles).contains { key, path in
+            let exposure = access.exposure(path)
+            let isList = key.hasPrefix("access.") || key.hasPrefix("alias.")
+            return isList ? exposure.contains(.writable) : !exposure.isEmpty
+        }
+    }
+
     /// Replaces the content of a file in all parts that have it.
     package mutating func replace(_ path: String, with content: [UInt8]) {
         for name in self.names where self[name].files[path] != nil {
@@ -95,15 +108,18 @@ package struct FileParts: Hashable, Sendable {
         return restored
     }
 
-    package var encoded: [UInt8] {
-        var writer = ByteWriter()
-        writer.u8(Self.format)
-        writer.varint(self.parts.count)
+    package var encoded: [UInt8] { self.pieces.reduce(into: []) { $0.append(contentsOf: $1) } }
+
+    /// The bytes of `encoded`, as `PieceWriter` cuts them.
+    package var pieces: [[UInt8]] {
+        var writer = PieceWriter()
+        writer.small.u8(Self.format)
+        writer.small.varint(self.parts.count)
         for name in self.names {
-            writer.string(name)
+            writer.small.string(name)
             self[name].encode(into: &writer)
         }
-        return writer.bytes
+        return writer.finish()
     }
 
     package init(encoded: [UInt8]) throws(CodecError) {

@@ -40,12 +40,14 @@ struct OpenParts {
         for name in others + [FileParts.mainName] {
             let file = FileParts.file(of: name, beside: mainFile)
             let entries = files[name].entries.filter { entry in
-                guard let other = stated[entry.identity] else { return !seen.contains(entry) }
+                guard !stated.isEmpty, let other = stated[entry.identity] else {
+                    return !seen.contains(entry)
+                }
                 if entry.meansSame(as: other) { return entry.kind != .table }
                 self.noteContradiction(of: entry, in: file)
                 return true
             }
-            seen.formUnion(entries.filter { $0.kind == .table })
+            if name != FileParts.mainName { seen.formUnion(entries.filter { $0.kind == .table }) }
             let part = Part(
                 document: PartEntry.document(of: entries, file: file), content: files[name])
             self.parts.insert(part, at: file == nil ? 0 : self.parts.count)

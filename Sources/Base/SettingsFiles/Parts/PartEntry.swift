@@ -28,7 +28,22 @@ struct PartEntry: Hashable, Sendable {
     let kind: Kind
     let value: RawNode
     /// The line of each of `value.paths`. An entry that moves to another line has not changed.
-    private(set) var lines: [Int] = []
+    let lines: [Int]
+    /// The files that the entry names, each with its key, such as "route.password_file".
+    private(set) var namedFiles: [(key: String, path: String)] = []
+
+    init(section: String, kind: Kind, value: RawNode, lines: [Int]) {
+        self.section = section
+        self.kind = kind
+        self.value = value
+        self.lines = lines
+        var found: [(key: String, path: String)] = []
+        _ = value.replacingHeldTexts(at: self.setting) { key, content, text in
+            if content == .file { found.append((key, text)) }
+            return text
+        }
+        self.namedFiles = found
+    }
 
     /// Such as "relay.allow" or "route".
     var setting: String {
@@ -56,16 +71,6 @@ struct PartEntry: Hashable, Sendable {
             values = keys.map { self.value[$0] }
         }
         return Identity(setting: self.setting, values: values)
-    }
-
-    /// The files that the entry names, each with its key, such as "route.password_file".
-    var namedFiles: [(key: String, path: String)] {
-        var found: [(key: String, path: String)] = []
-        _ = self.value.replacingHeldTexts(at: self.setting) { key, content, text in
-            if content == .file { found.append((key, text)) }
-            return text
-        }
-        return found
     }
 
     /// Compares two entries of one identity, whatever their spelling.
@@ -161,12 +166,13 @@ extension PartEntry {
     init(from reader: inout ByteReader) throws(CodecError) {
         let section = try reader.string()
         let setting = try reader.optional { reader throws(CodecError) in try reader.string() }
-        self.section = section
-        self.kind = setting.map { .key(String($0.dropFirst(section.count + 1))) } ?? .table
-        self.value = try RawNode(from: &reader)
+        let kind: Kind = setting.map { .key(String($0.dropFirst(section.count + 1))) } ?? .table
+        let value = try RawNode(from: &reader)
+        var lines: [Int] = []
         for _ in 0..<(try reader.count(atMost: reader.remaining)) {
-            self.lines.append(try reader.count(atMost: Self.lineMax))
+            lines.append(try reader.count(atMost: Self.lineMax))
         }
+        self.init(section: section, kind: kind, value: value, lines: lines)
     }
 }
 

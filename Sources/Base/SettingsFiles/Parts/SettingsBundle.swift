@@ -102,7 +102,7 @@ package struct SettingsBundle: Hashable, Sendable {
         return writer.bytes
     }
 
-    private static func compressed(_ bytes: [UInt8]) -> [UInt8] {
+    package static func compressed(_ bytes: [UInt8]) -> [UInt8] {
         var frame = [UInt8](repeating: 0, count: Zstandard.bound(bytes.count))
         let count = bytes.withUnsafeBytes { content in
             frame.withUnsafeMutableBytes { Zstandard().compress(content, into: $0) }
@@ -111,17 +111,22 @@ package struct SettingsBundle: Hashable, Sendable {
         return Array(frame[..<count])
     }
 
+    package static func expanded(_ frame: [UInt8], size: Int) throws(CodecError) -> [UInt8] {
+        var bytes = [UInt8](repeating: 0, count: size)
+        let count = frame.withUnsafeBytes { frame in
+            bytes.withUnsafeMutableBytes { Zstandard.expand(frame, into: $0) }
+        }
+        guard count == size else { throw .outOfRange("a compressed file") }
+        return bytes
+    }
+
     private mutating func readLargeFiles(_ reader: inout ByteReader) throws(CodecError) {
         var room = Self.fileBytesMax + Self.bytesMax
         while reader.remaining > 0 {
             let name = try reader.string()
-            var bytes = [UInt8](repeating: 0, count: try reader.count(atMost: room))
-            let count = try reader.blob(atMost: Self.bytesMax).withUnsafeBytes { frame in
-                bytes.withUnsafeMutableBytes { Zstandard.expand(frame, into: $0) }
-            }
-            guard count == bytes.count else { throw .outOfRange("a compressed file") }
-            self.files[name] = bytes
-            room -= bytes.count
+            let size = try reader.count(atMost: room)
+            self.files[name] = try Self.expanded(reader.blob(atMost: Self.bytesMax), size: size)
+            room -= size
         }
     }
 

@@ -34,18 +34,28 @@ package struct SettingsDifference: Hashable, Sendable {
         let (before, after) = (old.parts ?? FileParts(), new.parts ?? FileParts())
         for name in (after.names + before.names).distinct where before[name] != after[name] {
             let first = self.changes.count
-            self.compare(Side(before[name]), Side(after[name]))
+            let same = before[name].settings(unchangedIn: after[name])
+            self.compare(Side(before[name], without: same), Side(after[name], without: same))
             for index in first..<self.changes.count { self.changes[index].file = name }
-            if before[name].included != after[name].included {
+            if !FilePart.areSame(before[name].included, after[name].included) {
                 self.changes.append(
                     Change(key: "alias", note: "an included file changed", file: name))
             }
         }
         // What this release cannot read is left out. Loading the bundle reports it.
-        guard !self.isEmpty, let was = try? OpenParts(old), let now = try? OpenParts(new) else {
-            return
-        }
-        self.relaying(was.reading.settings, now.reading.settings)
+        guard !self.isEmpty, let was = try? Self.settingsWithoutRules(old),
+            let now = try? Self.settingsWithoutRules(new)
+        else { return }
+        self.relaying(was, now)
+    }
+
+    /// The files may have 200,000 access rules, and `relaying` reads none.
+    private static func settingsWithoutRules(_ bundle: SettingsBundle) throws(SettingsFaults)
+        -> Settings
+    {
+        var rest = bundle
+        rest.parts = bundle.parts?.removing(["access"])
+        return try OpenParts(rest).reading.settings
     }
 
     /// Only `opensRelaying`, for what counts on one node before and after a change.
@@ -62,8 +72,9 @@ package struct SettingsDifference: Hashable, Sendable {
             self.add(document, bundle.content)
         }
 
-        init(_ part: FilePart) {
-            self.add(PartEntry.document(of: part.entries, file: nil)) { value in
+        init(_ part: FilePart, without settings: Set<String>) {
+            let entries = part.entries.filter { !settings.contains($0.setting) }
+            self.add(PartEntry.document(of: entries, file: nil)) { value in
                 value.held.flatMap { value.key.content == .file ? part.files[$0] : Array($0.utf8) }
             }
         }

@@ -42,6 +42,12 @@ package struct Submission: Sendable {
         return Set(own.keys).union(shared.keys).filter { own[$0] != shared[$0] }.sorted()
     }
 
+    /// Whether `checked` can find nothing that loading the version does not find.
+    package func needsNoCheck(over present: SettingsBundle) -> Bool {
+        present.parts != nil && self.basis == .lastSubmission(self.inputs)
+            && !self.inputs.namesExposedFile(self.files.access)
+    }
+
     /// Returns the next version, and this node's settings with that version.
     ///
     /// - Throws: the faults of the files, and their contradictions with the commands' part.
@@ -168,7 +174,7 @@ package struct Submission: Sendable {
 extension FilePart {
     fileprivate func differs(from other: FilePart, in path: String) -> Bool {
         guard let own = self.files[path], let stored = other.files[path] else { return false }
-        return own != stored
+        return !own.isSame(as: stored)
             && WrittenSetting.hash(ofContent: own) != WrittenSetting.hash(ofContent: stored)
     }
 }

@@ -175,7 +175,9 @@ extension LookupService {
     func remove(_ name: String, audit: AuditRow) async throws -> TableChangeDocument {
         try await self.node.readBarrier()
         let stored = try await self.stored()
-        guard let head = stored.heads.versioned(RowKey(name)) else { throw Self.notLoaded(name) }
+        guard name != PagedParts.tableName, let head = stored.heads.versioned(RowKey(name)) else {
+            throw Self.notLoaded(name)
+        }
         guard !self.configuration.names.contains(name) else {
             throw APIError.invalid("the settings name the table \(name); change them first")
         }

@@ -88,7 +88,8 @@ package final class LookupService: Sendable {
         let heads = try await self.stored().heads
         let configuration = self.configuration
         var document = TableListDocument()
-        for name in configuration.names.union(heads.all().map(\.name)).sorted() {
+        let names = configuration.names.union(heads.all().map(\.name))
+        for name in names.subtracting([PagedParts.tableName]).sorted() {
             var entry = TableListDocument.LookupTable()
             entry.name = name
             entry.uses = configuration.uses(of: name).map(\.rawValue)

@@ -61,6 +61,7 @@ struct ConfigPlan: Sendable {
     fileprivate var earlier: [SettingsVersion] = []
     /// The bundle is nil if the settings are unchanged.
     fileprivate var bundle: SettingsBundle?
+    fileprivate var staged: SettingsPages.Staged?
     /// The value is set if the change is an adoption, and tells whether that is a repeated one.
     fileprivate var adoptsAgain: Bool?
     /// What other parts still give to the lists that the change narrows.
@@ -121,12 +122,10 @@ extension ConfigService {
         _ options: ConfigChangeOptions, _ plan: inout ConfigPlan
     ) async throws {
         let isForced = options.force == true
-        guard bundle.encoded.count <= SettingsBundle.bytesMax else {
-            throw APIError(
-                .badSettings, "the settings and their files are too large for the cluster")
-        }
+        let staged = try await self.reloader.pages.stage(bundle)
+        plan.staged = staged
         // This node's warnings represent all nodes. The check below reports a failure to load.
-        let own = try? await self.reloader.current.combined(with: bundle).settings
+        let own = try? await self.reloader.combined(with: bundle).settings
         if let own { try self.checkNewFiles(in: bundle, own.warnings, plan.earlier) }
         let settings = await self.settings
         let inUse = (present ?? SettingsBundle()).features(on: settings)
@@ -136,7 +135,7 @@ extension ConfigService {
             try Self.checkTables(of: own, over: settings)
         }
         plan.document.nodes = try await self.check(
-            bundle, isFirst: plan.earlier.isEmpty, isForced: isForced,
+            staged, isFirst: plan.earlier.isEmpty, isForced: isForced,
             mayForce: change.submission == nil)
         let known = Set(settings.warnings.map(\.what))
         plan.document.warnings += (own?.warnings ?? []).filter { !known.contains($0.what) }
@@ -206,17 +205,21 @@ extension ConfigService {
     }
 
     private func storeVersion(_ plan: ConfigPlan, by: String, audit: AuditRow) async throws {
-        guard var rest = plan.bundle else { return }
+        guard let bundle = plan.bundle, let staged = plan.staged else { return }
+        var rest = staged.bundle
         let (number, text) = (plan.document.base + 1, rest.text)
         rest.text = ""
         let version = SettingsVersion(
             number, time: SystemClock.wallTime(), by: Self.shortened(by),
             summary: Self.shortened(plan.summary), text: text,
             adoptedHashes: rest.plainAdoptedHashes,
-            hasFiles: !rest.files.isEmpty,
+            hasFiles: !bundle.files.isEmpty,
             rest: try await self.node.seal.seal(
                 rest.encoded, for: SettingsVersion.table, RowKey(number: number)))
-        switch try await self.node.tables.change(version.batch(after: plan.earlier), audit: audit) {
+        let batch = try await self.reloader.pages.batch(
+            storing: version, staged, after: plan.earlier)
+        guard let batch else { throw Self.overtaken(by: try await self.versions().last) }
+        switch try await self.node.tables.change(batch, audit: audit) {
         case .applied: break
         case .conflict: throw Self.overtaken(by: try await self.versions().last)
         case let refusal: throw await self.node.error(for: .tables(refusal))
@@ -310,7 +313,7 @@ extension ConfigService {
         var bundle = old
         for row in later where row.hasFiles {
             // A version whose secrets are lost has nothing to take.
-            guard let newer = try? self.bundle(of: row) else { continue }
+            guard let newer = try? self.bundle(of: row, needsParts: false) else { continue }
             bundle.renewCredentials(from: newer)
         }
         for name in old.files.keys.sorted() where bundle.files[name] != old.files[name] {
@@ -329,7 +332,7 @@ extension ConfigService {
         bundle.files = given.files.filter { present?.files[$0.key] != $0.value }
         for row in plan.earlier.dropLast().reversed() where !bundle.files.isEmpty {
             // A version whose secrets are lost has nothing to compare.
-            guard let old = try? self.bundle(of: row) else { continue }
+            guard let old = try? self.bundle(of: row, needsParts: false) else { continue }
             for name in bundle.files.keys.sorted() where old.files[name] == bundle.files[name] {
                 bundle.files[name] = nil
                 plan.document.warnings.append(
@@ -341,9 +344,9 @@ extension ConfigService {
     }
 
     private func check(
-        _ bundle: SettingsBundle, isFirst: Bool, isForced: Bool, mayForce: Bool
+        _ staged: SettingsPages.Staged, isFirst: Bool, isForced: Bool, mayForce: Bool
     ) async throws(APIError) -> [NodeVerdict] {
-        let verdicts = await self.node.verdicts(on: .checkSettings, bundle.encoded)
+        let verdicts = await self.reloader.verdicts(on: staged, isOfFiles: !mayForce)
         let refusals = verdicts.filter { $0.kind == .refuses }
         let isAccepted = verdicts.contains { $0.kind == .accepts }
         if isAccepted, isForced || refusals.isEmpty { return verdicts }

@@ -67,7 +67,7 @@ extension ConfigService {
         var names = Set(warnings.compactMap(\.storedFile))
         for row in versions.reversed() where !names.isEmpty {
             // A version whose secrets are lost has no files to compare.
-            guard let old = try? self.bundle(of: row) else { continue }
+            guard let old = try? self.bundle(of: row, needsParts: false) else { continue }
             names = names.filter { name in
                 !old.files.values.contains { $0 == bundle.files[name] }
             }

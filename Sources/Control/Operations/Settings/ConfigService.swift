@@ -59,7 +59,7 @@ package final class ConfigService: Sendable {
         var document = ConfigDocument(row)
         if !seesSecrets { document.text = AddedHeaderMask.text(row.text) }
         // Without the seal key, the plain text can still be shown.
-        if seesSecrets { document.written = try? self.bundle(of: row).written }
+        if seesSecrets { document.written = try? self.bundle(of: row, needsParts: false).written }
         let editable = SettingsText.editable(document.text, written: document.written)
         if editable != document.text { document.written = editable }
         return document
@@ -68,7 +68,7 @@ package final class ConfigService: Sendable {
     package func export(_ number: UInt64?) async throws -> ConfigDocument {
         let row = try Self.find(number, in: try await self.recentVersions())
         var document = ConfigDocument(row)
-        var bundle = try self.bundle(of: row)
+        var bundle = try self.bundle(of: row, needsParts: false)
         // The files' parts have secrets of the nodes, and `config apply` would not take them.
         bundle.parts = nil
         document.bundle = Base64.text(bundle.encoded)
@@ -170,8 +170,13 @@ package final class ConfigService: Sendable {
     }
 
     func bundle(of row: SettingsVersion) throws(APIError) -> SettingsBundle {
+        try self.bundle(of: row, needsParts: true)
+    }
+
+    /// - Parameter needsParts: false if the caller reads only the commands' part.
+    func bundle(of row: SettingsVersion, needsParts: Bool) throws(APIError) -> SettingsBundle {
         do {
-            return try self.node.open(row).bundle
+            return try (needsParts ? self.reloader.pages.open(row) : self.node.openRow(row)).bundle
         } catch {
             // Only a key that is on its way is worth another try.
             throw APIError(

@@ -6,28 +6,33 @@ import SettingsFiles
 
 package struct LoadedSettings: Sendable {
     /// The value is nil if the cluster has no version, or if the node lacks it.
-    let version: OpenVersion?
+    private(set) var version: OpenVersion?
     /// That version with its parts. It is nil if the node runs with its files alone.
     let bundle: SettingsBundle?
     let own: NodeFiles
     private(set) var combined: CombinedSettings
     let files: ReadFiles
+    /// The version that the origins of the commands' values name, or nil for a candidate.
+    private var number: UInt64?
 
     package var settings: Settings { self.combined.settings }
 
     /// Whether the commands have stored any of these settings.
     package var hasStoredSettings: Bool { self.version?.row.text.isEmpty == false }
 
-    /// - Parameter bundle: that of `version`, converted if it has no parts.
+    /// - Parameter bundle: that of `version`, converted if it has no parts; or else a candidate.
     init(
-        _ own: NodeFiles, _ files: ReadFiles, over bundle: SettingsBundle, of version: OpenVersion?
+        _ own: NodeFiles, _ files: ReadFiles, over bundle: SettingsBundle, of version: OpenVersion?,
+        isCandidate: Bool = false
     ) throws(SettingsRefusal) {
+        let number = isCandidate ? nil : version?.row.number ?? 0
+        self.number = number
         self.own = own
         self.files = files
         self.version = version
         self.bundle = bundle
         self.combined = try SettingsRefusal.wrap { () throws(SettingsFaults) in
-            try CombinedSettings(own, over: bundle, version: version?.row.number ?? 0)
+            try CombinedSettings(own, over: bundle, version: number)
         }
     }
 
@@ -56,33 +61,48 @@ package struct LoadedSettings: Sendable {
     ///
     /// - Parameter insists: faulty files are refused, instead of being left as they were.
     func moved(to version: OpenVersion?, insists: Bool) throws(SettingsRefusal) -> LoadedSettings {
-        let bundle = try self.withParts(version?.bundle ?? SettingsBundle())
+        try self.loading(version?.bundle ?? SettingsBundle(), of: version, insists: insists)
+    }
+
+    /// Tests a candidate for the next version, in the same way.
+    func loading(candidate: SettingsBundle) throws(SettingsRefusal) -> LoadedSettings {
+        try self.loading(candidate, of: nil, insists: false, isCandidate: true)
+    }
+
+    private func loading(
+        _ given: SettingsBundle, of version: OpenVersion?, insists: Bool, isCandidate: Bool = false
+    ) throws(SettingsRefusal) -> LoadedSettings {
+        let bundle = try self.withParts(given)
+        func load(_ own: NodeFiles, _ files: ReadFiles) throws(SettingsRefusal) -> Self {
+            try Self(own, files, over: bundle, of: version, isCandidate: isCandidate)
+        }
         do throws(SettingsRefusal) {
             let files = ReadFiles()
             let own = try SettingsRefusal.wrap { () throws(SettingsFaults) in
                 try NodeFiles(self.own.path, files.access)
             }
-            return try Self(own, files, over: bundle, of: version)
+            return try load(own, files)
         } catch {
             // A file that somebody is editing must not keep a change from this node.
-            guard !insists, let loaded = try? Self(self.own, self.files, over: bundle, of: version)
-            else { throw error }
+            guard !insists, let loaded = try? load(self.own, self.files) else { throw error }
             return loaded
         }
     }
 
-    /// Tests a candidate for the next version, in the same way.
-    func combined(with candidate: SettingsBundle) throws(SettingsRefusal) -> CombinedSettings {
-        let bundle = try self.withParts(candidate)
-        do throws(SettingsFaults) {
-            return try CombinedSettings(NodeFiles(self.own.path), over: bundle, version: nil)
-        } catch {
-            // The faults of the present files are the ones that the operator can correct.
-            guard let combined = try? CombinedSettings(self.own, over: bundle, version: nil) else {
-                throw SettingsRefusal(error)
-            }
-            return combined
-        }
+    /// Whether loading this candidate now would give these settings.
+    func isCandidate(_ candidate: SettingsBundle) -> Bool {
+        self.number == nil && self.bundle == candidate && self.files.areUnchanged
+    }
+
+    /// Returns these settings as those of a version, if loading it now would give the same.
+    func reused(for version: OpenVersion?) -> LoadedSettings? {
+        guard let version, self.bundle == version.bundle,
+            self.number == version.row.number || version.bundle.text.isEmpty,
+            self.files.areUnchanged
+        else { return nil }
+        var loaded = self
+        loaded.version = version
+        return loaded
     }
 
     /// A version of 0.6.0 takes the parts that the node uses now, until one with parts is stored.
@@ -137,8 +157,22 @@ package struct StartingSettings: Sendable {
             let submission = Submission(try own.get(), basis: saved.basis)
             self.submission = submission
             let present = saved.version?.bundle ?? SettingsBundle()
+            if submission.needsNoCheck(over: present),
+                let last = try? LoadedSettings(
+                    submission.files, files, over: present, of: saved.version)
+            {
+                self.loaded = last
+                self.warnings = last.settings.warnings.map { warning in
+                    var named = warning
+                    named.what = last.settings.withPaths(warning.what)
+                    return named
+                }
+                return
+            }
             let (bundle, checked) = try submission.checked(
                 over: present, version: saved.version?.row.number)
+            // The secrets of shared entries are watched by `InputSubmitter`.
+            files.forgetSecrets()
             self.warnings = checked.settings.warnings
             // The saved version may need a listener that the files have given up with their rule.
             let last =

@@ -4,6 +4,7 @@
 //           gets its usual checks, and no edit of another file takes effect with it.
 
 import Settings
+import SettingsFiles
 import Synchronization
 
 final class ReadFiles: Sendable {
@@ -44,6 +45,20 @@ final class ReadFiles: Sendable {
         return state.secretPaths.sorted().compactMap { path in
             state.contents[path].map { (path: path, content: $0) }
         }
+    }
+
+    func forgetSecrets() { self.state.withLock { $0.secretPaths = [] } }
+
+    /// Whether the system would now give the same answers. A pipe is not read again.
+    var areUnchanged: Bool {
+        let state = self.state.withLock { $0 }
+        return state.folders.allSatisfy { Self.list($0.key) == $0.value }
+            && state.contents.allSatisfy { path, content in
+                guard FileAccess.isRegular(path), case .success(let old) = content,
+                    case .success(let new) = Self.read(path)
+                else { return false }
+                return old.isSame(as: new)
+            }
     }
 
     func replacing(_ path: String, with content: Content) -> ReadFiles {

@@ -14,7 +14,7 @@ import SettingsFiles
 typealias NodeVerdict = ConfigChangeDocument.Node
 
 extension PeerTopic {
-    /// Takes a `SettingsBundle`.
+    /// Takes a `SettingsBundle`, as a version stores it.
     static let checkSettings = PeerTopic("settings.check")
     /// Takes a version's number. The answer comes when the node has tried that version.
     static let awaitSettings = PeerTopic("settings.await")
@@ -57,9 +57,11 @@ extension NodeAccess {
     static let verdictTimeout = Duration.seconds(10)
 
     /// One for each member, in the order of their names.
-    func verdicts(on topic: PeerTopic, _ bytes: [UInt8]) async -> [NodeVerdict] {
+    func verdicts(
+        on topic: PeerTopic, _ bytes: [UInt8], timeout: Duration = NodeAccess.verdictTimeout
+    ) async -> [NodeVerdict] {
         let isSecret = topic == .checkSettings
-        return await self.askMembers(topic, bytes, timeout: Self.verdictTimeout, isSecret: isSecret)
+        return await self.askMembers(topic, bytes, timeout: timeout, isSecret: isSecret)
             .map {
                 name, answer in
                 var verdict =
@@ -77,9 +79,32 @@ extension NodeAccess {
 }
 
 extension SettingsReloader {
+    /// The check of a node's files may take one second longer for each page, up to this number.
+    private static let extraSecondsMax = 50
+
+    /// Asks all nodes about a candidate.
+    ///
+    /// - Parameter isOfFiles: if no node answers in time, this node decides without a limit. A
+    ///   node's files must not be kept from the cluster by their size.
+    func verdicts(on staged: SettingsPages.Staged, isOfFiles: Bool) async -> [NodeVerdict] {
+        let encoded = staged.bundle.encoded
+        let extra = isOfFiles ? min(staged.digests.count, Self.extraSecondsMax) : 0
+        var verdicts = await self.node.verdicts(
+            on: .checkSettings, encoded, timeout: NodeAccess.verdictTimeout + .seconds(extra))
+        let name = self.started.node.name
+        guard isOfFiles, verdicts.allSatisfy({ $0.kind == .unreached }),
+            let index = verdicts.firstIndex(where: { $0.name == name }),
+            // This node can decode what it has encoded.
+            let own = try? await self.verdict(on: encoded)
+        else { return verdicts }
+        verdicts[index] = own
+        verdicts[index].name = name
+        return verdicts
+    }
+
     nonisolated func servePeers() {
         let answers: [(PeerTopic, @Sendable ([UInt8]) async throws -> NodeVerdict)] = [
-            (.checkSettings, { await self.verdict(on: try SettingsBundle(encoded: $0)) }),
+            (.checkSettings, { try await self.verdict(on: $0) }),
             (
                 .awaitSettings,
                 { bytes in
@@ -105,7 +130,14 @@ extension SettingsReloader {
         }
     }
 
-    private func verdict(on bundle: SettingsBundle) async -> NodeVerdict {
+    private func verdict(on encoded: [UInt8]) async throws(CodecError) -> NodeVerdict {
+        var bundle = try SettingsBundle(encoded: encoded)
+        if let paged = try PagedParts(takenFrom: &bundle) {
+            guard let parts = try? self.pages.parts(paged) else {
+                return NodeVerdict(.unreached, faults: ["it is behind, or lacks the seal key"])
+            }
+            bundle.parts = parts
+        }
         switch await self.check(bundle) {
         case nil: return NodeVerdict(.unreached, faults: ["it is starting or stopping"])
         case .failure(let refusal)?: return NodeVerdict(.refuses, faults: refusal.faults)

@@ -50,10 +50,13 @@ package actor SettingsReloader {
     let path: String
     let node: NodeAccess
     let started: Settings
+    let pages: SettingsPages
     private let ignoresCluster: Bool
     private var consumer: (any SettingsConsumer)?  // `any`: the server is in the program's target
     /// The settings in effect. Until `isInUse` is true, they are those that the node started with.
     private(set) var current: LoadedSettings
+    /// The last candidate that was loaded. It usually becomes the next version.
+    private var candidate: LoadedSettings?
     /// This is false until the listeners of `current` are open.
     private var isInUse = false
     /// The node handles no mail until its files are submitted; see InputSubmitter.
@@ -73,6 +76,7 @@ package actor SettingsReloader {
         self.holdsMail = !ignoresCluster
         (self.path, self.node, self.ignoresCluster) = (path, node, ignoresCluster)
         (self.started, self.current) = (loaded.settings, loaded)
+        self.pages = SettingsPages(node, started: loaded.version)
         let wake: @Sendable () -> Void = { [weak self] in Task { await self?.follow() } }
         node.followSettings(from: loaded.version?.row, onChange: wake)
         node.seal.onChange(wake)
@@ -109,7 +113,9 @@ package actor SettingsReloader {
             row != self.current.version?.row
         else { return [] }
         do {
-            let settings = try self.current.moved(to: self.node.open(row), insists: false).settings
+            let loaded = try self.load(self.pages.open(row), insists: false)
+            self.candidate = loaded
+            let settings = loaded.settings
             let keys = settings.keysNeedingRestart(since: self.started)
             guard !keys.isEmpty else { return [] }
             try await consumer.check(settings)
@@ -144,7 +150,7 @@ package actor SettingsReloader {
         guard let consumer else { return nil }
         return await self.inTurn {
             do throws(SettingsRefusal) {
-                let combined = try await self.current.combined(with: bundle)
+                let combined = try await self.combined(with: bundle)
                 do throws(SettingsRefusal) {
                     try await consumer.check(combined.settings)
                 } catch {
@@ -155,6 +161,25 @@ package actor SettingsReloader {
                 return .failure(error)
             }
         }
+    }
+
+    /// Loads a candidate, unless it has just been loaded with the same files.
+    func combined(with bundle: SettingsBundle) throws(SettingsRefusal) -> CombinedSettings {
+        if let candidate, candidate.isCandidate(bundle) { return candidate.combined }
+        self.candidate = nil
+        let loaded = try self.current.loading(candidate: bundle)
+        self.candidate = loaded
+        return loaded.combined
+    }
+
+    private func load(_ version: OpenVersion?, insists: Bool) throws(SettingsRefusal)
+        -> LoadedSettings
+    {
+        // The settings of the start are loaded, but not yet in use.
+        let ready = insists ? nil : self.candidate ?? (self.isInUse ? nil : self.current)
+        self.candidate = nil
+        if let reused = ready?.reused(for: version) { return reused }
+        return try self.current.moved(to: version, insists: insists)
     }
 
     private func inTurn<T: Sendable>(_ job: @escaping @Sendable () async -> T) async -> T {
@@ -199,7 +224,7 @@ package actor SettingsReloader {
         if row != self.current.version?.row || !self.isInUse {
             do throws(SettingsRefusal) {
                 awaitsKey = row.map(self.node.lacksKey) ?? false
-                let loaded = try self.current.moved(to: row.map(self.node.open), insists: rereads)
+                let loaded = try self.load(row.map(self.pages.open), insists: rereads)
                 try await consumer.check(loaded.settings)
                 if !self.ignoresCluster {
                     try await self.use(loaded, consumer, rereads ? .signal : .version)
@@ -266,7 +291,8 @@ package actor SettingsReloader {
         let keyring = row == nil ? nil : self.node.seal.keyringRow
         if let saved, saved == (row, keyring) { return true }
         do {
-            try StoredSettings.write(row, keyring: keyring, self.started)
+            try StoredSettings.write(
+                row, pages: self.pages.pages(of: row), keyring: keyring, self.started)
             self.saved = (row, keyring)
             return true
         } catch {
@@ -333,7 +359,8 @@ package actor SettingsReloader {
 }
 
 extension NodeAccess {
-    func open(_ row: SettingsVersion) throws(SettingsRefusal) -> OpenVersion {
+    /// Opens a version without reading its pages; see `SettingsPages.open`.
+    func openRow(_ row: SettingsVersion) throws(SettingsRefusal) -> OpenVersion {
         let rest: [UInt8]?
         do {
             rest = try self.seal.open(row.rest, for: SettingsVersion.table, row.key)

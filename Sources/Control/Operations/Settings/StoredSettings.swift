@@ -17,6 +17,7 @@
 // moves that listener. The node starts with version 7, but opens only the port of version 8.
 //
 // Format    u8 format; the version's number and row; the keyring's row, optional; u64 checksum.
+// See       SavedPages, for a version with large parts.
 // Threads   all calls block on file I/O.
 
 import Cluster
@@ -52,7 +53,9 @@ package struct SettingsRefusal: Error, Equatable, CustomStringConvertible {
 /// A version with its secrets opened.
 struct OpenVersion: Sendable {
     let row: SettingsVersion
-    let bundle: SettingsBundle
+    /// If `paged` is set, the bundle has its parts only after `withParts`.
+    private(set) var bundle: SettingsBundle
+    let paged: PagedParts?
 
     /// - Parameter rest: the decrypted `row.rest`, or nil if it was lost with the seal key.
     init(_ row: SettingsVersion, rest: [UInt8]?) throws(SettingsRefusal) {
@@ -64,12 +67,21 @@ struct OpenVersion: Sendable {
         var bundle = SettingsBundle(plainPartOf: row)
         do {
             if let rest { bundle = try SettingsBundle(encoded: rest) }
+            self.paged = try PagedParts(takenFrom: &bundle)
         } catch {
             throw SettingsRefusal(
                 "this release cannot read version \(row.number) (\(error)); upgrade the node")
         }
         bundle.text = row.text
         (self.row, self.bundle) = (row, bundle)
+    }
+
+    func withParts(_ read: (PagedParts) throws(SettingsRefusal) -> FileParts)
+        throws(SettingsRefusal) -> OpenVersion
+    {
+        var version = self
+        if let paged { version.bundle.parts = try read(paged) }
+        return version
     }
 }
 
@@ -107,22 +119,32 @@ enum StoredSettings {
         let (row, keyring) = (stored.version, try Self.keyring(stored.keyring, machine))
         // The keyring is open, so a failure means that the secret is lost.
         let rest = try? keyring?.open(row.rest, for: SettingsVersion.table, row.key)
-        return (try OpenVersion(row, rest: rest), keyring)
+        let version = try OpenVersion(row, rest: rest).withParts { paged throws(SettingsRefusal) in
+            try paged.parts(page: SavedPages(in: machine.node.data).bytes) {
+                // The row has the same data key, so a failure means that the page is damaged.
+                try? keyring?.open($0, for: LookupPage.table, $1)
+            }
+        }
+        return (version, keyring)
     }
 
     /// A nil `version` removes the file.
     static func write(
-        _ version: SettingsVersion?, keyring: SealKeyringRow?, _ machine: Settings
+        _ version: SettingsVersion?, pages: [(digest: PagedParts.Digest, bytes: [UInt8])],
+        keyring: SealKeyringRow?, _ machine: Settings
     ) throws(SettingsRefusal) {
         // A file that the next start cannot open must not replace one that it can.
         if version != nil { _ = try Self.keyring(keyring, machine) }
         let files = DiskFiles()
+        let saved = SavedPages(in: machine.node.data)
         do {
+            try saved.add(pages)
             if let version {
                 try files.replace(machine.node.data, Self.name, with: Self.encode(version, keyring))
             } else if Self.exists(machine) {
                 try files.remove(Self.path(machine))
             }
+            try saved.removeAll(besides: pages.map(\.digest))
         } catch {
             throw SettingsRefusal(error.storageError.remedy)
         }

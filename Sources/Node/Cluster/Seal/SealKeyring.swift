@@ -77,6 +77,16 @@ package struct SealKeyring: Sendable {
         return secret
     }
 
+    /// Names a secret without revealing it. The name changes with the newest data key.
+    package func digest(of secret: [UInt8]) -> [UInt8] {
+        guard let dataKey = self.dataKeys[self.row.current.dataKey] else {
+            unreachable("a keyring has its newest key")
+        }
+        // Derived, so that no key serves two algorithms.
+        let key = HMACSHA256.authenticate(Array("posthouse data key digest".utf8), key: dataKey)
+        return HMACSHA256.authenticate(secret, key: key.bytes).bytes
+    }
+
     func has(dataKey: UInt64) -> Bool { self.dataKeys[dataKey] != nil }
 
     private static func context(_ generations: [SealKeyringRow.Generation]) -> [UInt8] {
