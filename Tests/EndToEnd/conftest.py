@@ -26,7 +26,7 @@ SIZES = {
     "messages": (int, "feedback: of one burst; suppression: of one issue"),
     "minutes": (float, "crashes, history: how long nodes are killed"),
     "nodes": (int, "console: 1 or 3, for test_figures"),
-    "objects": (int, "settings: the users and keys of test_many"),
+    "objects": (int, "settings: the users and keys of test_many, the entries of large files"),
     "queued": (int, "console: the messages of test_figures"),
     "rate": (float, "history: the messages a second of test_books"),
     "readers": (int, "campaign: of each issue"),

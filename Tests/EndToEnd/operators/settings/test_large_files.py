@@ -26,8 +26,16 @@ def noise(dice: random.Random, size: int) -> str:
     return base64.b64encode(dice.randbytes(size)).decode().replace("+", ".").rstrip("=")
 
 
+def padded(dice: random.Random, lines: list[str]) -> str:
+    """Adds comments that do not compress, since a program reads them faster than entries."""
+    text = "".join(lines)
+    return text + "".join(f"# {noise(dice, 750)}\n" for _ in range(2300 - len(text) // 1000))
+
+
 class LargeRig(InputsRig):
-    """The list and the users file each have 2 MiB after compression."""
+    """The list and the users file each have at least 1.6 MiB after compression."""
+
+    defaults = {"objects": 200}
 
     def prepare(self) -> None:
         super().prepare()
@@ -36,19 +44,20 @@ class LargeRig(InputsRig):
 
     def write_list(self, name: str, seed: int = 0) -> None:
         dice = random.Random(seed)
-        lines = [f"{dice.randbytes(30).hex()}@{dice.randbytes(30).hex()}.example\n"
-                 for _ in range(35_000)]
-        self.listed.write_text("".join(lines) + f"*@{name}.test\n")
+        lines = [f"{dice.randbytes(9).hex()}@{dice.randbytes(9).hex()}.example\n"
+                 for _ in range(self.options.objects)]
+        self.listed.write_text(padded(dice, lines) + f"*@{name}.test\n")
 
     def large_settings(self) -> Table:
         """Writes the files, and returns the settings that name them."""
-        dice = random.Random(1)
+        dice = random.Random(-100)
         self.write_list("old")
         self.relay.add_user()
         real = Path(self.relay.settings["relay"].pop("users")).read_text()
         self.users.touch(0o600)
-        self.users.write_text("".join(
-            f"u{n}:$6${noise(dice, 12)}${noise(dice, 64)}\n" for n in range(28_000)) + real)
+        lines = [f"u{n}:$6${noise(dice, 12)}${noise(dice, 64)}\n"
+                 for n in range(self.options.objects)]
+        self.users.write_text(padded(dice, lines) + real)
         for node in self.relays:
             self.ports[node.name] = node.add_listener(plain_auth_clients=[LOOPBACK])
         return {"access": [{"from_file": str(self.listed), "do": "refuse"}],
@@ -132,12 +141,12 @@ def test_history_is_bounded(rig: LargeRig) -> None:
     node = rig.relay
     drop_in(node, "large.toml").write_text(toml(rig.large_settings()))
     node.start()
-    for seed in range(1, 20):
+    for seed in range(1, 25):
         rig.write_list("one", seed)
         node.reload()
     rig.blocks("one")
     versions = [entry["version"] for entry in node.get("/v1/config/history")["versions"]]
-    rig.check("about 32 MiB of history", 10 < len(versions) < 18, versions)
+    rig.check("about 32 MiB of history", 15 < len(versions) < 23, versions)
     node.command("config", "rollback", str(min(versions)), "--yes")
     node.command("backup", "save", str(backup := rig.folder / "backup"))
     rig.check("that the other pages are deleted", backup.stat().st_size < 38 * MIB, backup.stat())
