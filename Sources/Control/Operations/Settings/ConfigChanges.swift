@@ -90,9 +90,6 @@ extension ConfigService {
         }
         let old = try await self.withParts(present?.bundle, plan.earlier)
         let bundle = try await self.bundle(for: change, over: old, &plan)
-        if case .apply(let given) = change, options.base == nil, let present {
-            try self.checkAge(of: given.written ?? "", bundle, over: present.bundle, plan.earlier)
-        }
         if !change.isExact { try Self.checkConditions(of: bundle, over: present?.bundle) }
         if case .submit(let submission) = change {
             guard self.isWorthStoring(bundle, of: submission, over: present?.bundle) else {
@@ -107,6 +104,11 @@ extension ConfigService {
                 plan.document.changes.isEmpty && old.adoptedHashes == bundle.adoptedHashes
                 && old.parts == bundle.parts
             if !isSame || present?.isWhole != true { plan.bundle = bundle }
+        }
+        if case .apply(let given) = change, options.base == nil, !plan.document.changes.isEmpty,
+            let present
+        {
+            try self.checkHeading(of: given.written ?? "", over: present.bundle, plan.earlier)
         }
         try await self.check(bundle, over: present?.bundle, for: change, options, &plan)
         if case .adopt(_, let again) = change { try await self.planAdoption(again: again, &plan) }
@@ -134,6 +136,7 @@ extension ConfigService {
         if let own, !isForced, change.submission == nil {
             try Self.checkTables(of: own, over: settings)
         }
+        if let own, !isForced { try Self.checkNewDomains(of: own, over: settings) }
         plan.document.nodes = try await self.check(
             staged, isFirst: plan.earlier.isEmpty, isForced: isForced,
             mayForce: change.submission == nil)
