@@ -12,6 +12,8 @@ import Settings
 
 package struct FileParts: Hashable, Sendable {
     static let mainName = "posthouse.toml"
+    /// The limit for the parts of one version, before compression.
+    package static let bytesMax = 512 << 20
     /// The largest element of `pieces`.
     package static let pieceBytesMax = 1 << 20
     /// A larger file, or a larger list of entries, shares no piece with other values.
@@ -49,6 +51,12 @@ package struct FileParts: Hashable, Sendable {
 
     /// The names of the settings that some part provides.
     var settings: Set<String> { Set(self.parts.values.flatMap(\.entries).map(\.setting)) }
+
+    /// The total size of the files that the parts name.
+    var fileBytes: Int {
+        self.parts.values.flatMap { [$0.files, $0.included] }.flatMap(\.values)
+            .reduce(0) { $0 + $1.count }
+    }
 
     func removing(_ settings: Set<String>) -> FileParts {
         guard !settings.isEmpty else { return self }

@@ -65,6 +65,12 @@ package struct Submission: Sendable {
     /// Reports also the faulty entries that would not be submitted, so that none is recorded.
     private func refuseFaults(of present: SettingsBundle) throws(SettingsFaults) {
         let path = self.files.path
+        guard self.inputs.fileBytes <= FileParts.bytesMax else {
+            let fault = Place().fault(
+                "the named files are larger than the \(FileParts.bytesMax >> 20) MiB that a "
+                    + "cluster keeps", "move the longest lists into lookup tables")
+            throw SettingsFaults(path: path, faults: [fault])
+        }
         let differing = try self.upgradeDifferences(from: present)
         guard differing.isEmpty else {
             throw SettingsFaults(path: path, faults: [Self.fault(ofUpgradeWith: differing)])

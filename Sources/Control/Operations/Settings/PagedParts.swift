@@ -5,7 +5,7 @@
 // only the small pieces, and the digest of each other piece. That piece is stored as a sealed page.
 // So a version that changes one line beside a large list shares all pages with the version before.
 //
-// Format    a count of pieces; for each a bool, and a blob: if set, a page's digest, else the piece.
+// Format    a count of pieces; for each, a bool and a blob: a page's digest if set, else the piece.
 //           A page has a `Sealed` value, whose content is a varint size and a Zstandard frame.
 // See       SettingsPages, which stores the pages; Docs/Internals/Formats.md#settings.
 
@@ -25,8 +25,6 @@ struct PagedParts: Equatable, Sendable {
 
     /// No operator can give this name to a lookup table.
     static let tableName = "(settings)"
-    /// The limit for the parts of one version, before compression.
-    static let bytesMax = 512 << 20
     /// One batch must require the pages of a version, and delete as many.
     static let pagesMax = 1500
     /// The row holds small pieces up to this total size.

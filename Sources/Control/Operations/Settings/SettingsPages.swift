@@ -87,7 +87,7 @@ final class SettingsPages: Sendable {
         var staged = Staged(bundle: bundle, digests: [])
         if let parts = bundle.parts, PagedParts.areLarge(pieces) {
             guard pieces.count <= PagedParts.pagesMax,
-                pieces.reduce(0, { $0 + $1.count }) <= PagedParts.bytesMax
+                pieces.reduce(0, { $0 + $1.count }) <= FileParts.bytesMax
             else { throw Self.tooLarge }
             let keyring = try await self.node.seal.keyring()
             var paged = await BlockingWork.run { PagedParts(pieces, keyring) }
@@ -105,7 +105,7 @@ final class SettingsPages: Sendable {
 
     private static let tooLarge = APIError(
         .badSettings,
-        "the nodes' files and the files that they name exceed the \(PagedParts.bytesMax >> 20) "
+        "the nodes' files and the files that they name exceed the \(FileParts.bytesMax >> 20) "
             + "MiB or \(PagedParts.pagesMax) pages that a cluster keeps; move the longest lists "
             + "into lookup tables. Nothing was stored.")
 

@@ -137,6 +137,20 @@ def test_backup(rig: LargeRig) -> None:
 
 
 @pytest.mark.long
+def test_limit(rig: LargeRig) -> None:
+    node = rig.relay
+    node.settings["access"] = block("old")
+    node.start()
+    for number in range(33):
+        with (path := rig.folder / f"list{number}").open("wb") as file:
+            file.truncate(16 * MIB)
+        node.settings["access"].append({"from_file": str(path), "do": "refuse"})
+    node.reload("settings not reloaded")
+    rig.says(node, "reload_refused", "larger than the 512 MiB")
+    rig.blocks("old")
+
+
+@pytest.mark.long
 def test_history_is_bounded(rig: LargeRig) -> None:
     node = rig.relay
     drop_in(node, "large.toml").write_text(toml(rig.large_settings()))
