@@ -32,7 +32,6 @@ package enum PeerFrameKind: UInt8, Hashable, Sendable, CaseIterable {
     case bootstrap = 21
     case status = 23
     case referral = 26
-    case digests = 27
     case providerUse = 29
     case inventory = 30
     case signIn = 31
@@ -70,7 +69,7 @@ package enum PeerFrameKind: UInt8, Hashable, Sendable, CaseIterable {
     package var payloadBytesMax: Int {
         switch self {
         case .hello: PeerFrame.greetingBytesMax
-        case .goodbye, .referral, .digests: 2048
+        case .goodbye, .referral: 2048
         case .providerUse: 32 << 10
         case .exchange: PeerExchange.bytesMax + 128
         case .inventory: 132 << 10

@@ -156,6 +156,12 @@ final class Issuer: JoinResponder {
         let (found, first) = try await self.find(node) { $0.secretHash == hash }
         _ = try Self.spending(found, request, first)
         guard first.isReady else { throw NodeError.noQuorum }
+        guard request.readsParts || first.settings.origins.areAllOfCommands else {
+            throw JoinRefusal(
+                .request,
+                "this release cannot get the settings that the cluster has from files; install "
+                    + "release \(Version.text) on this machine, and repeat this command")
+        }
         // A cluster that has just been founded may not have stored its authority or the token.
         _ = await self.keepUp(node)
         return try await self.spend(hash, for: request, client, node)
@@ -184,9 +190,9 @@ final class Issuer: JoinResponder {
             guard state.authority == nil || row.map(state.roster.isRevoked) == false else {
                 throw Self.used(by: request.node)
             }
-            return request.isDryRun ? answer.preview : answer
+            return request.isDryRun ? JoinAnswer() : answer
         }
-        guard !request.isDryRun else { return answer.preview }
+        guard !request.isDryRun else { return JoinAnswer() }
         var batch = TableBatch()
         batch.put(spent, if: .version(token.version))
         if state.authority == nil {
@@ -265,24 +271,7 @@ final class Issuer: JoinResponder {
         answer.cluster = state.cluster.name
         answer.seeds = state.seeds
         answer.issuer = "\(state.name)@\(state.address)"
-        answer.routeSummary = state.settings.routeSummary
-        answer.keepsSettings = state.keepsSettings
-        // In the new machine's files, these would hide every later change of the cluster's.
-        guard !state.keepsSettings else { return answer }
-        answer.clusterSettings = state.settings.sharedClusterLines
-        answer.deliverySettings = state.settings.sharedDeliveryLines
-        answer.routes = state.settings.portableRoutes ?? ""
+        answer.storedFiles = state.settings.origins.storedFiles
         return answer
-    }
-}
-
-extension JoinAnswer {
-    /// The answer to a dry run.
-    var preview: JoinAnswer {
-        var preview = JoinAnswer()
-        preview.routeSummary = self.routeSummary
-        preview.hasPortableRoutes = !self.routes.isEmpty
-        preview.keepsSettings = self.keepsSettings
-        return preview
     }
 }

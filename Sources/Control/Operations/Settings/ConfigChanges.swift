@@ -82,13 +82,15 @@ extension ConfigService {
         (plan.document.base, plan.document.version) = (newest?.number ?? 0, newest?.number ?? 0)
         if let seen = options.base, seen != plan.document.base { throw Self.overtaken(by: newest) }
         let present = try newest.map(self.present)
-        if case .adopt = change, present?.isWhole == false {
+        if change.submission != nil, present?.isWhole == false,
+            present?.bundle.refersToFiles == true
+        {
             throw APIError(
                 .badSettings,
                 "the files and secrets of version \(plan.document.base) are lost; give them again "
                     + "with posthouse config apply FILE, and then repeat this command")
         }
-        let old = try await self.withParts(present?.bundle, plan.earlier)
+        let old = try await self.withParts(present, plan.earlier)
         let bundle = try await self.bundle(for: change, over: old, &plan)
         if !change.isExact { try Self.checkConditions(of: bundle, over: present?.bundle) }
         if case .submit(let submission) = change {
@@ -139,7 +141,7 @@ extension ConfigService {
         if let own, !isForced { try Self.checkNewDomains(of: own, over: settings) }
         plan.document.nodes = try await self.check(
             staged, isFirst: plan.earlier.isEmpty, isForced: isForced,
-            mayForce: change.submission == nil)
+            filesOver: change.submission == nil ? nil : present ?? SettingsBundle())
         let known = Set(settings.warnings.map(\.what))
         plan.document.warnings += (own?.warnings ?? []).filter { !known.contains($0.what) }
             .map { $0.text(in: self.reloader.path) }
@@ -216,7 +218,7 @@ extension ConfigService {
             number, time: SystemClock.wallTime(), by: Self.shortened(by),
             summary: Self.shortened(plan.summary), text: text,
             adoptedHashes: rest.plainAdoptedHashes,
-            hasFiles: !bundle.files.isEmpty,
+            hasFiles: !bundle.files.isEmpty || bundle.parts?.isEmpty == false,
             rest: try await self.node.seal.seal(
                 rest.encoded, for: SettingsVersion.table, RowKey(number: number)))
         let batch = try await self.reloader.pages.batch(
@@ -346,12 +348,20 @@ extension ConfigService {
         return bundle
     }
 
+    /// - Parameter present: the newest version, if the change comes from a node's files.
     private func check(
-        _ staged: SettingsPages.Staged, isFirst: Bool, isForced: Bool, mayForce: Bool
-    ) async throws(APIError) -> [NodeVerdict] {
-        let verdicts = await self.reloader.verdicts(on: staged, isOfFiles: !mayForce)
-        let refusals = verdicts.filter { $0.kind == .refuses }
+        _ staged: SettingsPages.Staged, isFirst: Bool, isForced: Bool,
+        filesOver present: SettingsBundle?
+    ) async throws -> [NodeVerdict] {
+        let verdicts = await self.reloader.verdicts(on: staged, isOfFiles: present != nil)
+        var refusals = verdicts.filter { $0.kind == .refuses }
         let isAccepted = verdicts.contains { $0.kind == .accepts }
+        if let present, isAccepted, !refusals.isEmpty {
+            // A reload has no --force, so a node's standing fault must not block all files.
+            let stored = try await self.reloader.pages.stage(present)
+            let standing = await self.reloader.verdicts(on: stored, isOfFiles: true)
+            refusals.removeAll(where: standing.contains)
+        }
         if isAccepted, isForced || refusals.isEmpty { return verdicts }
         guard !refusals.isEmpty else {
             let seconds = NodeAccess.verdictTimeout.components.seconds
@@ -367,7 +377,7 @@ extension ConfigService {
         let others = isFirst ? "stop handling mail" : "keep the version before"
         let force =
             " With --force, the nodes that accept the settings use them; the others \(others)."
-        lines.append("Nothing was stored." + (isAccepted && mayForce ? force : ""))
+        lines.append("Nothing was stored." + (isAccepted && present == nil ? force : ""))
         throw APIError(.badSettings, lines.joined(separator: "\n"))
     }
 
