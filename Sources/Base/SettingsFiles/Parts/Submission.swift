@@ -54,6 +54,12 @@ package struct Submission: Sendable {
             .sorted()
     }
 
+    /// Whether `checked` can find nothing that loading the version does not find.
+    package func needsNoCheck(over present: SettingsBundle) -> Bool {
+        present.parts != nil && self.basis == .lastSubmission(self.inputs)
+            && !self.inputs.namesExposedFile(self.files.access)
+    }
+
     /// Returns the next version, and this node's settings with that version.
     ///
     /// - Throws: the faults of the files, and their contradictions with the commands' part.
@@ -71,6 +77,12 @@ package struct Submission: Sendable {
     /// Reports also the faulty entries that would not be submitted, so that none is recorded.
     private func refuseFaults(of present: SettingsBundle) throws(SettingsFaults) {
         let path = self.files.path
+        guard self.inputs.fileBytes <= FileParts.bytesMax else {
+            let fault = Place().fault(
+                "the named files are larger than the \(FileParts.bytesMax >> 20) MiB that a "
+                    + "cluster keeps", "move the longest lists into lookup tables")
+            throw SettingsFaults(path: path, faults: [fault])
+        }
         let differing = try self.upgradeDifferences(from: present)
         guard differing.isEmpty else {
             throw SettingsFaults(path: path, faults: [Self.fault(ofUpgradeWith: differing)])
@@ -193,7 +205,7 @@ package struct Submission: Sendable {
 extension FilePart {
     fileprivate func differs(from other: FilePart, in path: String) -> Bool {
         guard let own = self.files[path], let stored = other.files[path] else { return false }
-        return own != stored
+        return !own.isSame(as: stored)
             && WrittenSetting.hash(ofContent: own) != WrittenSetting.hash(ofContent: stored)
     }
 }

@@ -61,6 +61,7 @@ struct ConfigPlan: Sendable {
     fileprivate var earlier: [SettingsVersion] = []
     /// The bundle is nil if the settings are unchanged.
     fileprivate var bundle: SettingsBundle?
+    fileprivate var staged: SettingsPages.Staged?
     /// The value is set if the change is an adoption, and tells whether that is a repeated one.
     fileprivate var adoptsAgain: Bool?
     /// What other parts still give to the lists that the change narrows.
@@ -125,12 +126,10 @@ extension ConfigService {
         _ options: ConfigChangeOptions, _ plan: inout ConfigPlan
     ) async throws {
         let isForced = options.force == true
-        guard bundle.encoded.count <= SettingsBundle.bytesMax else {
-            throw APIError(
-                .badSettings, "the settings and their files are too large for the cluster")
-        }
+        let staged = try await self.reloader.pages.stage(bundle)
+        plan.staged = staged
         // This node's warnings represent all nodes. The check below reports a failure to load.
-        let own = try? await self.reloader.current.combined(with: bundle).settings
+        let own = try? await self.reloader.combined(with: bundle).settings
         if let own { try self.checkNewFiles(in: bundle, own.warnings, plan.earlier) }
         let settings = await self.settings
         let inUse = (present ?? SettingsBundle()).features(on: settings)
@@ -141,7 +140,7 @@ extension ConfigService {
         }
         if let own, !isForced { try Self.checkNewDomains(of: own, over: settings) }
         plan.document.nodes = try await self.check(
-            bundle, isFirst: plan.earlier.isEmpty, isForced: isForced,
+            staged, isFirst: plan.earlier.isEmpty, isForced: isForced,
             filesOver: change.submission == nil ? nil : present ?? SettingsBundle())
         let known = Set(settings.warnings.map(\.what))
         plan.document.warnings += (own?.warnings ?? []).filter { !known.contains($0.what) }
@@ -211,17 +210,21 @@ extension ConfigService {
     }
 
     private func storeVersion(_ plan: ConfigPlan, by: String, audit: AuditRow) async throws {
-        guard var rest = plan.bundle else { return }
+        guard let bundle = plan.bundle, let staged = plan.staged else { return }
+        var rest = staged.bundle
         let (number, text) = (plan.document.base + 1, rest.text)
         rest.text = ""
         let version = SettingsVersion(
             number, time: SystemClock.wallTime(), by: Self.shortened(by),
             summary: Self.shortened(plan.summary), text: text,
             adoptedHashes: rest.plainAdoptedHashes,
-            hasFiles: !rest.files.isEmpty || rest.parts?.isEmpty == false,
+            hasFiles: !bundle.files.isEmpty || bundle.parts?.isEmpty == false,
             rest: try await self.node.seal.seal(
                 rest.encoded, for: SettingsVersion.table, RowKey(number: number)))
-        switch try await self.node.tables.change(version.batch(after: plan.earlier), audit: audit) {
+        let batch = try await self.reloader.pages.batch(
+            storing: version, staged, after: plan.earlier)
+        guard let batch else { throw Self.overtaken(by: try await self.versions().last) }
+        switch try await self.node.tables.change(batch, audit: audit) {
         case .applied: break
         case .conflict: throw Self.overtaken(by: try await self.versions().last)
         case let refusal: throw await self.node.error(for: .tables(refusal))
@@ -315,7 +318,7 @@ extension ConfigService {
         var bundle = old
         for row in later where row.hasFiles {
             // A version whose secrets are lost has nothing to take.
-            guard let newer = try? self.bundle(of: row) else { continue }
+            guard let newer = try? self.bundle(of: row, needsParts: false) else { continue }
             bundle.renewCredentials(from: newer)
         }
         for name in old.files.keys.sorted() where bundle.files[name] != old.files[name] {
@@ -334,7 +337,7 @@ extension ConfigService {
         bundle.files = given.files.filter { present?.files[$0.key] != $0.value }
         for row in plan.earlier.dropLast().reversed() where !bundle.files.isEmpty {
             // A version whose secrets are lost has nothing to compare.
-            guard let old = try? self.bundle(of: row) else { continue }
+            guard let old = try? self.bundle(of: row, needsParts: false) else { continue }
             for name in bundle.files.keys.sorted() where old.files[name] == bundle.files[name] {
                 bundle.files[name] = nil
                 plan.document.warnings.append(
@@ -347,14 +350,16 @@ extension ConfigService {
 
     /// - Parameter present: the newest version, if the change comes from a node's files.
     private func check(
-        _ bundle: SettingsBundle, isFirst: Bool, isForced: Bool, filesOver present: SettingsBundle?
-    ) async throws(APIError) -> [NodeVerdict] {
-        let verdicts = await self.node.verdicts(on: .checkSettings, bundle.encoded)
+        _ staged: SettingsPages.Staged, isFirst: Bool, isForced: Bool,
+        filesOver present: SettingsBundle?
+    ) async throws -> [NodeVerdict] {
+        let verdicts = await self.reloader.verdicts(on: staged, isOfFiles: present != nil)
         var refusals = verdicts.filter { $0.kind == .refuses }
         let isAccepted = verdicts.contains { $0.kind == .accepts }
         if let present, isAccepted, !refusals.isEmpty {
             // A reload has no --force, so a node's standing fault must not block all files.
-            let standing = await self.node.verdicts(on: .checkSettings, present.encoded)
+            let stored = try await self.reloader.pages.stage(present)
+            let standing = await self.reloader.verdicts(on: stored, isOfFiles: true)
             refusals.removeAll(where: standing.contains)
         }
         if isAccepted, isForced || refusals.isEmpty { return verdicts }
