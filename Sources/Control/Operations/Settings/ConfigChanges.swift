@@ -89,9 +89,6 @@ extension ConfigService {
         }
         let old = try await self.withParts(present?.bundle, plan.earlier)
         let bundle = try await self.bundle(for: change, over: old, &plan)
-        if case .apply(let given) = change, options.base == nil, let present {
-            try self.checkAge(of: given.written ?? "", bundle, over: present.bundle, plan.earlier)
-        }
         if !change.isExact { try Self.checkConditions(of: bundle, over: present?.bundle) }
         if case .submit(let submission) = change {
             guard self.isWorthStoring(bundle, of: submission, over: present?.bundle) else {
@@ -102,6 +99,11 @@ extension ConfigService {
             plan.bundle = bundle
         } else {
             try self.compare(bundle, with: old, for: change, &plan)
+            if case .apply(let given) = change, options.base == nil, let present,
+                !plan.document.changes.isEmpty
+            {
+                try self.checkHeading(of: given.written ?? "", over: present.bundle, plan.earlier)
+            }
             let isSame =
                 plan.document.changes.isEmpty && old.adoptedHashes == bundle.adoptedHashes
                 && old.parts == bundle.parts
@@ -135,6 +137,7 @@ extension ConfigService {
         if let own, !isForced, change.submission == nil {
             try Self.checkTables(of: own, over: settings)
         }
+        if let own, !isForced { try Self.checkNewDomains(of: own, over: settings) }
         plan.document.nodes = try await self.check(
             bundle, isFirst: plan.earlier.isEmpty, isForced: isForced,
             mayForce: change.submission == nil)
