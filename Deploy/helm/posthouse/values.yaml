@@ -30,7 +30,7 @@ ipv6: false
 listeners:
   - {name: submission, port: 587, mode: submission, tls: starttls}
 # Networks that may relay without a password. Behind a Service, outside clients may have inside
-# addresses. null: left to the cluster's settings.
+# addresses. `posthouse config add` can add further networks. null: the default, which is loopback.
 allow: []
 
 # The port for applications (Docs/Guides/Accounts.md#open-the-api-port), as the Service `-api` on
@@ -39,7 +39,7 @@ allow: []
 api:
   enabled: false
 
-# More settings, as TOML. They win over those that the cluster keeps.
+# More settings, as TOML. They combine with those that the config commands have stored.
 settings: ""
 # A Secret with the files that `settings` names. They appear in /files.
 filesSecret: ""

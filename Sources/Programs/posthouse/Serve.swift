@@ -192,7 +192,7 @@ struct Serve: AsyncParsableCommand {
         let server: Server
         do {
             server = try await Server.open(start, loops: loops, sink: sink)
-            if !start.ignoresCluster { try await server.checkOwnPorts() }
+            if !start.ignoresCluster { try await server.checkOwnPorts(of: start.settings) }
         } catch {
             sink.flush()
             say("posthouse: \(error.remedy)", .critical)

@@ -293,7 +293,6 @@ final class Server: Sendable {
         _ settings: Settings, node: RunningNode, resolver: Networking.Resolver, signer: Signer,
         tokens: AccessTokens, loops: MultiThreadedEventLoopGroup, logger: Logger
     ) throws(StartFailure) -> DeliveryService {
-        Self.warnOfTrust(settings, logger)
         do {
             let trust = try ClientTrust()
             let port = getenv("POSTHOUSE_TEST_POLICY_PORT").flatMap { UInt16(String(cString: $0)) }
@@ -357,12 +356,12 @@ extension Server {
     }
 
     /// Fails if a port of the node's own files cannot be opened. A stored one is tried again.
-    func checkOwnPorts() async throws(StartFailure) {
+    func checkOwnPorts(of settings: Settings) async throws(StartFailure) {
         guard await !self.reloader.hasStoredSettings() else { return }
         do {
-            try await self.reception.check(self.started, admission: self.services.admission.rules)
-            _ = try await self.api.prepare(self.started, probes: false)
-            if let listen = self.started.api.listen, let address = IPAddress(listen.host) {
+            try await self.reception.check(settings, admission: self.services.admission.rules)
+            _ = try await self.api.prepare(settings, probes: false)
+            if let listen = settings.api.listen, let address = IPAddress(listen.host) {
                 try await Listener.probe(address, port: listen.port, on: self.loops.next())
             }
         } catch {

@@ -27,12 +27,14 @@ package struct SettingKey {
         "set it in that node's own file, usually /etc/posthouse/posthouse.toml, and reload or "
         + "restart the node"
 
-    private let typed: String
+    package private(set) var typed: String
     private var tables: [(part: Part, section: SectionText)] = []
     /// The setting that the key refers to, or nil if the key refers to a whole table.
     private(set) var setting: SectionText.KeyText?
     /// A member of the setting's value, such as a group of `sso.roles`.
     package private(set) var member: String?
+    /// The name stands for one repeated table, although it may have no brackets.
+    private var choosesOne = false
 
     package init(_ typed: String) throws(Fault) {
         self.typed = typed
@@ -77,7 +79,44 @@ package struct SettingKey {
 
     /// Whether the name stands for a single table, or for all tables of a repeated one.
     package var isWholeSection: Bool {
-        self.setting == nil && self.tables.last?.part.selector == nil
+        self.setting == nil && self.tables.last?.part.selector == nil && !self.choosesOne
+    }
+
+    /// Whether all nodes have one value, so that no node's file can override a stored one.
+    package var isShared: Bool {
+        (self.setting?.owner ?? self.tables.first?.section.owner) == .cluster
+    }
+
+    /// The outermost table or tables of the name, such as all routes for `route[2].via`.
+    package var section: SettingKey {
+        var key = self
+        key.tables = self.tables.prefix(1).map { (Part(name: $0.part.name), $0.section) }
+        key.setting = nil
+        key.member = nil
+        key.typed = key.sectionName
+        return key
+    }
+
+    /// The one repeated table that the name chooses, such as `route[2]` for `route[2].via`.
+    package var chosenTable: SettingKey? {
+        guard let first = self.tables.first, first.section.isArray,
+            self.tables.count > 1 || !self.isWholeSection
+        else { return nil }
+        var key = self.section
+        // A name without brackets chooses the only table.
+        key.tables[0].part = first.part
+        key.choosesOne = true
+        key.typed += first.part.selector.map { "[\($0)]" } ?? ""
+        return key
+    }
+
+    /// Returns the same name for the outermost table at a position, which counts from 1.
+    package func choosing(position: Int) -> SettingKey {
+        var key = self
+        key.tables[0].part.selector = "\(position)"
+        let rest = self.typed.drop { $0 != "]" && $0 != "." }.drop { $0 == "]" }
+        key.typed = "\(key.tables[0].part.name)[\(position)]\(rest)"
+        return key
     }
 
     /// The default as TOML. Nil for a table, and for a key that must be given.
@@ -163,7 +202,7 @@ package struct SettingKey {
             throw Fault(
                 kind: .noSuchTable,
                 message: "the settings have no \(section.header); add one with posthouse config "
-                    + "add FILE, or move a node's own into the cluster with posthouse config adopt")
+                    + "add FILE")
         }
         let choices = (found.isEmpty ? Array(labels.indices) : found).prefix(10)
             .map { "\(part.name)[\($0 + 1)] for \(labels[$0])" }
@@ -201,6 +240,16 @@ package struct SettingKey {
         }
         guard let setting else { return chosen }
         return chosen.filter { all[$0].dropFirst(self.tables.count).map(\.name) == [setting.name] }
+    }
+
+    /// Returns where each of the outermost repeated tables begins among those keys.
+    package func firstKeysOfTables(in keys: [String]) -> [Int] {
+        var seen: Set<[String]> = []
+        return keys.indices.filter { index in
+            let part = Self.parts(of: StoredNames.current(keys[index]))[0]
+            return String(part.name.prefix { $0 != "#" }) == self.tables.first?.part.name
+                && seen.insert([part.selector ?? "", part.name]).inserted
+        }
     }
 
     // MARK: Values

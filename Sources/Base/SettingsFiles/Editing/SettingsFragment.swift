@@ -108,6 +108,14 @@ extension SettingsText {
         self.change(to: values)
     }
 
+    /// The names of the lists that the text states, and to which `add` adds.
+    package var additiveLists: [String] {
+        let names = self.values.entries.flatMap { table in
+            table.value.entries.map { "\(table.key).\($0.key)" }
+        }
+        return names.filter { self.catalogue.keys[$0]?.isAdditive == true }
+    }
+
     package var hasListeners: Bool { self.values["listener"] != nil }
 
     /// Reports wrong values with the fragment's own lines. A table may lack a required key, since
@@ -138,7 +146,8 @@ extension SettingsText {
             var value = entry.value
             let addsMembers = Self.memberLists.contains(path.name) && !value.elements.isEmpty
             if let key = self.catalogue.keys[path.name], key.isAdditive || addsMembers {
-                let old = (result[entry.key] ?? key.preset.flatMap(RawNode.init(toml:)))?.elements
+                let preset = self.replacedDefaults.contains(path.name) ? nil : key.preset
+                let old = (result[entry.key] ?? preset.flatMap(RawNode.init(toml:)))?.elements
                 // An entry that the key refuses is kept, so that the reader reports it.
                 let spelled = { (node: RawNode) in (try? key.spell(.list([node]))) ?? node.toml }
                 let known = Set((old ?? []).map(spelled))

@@ -33,6 +33,8 @@ package struct SettingsText {
 
     package internal(set) var text: String
     package private(set) var hasMovedComments = false
+    /// The lists whose defaults a file has replaced. `add` does not bring those defaults back.
+    package var replacedDefaults: Set<String> = []
     private(set) var values: RawNode
     let catalogue = CatalogueIndex()
 
@@ -71,6 +73,12 @@ package struct SettingsText {
         values[path] = value
         if let rival = self.rival(of: path) { values[rival] = nil }
         self.change(to: values)
+    }
+
+    /// Whether the text states the setting or table.
+    package func has(_ key: SettingKey) -> Bool {
+        // The search fails if no table matches.
+        (try? key.path(in: self.values)).flatMap { self.values[$0] } != nil
     }
 
     /// Removes a setting, so that its default applies, or removes a whole table.

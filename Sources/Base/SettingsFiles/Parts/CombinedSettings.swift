@@ -64,12 +64,11 @@ package struct CombinedSettings: Sendable {
                 loadable, path: files.path, files: files.access)
         } catch {
             var faults = error
-            for index in faults.faults.indices {
-                faults.faults[index].what = named.held.withPaths(faults.faults[index].what)
-            }
+            faults.faults = faults.faults.map(named.held.withPaths(in:))
             throw faults
         }
         self.settings.memoryFiles = named.held
+        self.settings.warnings = self.settings.warnings.map(named.held.withPaths(in:))
         self.overrides = keys.overrides
         self.path = files.path
         self.documents = keys.documents + stored
@@ -236,9 +235,17 @@ extension Settings {
 }
 
 extension [MemoryFile] {
+    fileprivate func withPaths(in fault: SettingsFault) -> SettingsFault {
+        var named = fault
+        named.what = self.withPaths(fault.what)
+        named.remedy = self.withPaths(fault.remedy)
+        return named
+    }
+
     fileprivate func withPaths(_ message: String) -> String {
+        guard message.contains(MemoryFile.prefix) else { return message }
         // One name may begin another.
-        self.map(\.name).sorted { $0.count > $1.count }.reduce(message) {
+        return self.map(\.name).sorted { $0.count > $1.count }.reduce(message) {
             $0.replacing($1, with: MemoryFile.path(of: $1))
         }
     }

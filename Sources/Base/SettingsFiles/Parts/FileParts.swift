@@ -43,6 +43,13 @@ package struct FileParts: Hashable, Sendable {
 
     package var isEmpty: Bool { self.parts.values.allSatisfy(\.entries.isEmpty) }
 
+    /// The paths of the files that provide settings, on a node with this main file.
+    package func paths(beside mainFile: String) -> [String] {
+        self.names.filter { !self[$0].entries.isEmpty }.map {
+            Self.file(of: $0, beside: mainFile) ?? mainFile
+        }
+    }
+
     /// The names of the settings that some part provides.
     var settings: Set<String> { Set(self.parts.values.flatMap(\.entries).map(\.setting)) }
 

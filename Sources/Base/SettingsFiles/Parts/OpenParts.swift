@@ -57,9 +57,8 @@ struct OpenParts {
         let removal = entry.kind == .table ? "edit" : "unset \(entry.setting)"
         self.contradictions.append(
             Place(file: file, line: entry.line).fault(
-                "\(name) has one value in this file, and another in the settings of the config "
-                    + "commands",
-                "change it only in the file, after posthouse config \(removal) if it is stored; "
+                "\(name) has one value here, and another in the settings of the config commands",
+                "change it only here, after posthouse config \(removal) if it is stored; "
                     + "or hand the files over to the commands with posthouse config adopt"))
     }
 

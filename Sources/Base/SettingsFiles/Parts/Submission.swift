@@ -115,7 +115,7 @@ package struct Submission: Sendable {
     }
 
     /// The inputs without adopted lines, and without the copies that `join` of 0.6.0 has made.
-    private func countingInputs(_ present: SettingsBundle) throws(SettingsFaults) -> FileParts {
+    package func countingInputs(_ present: SettingsBundle) throws(SettingsFaults) -> FileParts {
         var inputs = self.inputs.removing(try self.inputs.adopted(by: present.adoptedHashes))
         for name in FileParts.joinCopies { inputs.parts[name] = nil }
         return inputs

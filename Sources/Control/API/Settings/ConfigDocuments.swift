@@ -17,6 +17,7 @@ package struct ConfigDocument: Document {
     package var text = ""
     package var written: String?
     package var bundle: String?
+    package var files: [String]?
 
     package init() {}
 
@@ -32,6 +33,8 @@ package struct ConfigDocument: Document {
                 + "comments and layout. Comments and layout require the permission `administer`.")
         visitor.visitIfPresent(
             "bundle", &self.bundle, "Only in an export: the text and its files, in Base64.")
+        visitor.visitIfPresent(
+            "files", &self.files, "The settings files that provide further settings, if any.")
     }
 }
 

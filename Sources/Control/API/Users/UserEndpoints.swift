@@ -119,7 +119,7 @@ package struct UsersDocument: Document {
             visitor.visit("changed", &self.changed, "When the cluster got the password.")
             visitor.visit(
                 "hides_cluster", &self.hidesCluster,
-                "The cluster has this user too, but the file wins on this node.")
+                "The cluster has this user too, but the users file wins.")
             visitor.visit(
                 "usable", &self.isUsable, "False if this node lacks the password's seal key.")
             visitor.visitIfPresent(

@@ -81,7 +81,7 @@ extension ConfigService {
         (plan.document.base, plan.document.version) = (newest?.number ?? 0, newest?.number ?? 0)
         if let seen = options.base, seen != plan.document.base { throw Self.overtaken(by: newest) }
         let present = try newest.map(self.present)
-        if case .adopt = change, present?.isWhole == false {
+        if change.submission != nil, present?.isWhole == false {
             throw APIError(
                 .badSettings,
                 "the files and secrets of version \(plan.document.base) are lost; give them again "

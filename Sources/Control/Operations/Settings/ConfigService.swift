@@ -59,7 +59,9 @@ package final class ConfigService: Sendable {
         var document = ConfigDocument(row)
         if !seesSecrets { document.text = AddedHeaderMask.text(row.text) }
         // Without the seal key, the plain text can still be shown.
-        if seesSecrets { document.written = try? self.bundle(of: row).written }
+        let bundle = try? self.bundle(of: row)
+        if seesSecrets { document.written = bundle?.written }
+        document.files = self.files(in: bundle)
         let editable = SettingsText.editable(document.text, written: document.written)
         if editable != document.text { document.written = editable }
         return document
@@ -69,10 +71,16 @@ package final class ConfigService: Sendable {
         let row = try Self.find(number, in: try await self.recentVersions())
         var document = ConfigDocument(row)
         var bundle = try self.bundle(of: row)
+        document.files = self.files(in: bundle)
         // The files' parts have secrets of the nodes, and `config apply` would not take them.
         bundle.parts = nil
         document.bundle = Base64.text(bundle.encoded)
         return document
+    }
+
+    private func files(in bundle: SettingsBundle?) -> [String]? {
+        let paths = bundle?.parts?.paths(beside: self.reloader.path) ?? []
+        return paths.isEmpty ? nil : paths
     }
 
     package func history() async throws -> ConfigHistoryDocument {
@@ -157,7 +165,7 @@ package final class ConfigService: Sendable {
         guard let first = versions.first, let last = versions.last else {
             throw APIError(
                 .noSuchVersion,
-                "the cluster keeps no settings yet; see posthouse config apply and config adopt")
+                "the cluster keeps no settings yet; see posthouse config set and config apply")
         }
         let wanted = number ?? last.number
         guard let row = versions.last(where: { $0.number == wanted }) else {

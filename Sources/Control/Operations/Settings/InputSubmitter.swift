@@ -33,6 +33,10 @@ package actor InputSubmitter {
     private let reloader: SettingsReloader
     private var node: NodeAccess { self.config.node }
     private var name: NodeName { self.reloader.started.node.name }
+    private var linkedFiles: LinkedFiles {
+        LinkedFiles(
+            config: self.config, directory: self.reloader.started.node.data, name: self.name)
+    }
 
     private(set) var basis: Submission.Basis
     private var record: InputRecord?
@@ -68,6 +72,7 @@ package actor InputSubmitter {
         if self.node.seal.keyringRow != nil { _ = try? await self.node.seal.keyring() }
         self.isRunning = true
         await self.jobs.run {
+            await self.linkedFiles.update(submits: true)
             if await self.latest == nil {
                 _ = await self.submitFiles()
             } else {
@@ -87,6 +92,7 @@ package actor InputSubmitter {
     package func reload() async {
         await self.jobs.run {
             guard await self.isRunning else { return await self.reloader.reload() }
+            await self.linkedFiles.update(submits: true)
             guard let refusal = await self.submitFiles() else {
                 return await self.reloader.reload()
             }
@@ -175,12 +181,7 @@ package actor InputSubmitter {
             let plan = try await self.config.plan(.submit(submission), ConfigChangeOptions())
             if !plan.narrowingNotes.isEmpty { self.narrowingNotes = plan.narrowingNotes }
             guard !plan.document.isUnchanged else { return .accepted }
-            let by = "the files of \(self.name)"
-            let action = "settings changed by a node's files"
-            let audit = self.node.auditRow(
-                action: "submitConfig", summary: action, by: by, facts: ["change": plan.summary])
-            try await self.config.store(plan, by: by, audit: audit)
-            self.node.logger.notice("\(action)", metadata: ["change": "\(plan.summary)"])
+            try await self.config.store(plan, fromFilesOf: self.name)
             return .accepted
         } catch let error as UpgradeRefusal {
             return .differs(error.refusal)
@@ -291,6 +292,7 @@ package actor InputSubmitter {
             self.narrowingNotes = []
         }
         await self.tryAgain()
+        await self.linkedFiles.update(submits: false)
     }
 
     private func tryAgain() async {

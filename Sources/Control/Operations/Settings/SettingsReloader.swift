@@ -145,15 +145,21 @@ package actor SettingsReloader {
         return await self.inTurn {
             do throws(SettingsRefusal) {
                 let combined = try await self.current.combined(with: bundle)
-                do throws(SettingsRefusal) {
-                    try await consumer.check(combined.settings)
-                } catch {
-                    throw SettingsRefusal(faults: error.faults.map(combined.settings.withPaths))
-                }
+                try await Self.check(combined.settings, with: consumer)
                 return .success(combined)
             } catch {
                 return .failure(error)
             }
+        }
+    }
+
+    private static func check(_ settings: Settings, with consumer: any SettingsConsumer)
+        async throws(SettingsRefusal)
+    {
+        do {
+            try await consumer.check(settings)
+        } catch {
+            throw SettingsRefusal(faults: error.faults.map(settings.withPaths))
         }
     }
 
@@ -200,7 +206,7 @@ package actor SettingsReloader {
             do throws(SettingsRefusal) {
                 awaitsKey = row.map(self.node.lacksKey) ?? false
                 let loaded = try self.current.moved(to: row.map(self.node.open), insists: rereads)
-                try await consumer.check(loaded.settings)
+                try await Self.check(loaded.settings, with: consumer)
                 if !self.ignoresCluster {
                     try await self.use(loaded, consumer, rereads ? .signal : .version)
                     isDone = true
@@ -234,7 +240,11 @@ package actor SettingsReloader {
         _ loaded: LoadedSettings, _ consumer: any SettingsConsumer, _ cause: Cause
     ) async throws(SettingsRefusal) {
         if cause == .signal { try self.refuseClosingListeners(by: loaded.combined) }
-        try await consumer.use(loaded.settings, because: cause)
+        do {
+            try await consumer.use(loaded.settings, because: cause)
+        } catch {
+            throw SettingsRefusal(faults: error.faults.map(loaded.settings.withPaths))
+        }
         if cause == .signal, loaded.settings != self.current.settings {
             self.node.annotateReload(of: self.started.node.name)
         }

@@ -13,6 +13,7 @@ import Primitives
 import QueueModel
 import SMTP
 package import Settings
+import SettingsFiles
 import Synchronization
 import Tables
 
@@ -22,13 +23,16 @@ extension PeerTopic {
 
 /// What decides on this node whether the cluster's users can sign in.
 struct SignInSettings: Sendable {
-    /// `relay.users`.
+    /// `relay.users`, as the operator wrote it.
     let path: String
+    /// The name under which this node reads the cluster's copy of that file.
+    private let name: String
     /// Why they cannot.
     let warnings: [String]
 
     init(_ settings: Settings) {
-        self.path = settings.relay.users
+        self.name = settings.relay.users
+        self.path = settings.withPaths(settings.relay.users)
         var warnings: [String] = []
         if settings.relay.dovecot != nil {
             warnings.append("this node asks only Dovecot; remove relay.auth to use these users")
@@ -41,13 +45,14 @@ struct SignInSettings: Sendable {
         self.warnings = warnings
     }
 
-    /// The file as it is on the disk now.
+    /// The file as the cluster has stored it.
     func file() async throws(NodeError) -> UserFile {
+        let name = self.name
         let path = self.path
         guard !path.isEmpty else { return UserFile() }
         return try await BlockingWork.run { () -> Result<UserFile, NodeError> in
             do {
-                return .success(try UserFile(saved: FileAccess.system.read(path)))
+                return .success(try UserFile(saved: FileAccess.system.read(name)))
             } catch let fault as UserFileFault {
                 return .failure(.conflict("\(path):\(fault.line): \(fault.what); repair that line"))
             } catch {
@@ -235,24 +240,25 @@ package final class UserService: Sendable {
         }
     }
 
-    /// A node whose file has the name would not obey the change.
+    /// The users file wins over the cluster's users. A node of 0.6.0 may have a file of its own, so
+    /// all nodes are asked.
     ///
     /// - Returns: the nodes that have not answered.
     private func refuseIfInFile(_ name: String) async throws(APIError) -> [NodeName] {
         guard !self.users.isAdopted(name) else { return [] }
         let answers = await self.node.askMembers(
             .userInFile, Array(name.utf8), timeout: .seconds(1))
-        let places = answers.compactMap { node, answer -> String? in
+        let places = answers.compactMap { _, answer -> String? in
             guard case .success(let path) = answer, !path.isEmpty else { return nil }
-            return "\(path.utf8Text) on \(node)"
-        }
+            return path.utf8Text
+        }.withoutDuplicates
         guard !places.isEmpty else {
             return answers.filter { $0.answer != .success([]) }.map(\.node)
         }
         throw APIError(
             .fromFile,
             "user \(name) comes from \(places.joined(separator: ", ")); change it there, or move "
-                + "the file's users into the cluster with posthouse config adopt on that node")
+                + "the file's users into the cluster with posthouse config adopt")
     }
 
     private static func hash(_ request: UserRequest) async throws(APIError) -> String {

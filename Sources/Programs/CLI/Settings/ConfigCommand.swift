@@ -52,9 +52,10 @@ struct ConfigShowCommand: APICommand {
     static let configuration = CommandConfiguration(
         commandName: "show", abstract: "Print the cluster's settings, without secrets.",
         discussion: """
-            You can edit the output and apply it. A value of the form "cluster:NAME" refers to a \
-            file or secret that the cluster stores. Leave such a value unchanged to keep that file \
-            or secret.
+            Prints the settings that commands have stored. Those from settings files appear only \
+            with --effective. You can edit the output and apply it. A value of the form \
+            "cluster:NAME" refers to a file or secret that the cluster stores. Leave such a value \
+            unchanged to keep that file or secret.
             """)
     @OptionGroup var server: AdminOptions
     @Flag(help: "List each value that the contacted node uses, and where the value comes from.")
@@ -69,8 +70,11 @@ struct ConfigShowCommand: APICommand {
         let answer = try api.callAndShow(API.showConfig, query: choice) {
             $0.version == 0 ? "" : $0.heading(.copy) + $0.editableText
         }
-        guard answer.version == 0 else { return }
-        api.terminal.tell(ConfigDocument.absence)
+        if answer.version == 0 { api.terminal.tell(ConfigDocument.absence) }
+        guard let sources = try answer.otherSources(api.client) else { return }
+        api.terminal.tell(
+            "note: further settings come from \(sources); posthouse config show --effective shows all"
+        )
     }
 
     private func showEffective(_ api: APISession) throws(CommandFailure) {
@@ -144,7 +148,7 @@ struct ConfigExportCommand: CLICommand {
         discussion: """
             The directory contains cluster.toml and the files that it refers to, ready for `config \
             apply` on any cluster. Only the directory's owner can read it. The export is recorded \
-            in the audit log.
+            in the audit log. It does not include the settings that come from settings files.
             """)
     @OptionGroup var server: AdminAddress
     @Argument(help: "The directory to create, which must not exist yet.")
@@ -158,9 +162,20 @@ struct ConfigExportCommand: CLICommand {
         }
         var choice = ConfigChoice()
         choice.version = self.version
-        let document = try self.server.client(terminal).call(API.exportConfig, body: choice).value
+        let client = try self.server.client(terminal)
+        let document = try client.call(API.exportConfig, body: choice).value
         guard document.version > 0 else {
             throw CommandFailure(.noSuchThing, ConfigDocument.absence)
+        }
+        if let sources = try document.otherSources(client) {
+            let advice = "copy those too, or run posthouse config adopt first"
+            guard !document.text.isEmpty else {
+                throw CommandFailure(
+                    .noSuchThing,
+                    "there is nothing to export, because all settings come from \(sources); copy "
+                        + "those, or run posthouse config adopt first")
+            }
+            terminal.tell("note: the export lacks the settings from \(sources); \(advice)")
         }
         let unpacked: (text: String, files: [(name: String, bytes: [UInt8])])
         do {
@@ -188,7 +203,17 @@ struct ConfigExportCommand: CLICommand {
 
 extension ConfigDocument {
     fileprivate static let absence =
-        "the cluster keeps no settings; store some with posthouse config adopt or config apply FILE"
+        "the cluster keeps no settings; store some with posthouse config set or config apply FILE"
+
+    /// Names the files, options and variables that provide further settings, if any do.
+    fileprivate func otherSources(_ client: AdminClient) throws(CommandFailure) -> String? {
+        guard let files else { return nil }
+        let text = files.joined(separator: ", ")
+        // The origins take long for large settings, and only a generated file needs them.
+        let folder = SetupFiles.parent(of: SetupFiles.settings(inData: "")) + "/"
+        let mayBeGenerated = files.contains { $0.dropFirst().contains(folder) }
+        return Human.safe(mayBeGenerated ? try client.settingOrigins().namingVariables(text) : text)
+    }
 
     /// The settings with their comments, if the caller may see those.
     var editableText: String { SettingsText.editable(self.text, written: self.written) }

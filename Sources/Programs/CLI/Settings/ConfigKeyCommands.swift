@@ -20,8 +20,8 @@ struct ConfigGetCommand: APICommand {
     static let configuration = CommandConfiguration(
         commandName: "get", abstract: "Print the value of a setting, or the values of a table.",
         discussion: """
-            Prints the value that the contacted node uses, which may be a default or come from the \
-            node's own files. Strings are printed without quotes. Secrets are never printed.
+            Prints the value that the contacted node uses, which may be a default or come from a \
+            settings file. Strings are printed without quotes. Secrets are never printed.
             """)
     @Argument(help: keyHelp) var key: String
     @OptionGroup var server: AdminOptions
@@ -69,7 +69,8 @@ struct ConfigSetCommand: CLICommand {
         commandName: "set", abstract: "Change one setting for all nodes.",
         discussion: """
             Every node checks the change first. Other settings and comments are preserved. If the \
-            setting refers to a file, the cluster stores a copy of that file.
+            setting refers to a file, the cluster stores a copy of that file. If a settings file \
+            provides the setting, the command names that file and changes nothing.
             """)
     @Argument(help: keyHelp) var key: String
     @Argument(
@@ -87,8 +88,13 @@ struct ConfigSetCommand: CLICommand {
         let folder = SetupFiles.parent(of: try SetupFiles.absolute("-"))
         try self.change.update(terminal, mayRepeat: !key.isPositional) {
             text throws(CommandFailure) in
-            try text.assign(value, to: key, folder: folder)
+            let origins = try self.change.origins(terminal)
+            if key.isShared, key.chosenTable == nil, !key.isTable, !text.has(key) {
+                try origins.refuseIfInFile(key)
+            }
+            try text.assign(value, to: origins.target(key, in: text), folder: folder)
         }
+        if key.isAdditive { try self.change.noteFile(of: key, terminal) }
     }
 
     private func readValue(_ terminal: Terminal) throws(CommandFailure) -> String {
@@ -121,29 +127,19 @@ struct ConfigUnsetCommand: CLICommand {
         let key = try SettingKey(changing: self.key)
         try self.change.update(terminal, asks: key.isWholeSection, mayRepeat: !key.isPositional) {
             text throws(CommandFailure) in
+            let origins = try self.change.origins(terminal)
+            let target = try origins.target(key, in: text)
             let before = text.text
             do throws(SettingKey.Fault) {
-                try text.unset(key)
+                try text.unset(target)
             } catch {
                 throw CommandFailure(error)
             }
             guard text.text == before else { return }
+            try origins.refuseIfInFile(key)
             terminal.tell("note: the cluster's settings do not have \(self.key)")
-            try self.refuseOwnValue(key, terminal)
         }
-    }
-
-    /// The operator wants the default, but a node's own file keeps another value in force.
-    private func refuseOwnValue(_ key: SettingKey, _ terminal: Terminal) throws(CommandFailure) {
-        let values = try self.change.effectiveValues(terminal)
-        // A table that the node does not have comes from no file.
-        let found = ((try? key.select(from: values.map(\.key))) ?? []).map { values[$0] }
-        let own = found.first { $0.origin != "default" && !$0.origin.hasPrefix("cluster version") }
-        guard let own else { return }
-        throw CommandFailure(
-            .configuration,
-            "\(Human.safe(StoredNames.current(own.key))) comes from \(Human.safe(own.origin)); "
-                + "remove it there and reload the node, or run posthouse config adopt first")
+        if key.chosenTable == nil { try self.change.noteFile(of: key, terminal) }
     }
 }
 
@@ -195,6 +191,7 @@ struct ConfigAddCommand: CLICommand {
         try self.change.update(terminal, heading: heading, review: review) {
             text throws(CommandFailure) in
             let hadListeners = text.hasListeners
+            text.replacedDefaults = try self.listsOfMainFile(in: fragment, terminal)
             do throws(SettingsFaults) {
                 for note in try text.add(fragment, name: name, folder: folder) {
                     terminal.tell("note: \(note)")
@@ -225,21 +222,45 @@ struct ConfigAddCommand: CLICommand {
                 + "\(Human.safe(domain)). If you intend that, add --force.")
     }
 
-    /// A relay without a settings file writes its files at each start, so nobody can edit them.
-    private func refuseOverriddenByVariables(_ change: ConfigChangeDocument, _ terminal: Terminal)
-        throws(CommandFailure)
+    /// The fragment's lists that the main settings file states too.
+    private func listsOfMainFile(in fragment: String, _ terminal: Terminal) throws(CommandFailure)
+        -> Set<String>
     {
+        // The merge reports a fragment that is not TOML.
+        let names = (try? SettingsText(fragment).additiveLists) ?? []
+        guard !names.isEmpty else { return [] }
+        let origins = try self.change.origins(terminal)
+        var found: Set<String> = []
+        for name in names {
+            if origins.isInMainFile(try SettingKey(argument: name)) { found.insert(name) }
+        }
+        return found
+    }
+
+    /// A machine's own keys, such as listeners, replace the stored ones, and nobody can edit a
+    /// generated file.
+    private func refuseOverriddenByVariables(
+        _ change: ConfigChangeDocument, _ terminal: Terminal
+    ) throws(CommandFailure) {
         guard !change.overridden.isEmpty else { return }
-        let values = try self.change.effectiveValues(terminal)
-        let data = values.first { $0.key == "node.data" }?.value.dropFirst().dropLast() ?? ""
-        let folder = SetupFiles.parent(of: SetupFiles.settings(inData: String(data)))
-        guard let own = change.overridden.first(where: { $0.setting.contains("(\(folder)/") })
+        let origins = try self.change.origins(terminal)
+        guard let own = change.overridden.first(where: { origins.namesGeneratedFile($0.setting) })
         else { return }
         throw CommandFailure(
             .configuration,
-            Human.safe("the variables or options of \(own.node) set \(own.setting), ")
-                + "so this addition would have no effect. Nothing was stored. Run posthouse config "
-                + "adopt once, and repeat this command")
+            Human.safe("\(own.node) has its own \(origins.namingVariables(own.setting)), ")
+                + "so this addition would have no effect. Nothing was stored. Add it to "
+                + "POSTHOUSE_SETTINGS, or run posthouse config adopt once and repeat this command")
+    }
+}
+
+extension SettingOrigins {
+    /// Returns the key to change in the stored text. A node's own listeners replace the stored
+    /// ones, so the key then refers to a stored listener, and the command reports the override.
+    fileprivate func target(_ key: SettingKey, in text: SettingsText) throws(CommandFailure)
+        -> SettingKey
+    {
+        key.section.isShared || !text.has(key.section) ? try self.inCommandsPart(key) : key
     }
 }
 
@@ -252,6 +273,16 @@ extension ConfigChange {
         -> [EffectiveConfigDocument.Value]
     {
         try APISession(self.server, terminal).client.call(API.effectiveConfig).value.values
+    }
+
+    fileprivate func origins(_ terminal: Terminal) throws(CommandFailure) -> SettingOrigins {
+        try APISession(self.server, terminal).client.settingOrigins()
+    }
+
+    /// Says that a file still provides values of a key that has been changed.
+    fileprivate func noteFile(of key: SettingKey, _ terminal: Terminal) throws(CommandFailure) {
+        guard let sentence = try self.origins(terminal).sentence(about: key) else { return }
+        terminal.tell("note: besides the stored settings, \(sentence)")
     }
 
     /// Stores the result of changing the newest version's text.
@@ -292,6 +323,7 @@ extension ConfigChange {
             do {
                 stored = try change.store(lines, name: "cluster settings", review: check, terminal)
             } catch {
+                if error.status == .configuration { throw Self.namingVariables(in: error, client) }
                 guard error.status == .tryAgain, mayRepeat, self.base == nil,
                     attempt < Self.attemptsMax
                 else { throw error }
@@ -302,8 +334,20 @@ extension ConfigChange {
                 continue
             }
             if text.hasMovedComments { terminal.tell(SettingsText.movedCommentsNote) }
-            return try Self.checkEffect(of: stored)
+            do throws(CommandFailure) {
+                return try Self.checkEffect(of: stored)
+            } catch {
+                throw Self.namingVariables(in: error, client)
+            }
         }
+    }
+
+    private static func namingVariables(in failure: CommandFailure, _ client: AdminClient)
+        -> CommandFailure
+    {
+        // If the node does not answer, the message keeps the generated file's name.
+        guard let origins = try? client.settingOrigins() else { return failure }
+        return CommandFailure(failure.status, origins.namingVariables(failure.message))
     }
 
     private static func refuse(undoing changes: [String], in newest: ConfigDocument)
@@ -318,12 +362,12 @@ extension ConfigChange {
         throw CommandFailure(.tryAgain, lines.safeToPrint.joined(separator: "\n"))
     }
 
-    /// A value in a node's own files wins, so the stored change may have no effect there.
+    /// A machine's own key, such as a listener, replaces the stored value on that node.
     private static func checkEffect(of change: ConfigChangeDocument) throws(CommandFailure) {
         guard change.isStored, let (node, setting) = change.overridden.first else { return }
         throw CommandFailure(
             .degraded,
-            Human.safe("stored, but not in force on \(node), whose own file has \(setting); ")
+            Human.safe("stored, but not in force on \(node), which has its own \(setting); ")
                 + "remove the setting there, and reload the node")
     }
 }
@@ -369,7 +413,7 @@ extension SettingKey {
 }
 
 extension CommandFailure {
-    fileprivate init(_ fault: SettingKey.Fault) {
+    init(_ fault: SettingKey.Fault) {
         let status: ExitStatus =
             switch fault.kind {
             case .unknownKey, .badValue: .configuration

@@ -39,11 +39,11 @@ struct ConfigRefreshCommand: APICommand {
     func perform(_ api: APISession) throws(CommandFailure) {
         for attempt in 1...Self.attemptsMax {
             let present = try api.client.config()
-            guard present.version > 0 else {
+            guard !present.text.isEmpty else {
                 throw CommandFailure(
                     .noSuchThing,
-                    "the cluster keeps no settings; a node reads its own files anew with "
-                        + "systemctl reload posthouse")
+                    "no command has stored settings; to submit the files that a settings file "
+                        + "names, run systemctl reload posthouse")
             }
             let (bundle, unknown) = try self.read(present.text, api.terminal)
             var request = ConfigApplyRequest()
@@ -52,8 +52,9 @@ struct ConfigRefreshCommand: APICommand {
             var change = self.change
             change.yes = true
             change.base = change.base ?? present.version
+            let result: ConfigChangeDocument
             do {
-                try change.run(api.terminal) { client, options throws(CommandFailure) in
+                result = try change.run(api.terminal) { client, options throws(CommandFailure) in
                     request.options = options
                     return try client.call(API.applyConfig, body: request)
                 }
@@ -61,6 +62,7 @@ struct ConfigRefreshCommand: APICommand {
                 guard error.status == .tryAgain, attempt < Self.attemptsMax else { throw error }
                 continue
             }
+            if !self.change.dryRun { try self.link(bundle, after: result, api) }
             if unknown.isEmpty { return }
             throw CommandFailure(
                 .notPermitted,
@@ -68,6 +70,18 @@ struct ConfigRefreshCommand: APICommand {
                     + "\(Human.safe(unknown.joined(separator: ", "))); if the cluster is to have "
                     + "it, run posthouse config refresh FILE once")
         }
+    }
+
+    /// A file that was left out as an old copy gets no link, so that no reload submits it.
+    private func link(
+        _ bundle: SettingsBundle, after change: ConfigChangeDocument, _ api: APISession
+    ) throws(CommandFailure) {
+        let paths = try bundle.pathsOfReadFiles(base: self.dir ?? ".").filter { name, _ in
+            !change.warnings.contains { $0.hasPrefix("\(name) is left out") }
+        }
+        try api.client.link(
+            paths, version: change.version,
+            settings: self.server.node.nodeConfig ?? api.terminal.settingsFile)
     }
 
     /// - Returns: also the paths of the files that this user has not chosen.
@@ -109,7 +123,9 @@ struct ConfigRefreshCommand: APICommand {
             throw CommandFailure(.noSuchThing, "run this on the machine that has those files")
         }
         // certbot also calls its hook for the first certificate, which no setting names yet.
-        terminal.tell("note: no file was read; posthouse config show lists the named ones")
+        terminal.tell(
+            "note: no file was read; posthouse config show lists the named ones. A reload submits "
+                + "the files that a settings file names")
         return (bundle, [])
     }
 

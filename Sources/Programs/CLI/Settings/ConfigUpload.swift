@@ -63,9 +63,24 @@ extension ConfigChange {
             if options.dryRun == true { try review?(answer.value) }
             if !self.dryRun, answer.value.isStored || answer.value.isUnchanged {
                 try UploadedFiles(terminal).add(of: bundle, base: folder)
+                try self.link(bundle, base: folder, version: answer.value.version, client, terminal)
             }
             return answer
         }
+    }
+
+    /// Arranges that a reload submits later edits of the bundle's files, or says that it does not.
+    func link(
+        _ bundle: SettingsBundle, base: String, version: UInt64, _ client: AdminClient,
+        _ terminal: Terminal
+    ) throws(CommandFailure) {
+        let unlinked = client.link(
+            try bundle.pathsOfReadFiles(base: base), version: version,
+            settings: self.server.node.nodeConfig ?? terminal.settingsFile)
+        guard !unlinked.isEmpty else { return }
+        terminal.tell(
+            "note: a reload does not read \(Human.safe(unlinked.joined(separator: ", "))) again; "
+                + "after an edit, run posthouse config refresh FILE")
     }
 }
 

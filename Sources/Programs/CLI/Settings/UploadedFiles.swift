@@ -3,6 +3,7 @@
 // Why       stored settings can name any path. Only this machine knows which ones its user chose.
 // Format    a symbolic link for each file, named by the hash of its path. So it needs no lock.
 
+import API
 package import CommandIO
 import Glibc
 import OpenSSL
@@ -59,7 +60,41 @@ package struct UploadedFiles {
     }
 }
 
+extension AdminClient {
+    /// Lets the node of this machine submit later edits of the files that a command has stored.
+    ///
+    /// - Parameters:
+    ///   - paths: the absolute path of each file, by its name in the settings.
+    ///   - version: has the content of those files.
+    ///   - settings: the settings file of this machine's node.
+    /// - Returns: the paths whose edits the node will not submit.
+    @discardableResult
+    package func link(_ paths: [String: String], version: UInt64, settings: String) -> [String] {
+        guard !paths.isEmpty else { return [] }
+        // The command may have gone to another cluster, or lack the right to ask this node.
+        guard let own = try? AdminClient.running(settings)?.config(version: version),
+            let stored = try? self.config(version: version), own.time == stored.time,
+            own.by == stored.by, own.text == stored.text
+        else { return paths.values.sorted() }
+        let directory = NodeFiles.dataDirectory(of: settings)
+        let links = paths.map { FileLink(version: version, name: $0.key, path: $0.value) }
+        return links.filter { !$0.isProtected(for: directory) || !$0.write(to: directory) }
+            .map(\.path).sorted()
+    }
+}
+
 extension SettingsBundle {
+    /// The absolute paths of the files that were read for this bundle, by their names.
+    ///
+    /// - Parameter base: the folder from which relative paths are resolved.
+    package func pathsOfReadFiles(base: String) throws(CommandFailure) -> [String: String] {
+        var paths: [String: String] = [:]
+        for name in try self.fileNames(onlyCredentials: false) where self.files[name] != nil {
+            paths[name] = try SetupFiles.absolute(name.hasPrefix("/") ? name : "\(base)/\(name)")
+        }
+        return paths
+    }
+
     func fileNames(onlyCredentials: Bool) throws(CommandFailure) -> [String] {
         do { return try self.namedFiles(onlyCredentials: onlyCredentials) } catch {
             throw CommandFailure(.badData, "\(error); use the nodes' release")

@@ -35,8 +35,7 @@ struct UserStoreOptions: ParsableArguments {
         }
     }
 
-    /// Refuses the default file for a user whom the cluster keeps: the change would not count, or
-    /// only on this node.
+    /// Refuses the default file for a user whom the cluster keeps: the change would not count.
     func disk(for name: String, _ terminal: Terminal) throws(CommandFailure) -> UsersOnDisk {
         if let file { return UsersOnDisk(file: file) }
         var query = UserQuery()
@@ -63,6 +62,11 @@ struct UserStoreOptions: ParsableArguments {
             terminal.tell(
                 "posthouse: warning: the node reads no file of users; set relay.users, or use "
                     + "--cluster")
+        }
+        if let used = known?.file, used != UsersOnDisk.usualFile || !SetupFiles.exists(used) {
+            terminal.tell(
+                "posthouse: warning: the cluster's users file is \(Human.safe(used)); change it "
+                    + "with --file on the machine that has it, or use --cluster")
         }
         return UsersOnDisk(file: UsersOnDisk.usualFile)
     }
@@ -138,8 +142,8 @@ struct UserAdd: CLICommand {
         commandName: "add", abstract: "Add a user, or change a user's password.",
         discussion: """
             The password is read from the terminal, standard input or a file. With --cluster, the \
-            change applies to all nodes immediately. A change to a users file applies when the \
-            node receives SIGHUP.
+            change applies to all nodes immediately. A change to a users file applies to all nodes \
+            when you reload the node that has the file.
             """)
     @Argument(help: "The user's name.") var name: String
     @OptionGroup var place: UserStoreOptions
@@ -253,7 +257,7 @@ extension UserCommand: CommandWithExamples {
         CommandExample(
             "Add a user for all nodes, and type the password.", "user add shop --cluster"),
         CommandExample(
-            "Add a user to this node's file, from a script.",
+            "Add a user to the users file, from a script.",
             "user add shop --password-file shop.password"),
         CommandExample(
             "Prevent complaints about newsletters from blocking a user's mail.",

@@ -37,7 +37,7 @@ struct UserList: APICommand {
     private static func note(on user: UsersDocument.Entry) -> String {
         if !user.isUsable { return "its password cannot be opened; see posthouse seal status" }
         if let fault = user.hashFault { return "cannot authenticate: \(fault)" }
-        if user.hidesCluster { return "hides the cluster's user on this node" }
+        if user.hidesCluster { return "hides the cluster's user" }
         return user.allowsScram ? "" : "its hash rules SCRAM out"
     }
 

@@ -118,8 +118,10 @@ struct SetupCommand: CLICommand, CommandWithExamples {
             var request = ConfigApplyRequest()
             request.bundle = Base64.text(bundle.encoded)
             request.options.base = present.version
-            _ = try client.call(API.applyConfig, body: request)
+            let version = try client.call(API.applyConfig, body: request).value.version
             try UploadedFiles(terminal).add(of: bundle, base: ".")
+            let paths = try bundle.pathsOfReadFiles(base: ".")
+            client.link(paths, version: version, settings: machine.file)
         }
         let ready = try Installation(machine.file, terminal)
         var report = SetupReport(

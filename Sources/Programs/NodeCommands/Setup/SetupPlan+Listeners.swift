@@ -30,7 +30,7 @@ extension SetupPlan {
         let isOpen = plain.contains { !$0.isOnLoopback }
         let opens = !isOpen && networks.contains { !$0.base.isLoopback }
         guard !self.hasOwnListeners else {
-            if self.options.certificate != nil || opens { throw Self.hidden("listeners") }
+            if self.options.certificate != nil || opens { try self.refuseIfInFile("listener") }
             return
         }
         let isFirst = self.settings.listeners.isEmpty || !self.own("listener").isEmpty

@@ -48,7 +48,6 @@ extension SetupPlan {
         }
         let new = try self.parsed(host)
         guard host.via != nil, !self.isStored(new, host) else { return }
-        guard self.own("route").isEmpty else { throw Self.hidden("routes") }
         if provider == .ses, host.user == nil {
             throw CommandFailure(.usage, "give SES's SMTP credentials: --user and --password-file")
         }
@@ -174,7 +173,7 @@ extension SetupPlan {
     ) throws(CommandFailure) {
         var route = new
         if let old, let index = self.settings.routes.firstIndex(of: old) {
-            let table = "route[\(index + 1)]"
+            let table = try self.storedTable("route", at: index)
             self.notes.append("replaces   the route via \(old.viaText), or its login")
             if let new, old.namesHost {
                 // The route keeps its fallbacks, its client certificate and its other keys.
@@ -197,20 +196,20 @@ extension SetupPlan {
         var draft = SettingsDraft()
         try host.write(into: &draft)
         if new != nil { self.edits.append(.add(draft.text)) }
-        self.chooseRewrite(for: new)
+        try self.chooseRewrite(for: new)
         self.route = route
         self.changesRoute = true
     }
 
     /// Microsoft refuses every sender except the mailbox, so that mailbox becomes the sender.
-    private mutating func chooseRewrite(for new: Settings.Route?) {
+    private mutating func chooseRewrite(for new: Settings.Route?) throws(CommandFailure) {
         let mailbox = new?.oauthUser
         let former = self.route?.oauthUser
-        guard mailbox != former, self.own("rewrite").isEmpty else { return }
+        guard mailbox != former else { return }
         let rules = self.settings.rewrites
         let index = rules.firstIndex { $0.from == "*@*" && $0.to == former }
         if let index {
-            let table = "rewrite[\(index + 1)]"
+            let table = try self.storedTable("rewrite", at: index)
             self.edits.append(mailbox.map { .set("\(table).to", to: $0) } ?? .unset(table))
         } else if let mailbox, rules.isEmpty {
             // The rule would change the mail of a relay in use, and that of other routes.

@@ -97,15 +97,31 @@ struct SetupPlan {
         return answer.nilIfEmpty
     }
 
-    /// A table or key of the node's own files hides the one that the cluster keeps.
+    /// The values of a table or key that come from settings files.
     func own(_ table: String) -> [CombinedSettings.Value] {
         self.stated.filter { $0.key.hasPrefix(table) && $0.origin.hasPrefix("/") }
     }
 
-    static func hidden(_ what: String) -> CommandFailure {
-        CommandFailure(
-            .configuration,
-            "this node's own files have \(what); edit them, or run posthouse config adopt")
+    private var origins: SettingOrigins {
+        SettingOrigins(
+            self.stated.map { (key: $0.key, origin: $0.origin) }, data: self.settings.node.data)
+    }
+
+    /// Fails with the name of the file or variable that provides a key or table, if one does.
+    func refuseIfInFile(_ name: String) throws(CommandFailure) {
+        try self.origins.refuseIfInFile(Self.key(name))
+    }
+
+    /// Returns the name by which the commands' part has one of the node's repeated tables.
+    ///
+    /// - Parameter index: among the tables of all parts, counting from 0.
+    func storedTable(_ name: String, at index: Int) throws(CommandFailure) -> String {
+        try self.origins.inCommandsPart(Self.key("\(name)[\(index + 1)]")).typed
+    }
+
+    private static func key(_ name: String) -> SettingKey {
+        guard let key = try? SettingKey(name) else { unreachable("setup names only known keys") }
+        return key
     }
 
     private mutating func chooseDelivery() throws(CommandFailure) {
@@ -133,7 +149,7 @@ struct SetupPlan {
 
     /// Sets a key that the operator has asked for.
     mutating func change(_ key: String, to value: String) throws(CommandFailure) {
-        guard !self.own(key).contains(where: { $0.key == key }) else { throw Self.hidden(key) }
+        try self.refuseIfInFile(key)
         let old = self.stated.first { $0.key == key }.map { ", in place of \($0.value)" }
         self.edits.append(.set(key, to: value))
         self.notes.append("sets       \(key) = \(value)\(old ?? "")")

@@ -5,7 +5,6 @@ import statistics
 import threading
 import time
 from collections.abc import Iterator
-from pathlib import Path
 
 import pytest
 
@@ -20,7 +19,7 @@ from operators.settings.settings_rig import (
 
 
 class Files:
-    """Gives each node a route, a submission port and users of its own; only a gets DKIM keys."""
+    """Gives each node a route, users and a submission port; only a gets DKIM keys."""
 
     def __init__(self, rig: SettingsRig, count: int) -> None:
         self.rig, self.key, self.ports = rig, Key(), {}
@@ -29,25 +28,20 @@ class Files:
             (self.keys / domain).mkdir(parents=True)
             write_secret(self.keys / domain / "s.pem", self.key.pem)
         pem = write_secret(rig.folder / "relay.pem", Certificate("relay.test").pem())
-        self.add_user(rig.relay, USER, PASSWORD)
-        line = self.users(rig.relay).read_text().splitlines()[-1]
+        self.users = rig.folder / "users"
+        run(rig.folder, rig.program, "user", "add", USER, "--file", str(self.users),
+            content=f"{PASSWORD}\n")
+        line = self.users.read_text().splitlines()[-1]
         lines = [line, *(line.replace(USER, f"user{number}") for number in range(count))]
+        write_secret(self.users, "\n".join([*lines, ""]).encode())
         for node in rig.relays:
             node.settings |= route(rig.host)
-            node.settings["relay"]["users"] = write_secret(
-                self.users(node), "\n".join([*lines, ""]).encode())
+            node.settings["relay"]["users"] = str(self.users)
             node.settings["relay"]["max_messages_per_user_per_hour"] = 1_000_000
             node.settings["dkim"] = {"check_dns": False}
             self.ports[node.name] = node.add_listener(
                 mode="submission", tls="starttls", certificate=pem, key=pem)
         rig.relay.settings["dkim"]["keys"] = f"{self.keys}/{{domain}}/{{selector}}.pem"
-
-    def users(self, node: Node) -> Path:
-        return self.rig.folder / f"{node.name}.users"
-
-    def add_user(self, node: Node, name: str, password: str) -> None:
-        run(self.rig.folder, node.program, "user", "add", name, "--file", str(self.users(node)),
-            content=f"{password}\n")
 
     def submit(self, node: Node, user: str = USER, password: str = PASSWORD) -> str:
         to = self.rig.recipient()
@@ -103,18 +97,11 @@ def test_adoption(rig: SettingsRig) -> None:
     rig.cluster()
     a, b, c = rig.relays
     files = Files(rig, 20)
-    files.add_user(b, "user0", "another password")
-    files.add_user(b, "only-b", PASSWORD)
     rig.start()
     with rig.case("under load"), files.load():
         found = change(a, ADOPT, {})
         rig.equal("what moved", adopted(found), {"user": 21, "domain": 21})
         rig.equal("the verdicts", verdicts(found), dict.fromkeys("abc", "applied"))
-        rig.check("the user that differs", f"user user0 ({files.users(b)})"
-                  in found["nodes"][1]["differing"], found["nodes"][1])
-    with rig.case("files that differ"):
-        rig.says(c, "files_ignored", "files of b", "user0")
-        files.check_signed([files.submit(b, "user0"), files.submit(b, "only-b")])
     with rig.case("the files hide no later change"):
         a.command("user", "add", USER, "--cluster", content="a new password\n")
         rig.check("nothing left to do", change(a, ADOPT, {})["unchanged"])
@@ -122,12 +109,12 @@ def test_adoption(rig: SettingsRig) -> None:
         text = a.get("/v1/config")["text"].replace(f":{rig.host.port}", f":{rig.other.port}")
         change(b, APPLY, {"text": text})
         rig.goes_to(rig.other, *rig.relays)
-        change(b, ROLLBACK, {"version": 1})
+        change(b, ROLLBACK, {"version": found["version"]})
     with rig.case("a kill in its midst"):
         for name in ("late0", "LATE1"):
             a.command("user", "add", name, "--cluster", content="of the cluster\n")
-        line = files.users(a).read_text().splitlines()[0]
-        with files.users(a).open("a") as users:
+        line = files.users.read_text().splitlines()[0]
+        with files.users.open("a") as users:
             users.writelines(line.replace(USER, f"late{number}") + "\n" for number in range(3_000))
         a.reload()
         told = "\n".join(change(a, ADOPT, {"dry_run": True})["warnings"])
@@ -138,7 +125,8 @@ def test_adoption(rig: SettingsRig) -> None:
                 a.request(ADOPT, {})
 
         in_background(adopt)
-        wait_for("the first rows", lambda: "late" in b.request("/v1/users").text, 0.01)
+        wait_for("the first rows", lambda: b.get("/v1/users?name=late10")["adopted"]
+                 or b.get("/v1/users?name=late10")["users"][0]["hides_cluster"], 0.01)
         a.restart()
         change(a, ADOPT, {})
         rig.check("nothing left to do", change(a, ADOPT, {})["unchanged"])

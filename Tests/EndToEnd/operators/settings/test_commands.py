@@ -64,41 +64,44 @@ def test_commands(rig: Rig) -> None:
     node = rig.relay
     node.start()
     with rig.case("nothing is stored without consent"):
+        ends(rig, node.run("config", "export", str(rig.folder / "none")), 66, str(node.path))
         ends(rig, apply(node, FIRST, "--dry-run"), 0, '+ relay.max_message = "1MB"', "a: accepts")
         ends(rig, apply(node, FIRST), 77, "(secret)", "--yes")
         rig.equal("the exit code after no", on_terminal(rig, FIRST, "n"), 77)
-        rig.equal("the versions", versions(node), [])
+        rig.equal("the versions", versions(node), [1])
     with rig.case("show, edit, apply"):
         rig.equal("the exit code after yes", on_terminal(rig, FIRST, "y"), 0)
         shown = node.command("config", "show")
         ends(rig, apply(node, shown), 0, "unchanged")
+        note = node.run("config", "show").stderr
+        rig.contains("the note", note, f"further settings come from {node.path};", "--effective")
         stored = apply(node, shown.replace("1MB", "2MB"), "--yes", "-o", "json")
         rig.equal("the changes", [one["key"] for one in json.loads(stored.stdout)["changes"]],
                   ["relay.max_message"])
-        rig.equal("the value", effective(node, "relay.max_message"), ('"2MB"', "cluster version 2"))
+        rig.equal("the value", effective(node, "relay.max_message"), ('"2MB"', "cluster version 3"))
         origin = effective(node, "relay.max_errors")[1]
         rig.check("a file's line", origin.startswith(f"{node.path}:"), origin)
     with rig.case("export"):
         path = rig.folder / "export" / "cluster.toml"
-        ends(rig, node.run("config", "export", str(path.parent)), 0)
+        ends(rig, node.run("config", "export", str(path.parent)), 0, f"lacks the settings from {node.path};")
         rig.check("the kept password", PASSWORD in path.read_text())
         rig.equal("the mode", path.stat().st_mode & 0o777, 0o600)
         ends(rig, node.run("config", "apply", str(path)), 0, "unchanged")
     with rig.case("two operators"):
         code = on_terminal(rig, FIRST.replace("1MB", "3MB"), "y", FIRST.replace("1MB", "4MB"))
         rig.equal("the exit code of the slower", code, 75)
-        ends(rig, apply(node, FIRST, "--yes", "--base", "2"), 75, "version 3")
+        ends(rig, apply(node, FIRST, "--yes", "--base", "3"), 75, "version 4")
     with rig.case("rollback"):
-        ends(rig, node.run("config", "rollback", "1", "--yes"), 0, '- relay.max_message = "4MB"')
-        rig.equal("the versions", versions(node), [4, 3, 2, 1])
+        ends(rig, node.run("config", "rollback", "2", "--yes"), 0, '- relay.max_message = "4MB"')
+        rig.equal("the versions", versions(node), [5, 4, 3, 2, 1])
         ends(rig, node.run("config", "rollback", "9", "--yes"), 66)
     with rig.case("adopt"):
         adopted = node.run("config", "adopt", "--yes")
-        ends(rig, adopted, 0, "node.name", "version 5 is stored")
+        ends(rig, adopted, 0, "node.name", "version 6 is stored")
         rig.check("no alarm for what was in force", "opens relaying" not in adopted.stdout)
         shown = node.command("config", "show").replace('allow = [', 'allow = ["10.0.0.0/8", ')
         ends(rig, apply(node, shown, "--yes"), 0, "this opens relaying: 10.0.0.0/8")
-        rig.equal("the origin", effective(node, "relay.allow")[1], "cluster version 6")
+        rig.equal("the origin", effective(node, "relay.allow")[1], "cluster version 7")
         rig.deliver(node.port)
 
 
@@ -123,4 +126,4 @@ def test_bad_input(rig: Rig) -> None:
     for record, code in ((f"20326 8 2 {'AB' * 32}", 0), ("cut short", 78)):
         anchor.write_text(f". IN DS {record}\n")
         ends(rig, apply(node, f'dns.trust_anchor = "{anchor}"', "--dry-run"), code)
-    rig.equal("the versions", versions(node), [])
+    rig.equal("the versions", versions(node), [1])

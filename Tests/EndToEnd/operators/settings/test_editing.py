@@ -45,12 +45,12 @@ def test_one_setting(rig: Rig) -> None:
         default = value(node, "delivery.expire")
         ends(rig, node.call("config unset delivery.expire"), 0, "do not have")
         ends(rig, node.call("config set delivery.expire 3d --dry-run"), 0, "nothing stored")
-        rig.equal("the versions", versions(node), [])
+        rig.equal("the versions", versions(node), [1])
         ends(rig, node.call("config set delivery.expire 3d"), 0, '+ delivery.expire = "3d"')
         rig.equal("the new value", value(node, "delivery.expire"), "3d")
         rig.equal("its origin", node.ask("config get delivery.expire")["origin"],
-                  "cluster version 1")
-        ends(rig, node.call("config unset delivery.expire"), 0, "version 2")
+                  "cluster version 2")
+        ends(rig, node.call("config unset delivery.expire"), 0, "version 3")
         rig.equal("the default", value(node, "delivery.expire"), default)
     with rig.case("each refusal names its cause, and stores nothing"):
         ends(rig, node.call("config set delivery.expyre 3d"), 78, "delivery.expire?")
@@ -60,11 +60,11 @@ def test_one_setting(rig: Rig) -> None:
         ends(rig, node.call("config set relay.users /nonexistent"), 78, "does not exist")
         ends(rig, node.call("config set route.tls may"), 66, "config add")
         ends(rig, node.call("config unset relay.max_errors"), 78, str(node.path))
-        rig.equal("the versions", versions(node), [2, 1])
+        rig.equal("the versions", versions(node), [3, 2, 1])
     with rig.case("a fragment from Windows keeps its comments, and its password stays secret"):
         path = rig.folder / "route.toml"
         path.write_text(FRAGMENT, encoding="utf-8-sig", newline="\r\n")
-        ends(rig, node.call(f"config add {path}"), 0, "version 3")
+        ends(rig, node.call(f"config add {path}"), 0, "version 4")
         ends(rig, node.call(f"config add {path}"), 0, "unchanged")
         ends(rig, node.call("config set route[smart.test].via smtps://localhost:2"), 0)
         ends(rig, node.call("config show"), 0,
@@ -86,8 +86,8 @@ def test_one_setting(rig: Rig) -> None:
         ends(rig, node.call(f"config set route.password_file {secret}"), 0, "].password = (secret)")
         Path(secret).unlink()
         ends(rig, node.call("config set route.user other"), 0, "applied")
-    with rig.case("a node's own file wins"):
-        ends(rig, node.call("config set relay.max_errors 7"), 10, "own file", str(node.path))
+    with rig.case("a key of the node's file"):
+        ends(rig, node.call("config set relay.max_errors 7"), 78, f"comes from {node.path}:")
     with rig.case("all routes go only with consent"):
         ends(rig, node.call("config unset route"), 77, "--yes")
 
@@ -105,13 +105,13 @@ def test_one_file_again_and_again(rig: Rig) -> None:
                         content=shown.replace('"4d"', f'"{expire}"'))
 
     with rig.case("a file is outdated once it is applied, unless it changes nothing"):
-        ends(rig, send("apply", "5d"), 0, "version 2")
+        ends(rig, send("apply", "5d"), 0, "version 3")
         for verb in "apply", "add":
             ends(rig, send(verb, "5d"), 0, "unchanged")
-            ends(rig, send(verb, "6d", "--force"), 75, '+ delivery.expire = "5d"', "--base 2",
+            ends(rig, send(verb, "6d", "--force"), 75, '+ delivery.expire = "5d"', "--base 3",
                  "master copy")
-        ends(rig, send("apply", "6d", "--base", "2"), 0, "version 3")
-        ends(rig, send("add", "7d", "--base", "3"), 0, "version 4")
+        ends(rig, send("apply", "6d", "--base", "3"), 0, "version 4")
+        ends(rig, send("add", "7d", "--base", "4"), 0, "version 5")
     with rig.case("a later version with the same settings does not make a file outdated"):
         for verb in "apply", "add":
             node.command("config", "set", "delivery.expire", "4d")
@@ -153,17 +153,17 @@ def test_several_operators(rig: Rig) -> None:
         monday = node.command("config", "show") + "\n[relay]\nmax_message = '9MB'\n"
         rig.relays[1].command("config", "set", "delivery.expire", "3d")
         ends(rig, apply(node, "\ufeff" + monday.replace("\n", "\r\n"), "--yes"), 75,
-             "version 6", '+ delivery.expire = "3d"', "--base 7")
+             "version 7", '+ delivery.expire = "3d"', "--base 8")
         merged = monday + "[delivery]\nexpire = '72h'\n"
-        ends(rig, apply(node, merged, "--yes"), 75, "--base 7")
-        ends(rig, apply(node, merged, "--yes", "--base", "7"), 0, "version 8")
-        ends(rig, apply(node, monday, "--yes", "--base", "8"), 0, '- delivery.expire = "3d"')
+        ends(rig, apply(node, merged, "--yes"), 75, "--base 8")
+        ends(rig, apply(node, merged, "--yes", "--base", "8"), 0, "version 9")
+        ends(rig, apply(node, monday, "--yes", "--base", "9"), 0, '- delivery.expire = "3d"')
         foreign = re.sub(r"stored \d{4}", "stored 1999", monday).replace("9MB", "8MB")
-        ends(rig, apply(node, foreign, "--yes"), 0, "version 10")
+        ends(rig, apply(node, foreign, "--yes"), 0, "version 11")
     with rig.case("the editor"):
         ends(rig, edit(rig, "true"), 0, "nothing changed")
         ends(rig, edit(rig, "exit 1"), 74, "editor")
-        ends(rig, edit(rig, 'echo "# A note" >> "$1"'), 0, "~ comments", "version 11")
+        ends(rig, edit(rig, 'echo "# A note" >> "$1"'), 0, "~ comments", "version 12")
         rig.equal("the files left", list(rig.folder.glob("posthouse-*")), [])
         colleague = f"{rig.program} config set delivery.expire 4d --server {rig.relays[2].url}"
         slower = edit(rig, f'sed -i s/8MB/7MB/ "$1"; {colleague} > /dev/null')

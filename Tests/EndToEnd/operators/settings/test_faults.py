@@ -38,19 +38,19 @@ def test_refusing(rig: SettingsRig) -> None:
             answer = insist(a, APPLY, request(second))
             rig.refused(answer, 422, f"{port} is in use")
             rig.refused(answer, 422, "(on c)")
-            rig.equal("the version", a.get("/v1/config")["version"], 1)
+            rig.equal("the version", a.get("/v1/config")["version"], 2)
         with rig.case("forced"):
             rig.equal("the verdicts", verdicts(apply(a, second, force=True)),
                       {"a": "applied", "b": "applied", "c": "refuses"})
             for restarts in (False, True):
                 if restarts:
                     c.restart()
-                rig.says(a, "settings_refused", "c stays on version 1", "is in use")
+                rig.says(a, "settings_refused", "c stays on version 2", "is in use")
                 rig.equal("the metrics", [c.metric(f"settings_{name}")
-                                          for name in ("version", "outdated")], [1, 1])
+                                          for name in ("version", "outdated")], [2, 1])
                 rig.goes_to(rig.host, c)
     with rig.case("the port is free again"):
-        wait_for("version 2", lambda: version(c) == 2)
+        wait_for("version 3", lambda: version(c) == 3)
         c.port = port
         rig.goes_to(rig.host, c)
         wait_for("no note", lambda: "settings_refused" not in status(a))
@@ -60,7 +60,7 @@ def test_refusing(rig: SettingsRig) -> None:
         rig.says(a, "no_settings", "c was started without")
         rig.equal("readiness", c.request("/readyz").status, 503)
         rig.equal("HTTP", c.inject(rig.recipient()).status, 503)
-        rig.equal("a rollback there", insist(c, ROLLBACK, {"version": 1}).status, 200)
+        rig.equal("a rollback there", insist(c, ROLLBACK, {"version": 2}).status, 200)
     with rig.case("a port of the version on the disk is taken"):
         c.kill()
         apply(a, second)
@@ -133,7 +133,7 @@ def test_returning(rig: SettingsRig) -> None:
             node.kill()
         c.launch()
         c.daemon.wait_for_line("listening admin")
-        rig.equal("the version", version(c), 4)
+        rig.equal("the version", version(c), 5)
         rig.check("no listener yet", not is_listening(c.port))
         b.start()
         c.wait_until_ready()
@@ -165,7 +165,7 @@ def test_lost_key(rig: SettingsRig) -> None:
     rig.says(node, "no_settings", "lost with the seal key", "config apply")
     with Client(node.port) as client:
         rig.begins(client.greeting, "greeting: 421")
-    for verb, code in (("rollback 1 --yes", 66), (f"export {rig.folder}/out", 66),
+    for verb, code in (("rollback 2 --yes", 66), (f"export {rig.folder}/out", 66),
                        ("adopt --again --yes", 78)):
         ended = node.call(f"config {verb}")
         rig.check(f"the next step after {verb}",
@@ -176,3 +176,18 @@ def test_lost_key(rig: SettingsRig) -> None:
     node.retry()
     rig.arrived(to)
     rig.deliver(node.port, MESSAGE)
+
+
+def test_lost_key_keeps_the_stored_routes(rig: SettingsRig) -> None:
+    """The stored settings have no secret, and the node's file has a route too."""
+    node, backup = rig.relay, str(rig.folder / "backup")
+    node.settings |= route(rig.other)
+    rig.start()
+    apply(node, route(rig.host, domains=["example.test"]))
+    node.command("backup", "save", backup)
+    node.kill()
+    shutil.rmtree(node.data)
+    run(rig.folder, node.program, "backup", "restore", backup, "--config", str(node.path), "--yes")
+    node.start()
+    rig.goes_to(rig.host, node)
+    rig.contains("the file's route", node.command("config", "get", "route"), f":{rig.other.port}")

@@ -86,7 +86,7 @@ def test_files(rig: Rig) -> None:
         rig.check("the stored certificate", serves(port, first))
         relays_for_user_and_certificate(rig, port)
     with rig.case("certbot"):
-        rig.check("no new version", "unchanged: version 1 stays" in node.command(*hook))
+        rig.check("no new version", "unchanged: version 2 stays" in node.command(*hook))
         second = renew(folder, 2)
         rig.check("a changed file", ".certificate: the file changed" in node.command(*hook))
         rig.check("the renewed certificate", serves(port, second))
@@ -102,7 +102,7 @@ def test_files(rig: Rig) -> None:
         rig.check("the renewed certificate", serves(port, second))
         relays_for_user_and_certificate(rig, port)
         checked = run(rig.folder, rig.program, "check", "config", "--config", str(node.path))
-        rig.check("a check over the version", "over version 2" in checked, checked)
+        rig.check("a check over the version", "over version 3" in checked, checked)
         verdict = run(rig.folder, rig.program, "check", "relay", "--config", str(node.path),
                       "--user", USER, "--tls", "-o", "json", "a@client.test", "b@far.test")
         rig.equal("the listener", json.loads(verdict)["listener"], f"{LOOPBACK}:{port}")

@@ -1,50 +1,13 @@
 """A change must not cancel the settings that already work."""
 
-import signal
-import subprocess
 import tomllib
 
 from kit.guide_examples import examples
-from kit.node import Node, toml
+from kit.node import toml
 from kit.smtp_client import Client
-from kit.system import wait_for
 from operators.settings.settings_rig import SettingsRig, apply, route
 
 STRANGER = "127.0.0.9"
-
-
-def local(node: Node, *words: str) -> subprocess.CompletedProcess[str]:
-    return subprocess.run([node.program, *words, "--config", str(node.path)], text=True,
-                          capture_output=True)
-
-
-def test_a_file_hides_stored_routes(rig: SettingsRig) -> None:
-    node, file = rig.relay, rig.folder / "posthouse.d/partner.toml"
-    rig.start()
-    apply(node, route(rig.host))
-    file.parent.mkdir()
-    text = toml(route(rig.other, domains=["*.test"]))
-    file.write_text(text)
-    ended = local(node, "check", "config")
-    assert ended.returncode == 78 and "override.toml" in ended.stderr
-    node.daemon.process.send_signal(signal.SIGHUP)
-    wait_for("the refusal", lambda: node.daemon.find("not reloaded", "turns off"))
-    assert "turns off" in node.call("config set delivery.expire 3d").stderr
-    rig.goes_to(rig.host, node)
-
-    meant = file.rename(file.with_name("override.toml"))
-    node.reload()
-    rig.goes_to(rig.other, node)
-    meant.unlink()
-    node.reload()
-
-    # A start, as after an upgrade, keeps the replacement.
-    file.write_text(text)
-    node.restart()
-    ended = local(node, "check", "config")
-    assert ended.returncode == 0 and "turns off" in ended.stderr
-    node.reload()
-    rig.goes_to(rig.other, node)
 
 
 def test_an_addition_stops_a_domain(rig: SettingsRig) -> None:

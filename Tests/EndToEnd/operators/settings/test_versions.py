@@ -30,9 +30,9 @@ def test_versions(rig: SettingsRig) -> None:
     with rig.case("a dry run"):
         found = apply(a, route(rig.host), dry_run=True)
         rig.equal("the verdicts", verdicts(found), dict.fromkeys("abc", "accepts"))
-        rig.equal("versions", b.get("/v1/config/history")["versions"], [])
+        rig.equal("versions", len(b.get("/v1/config/history")["versions"]), 1)
     with rig.case("all obey when the answer comes"):
-        for number, (node, host) in enumerate([(a, rig.host), (b, rig.other), (c, rig.host)], 1):
+        for number, (node, host) in enumerate([(a, rig.host), (b, rig.other), (c, rig.host)], 2):
             found = apply(node, with_password(route(host)) | {"delivery": {"expire": f"{number}d"}})
             rig.equal("the verdicts", verdicts(found), ALL_APPLIED)
             rig.equal("the versions", [version(relay) for relay in rig.relays], [number] * 3)
@@ -48,32 +48,24 @@ def test_versions(rig: SettingsRig) -> None:
         rig.check("no new version", change(c, APPLY, {"bundle": bundle})["unchanged"])
     two_operators(rig)
     with rig.case("rollback"):
-        found = change(c, ROLLBACK, {"version": 2})
-        rig.equal("a new version", (found["version"], verdicts(found)), (5, ALL_APPLIED))
+        found = change(c, ROLLBACK, {"version": 3})
+        rig.equal("a new version", (found["version"], verdicts(found)), (6, ALL_APPLIED))
         rig.goes_to(rig.other, a)
         history = a.get("/v1/config/history")["versions"]
-        rig.equal("the history", [row["version"] for row in history], [5, 4, 3, 2, 1])
-        rig.refused(insist(a, ROLLBACK, {"version": 6}), 404, "keeps 1 to 5")
+        rig.equal("the history", [row["version"] for row in history], [6, 5, 4, 3, 2, 1])
+        rig.refused(insist(a, ROLLBACK, {"version": 7}), 404, "keeps 1 to 6")
     with rig.case("more copies than nodes"):
         rig.refused(insist(a, APPLY, request({"cluster": {"copies": 4}})), 422, "copies")
-    with rig.case("a node's own file wins"):
-        b.settings |= route(rig.host)
-        b.restart()
-        rig.says(a, "settings_overridden", "files of b", f"route ({b.path}:")
-        rig.says(a, "routes_differ", "of b")
-        del b.settings["route"]
-        b.reload()
-        wait_for("no notes", lambda: not status(a))
 
 
 def two_operators(rig: SettingsRig) -> None:
     def attempt(number: int) -> int:
         settings = route(rig.host) | {"relay": {"max_recipients": 100 + number}}
-        return insist(rig.relays[number], APPLY, request(settings, base=3)).status
+        return insist(rig.relays[number], APPLY, request(settings, base=4)).status
 
     with rig.case("two operators"), ThreadPoolExecutor() as pool:
         rig.equal("the answers", sorted(pool.map(attempt, range(3))), [200, 409, 409])
-        rig.refused(insist(rig.relay, APPLY, request(route(rig.other), base=3)), 409, "version 4")
+        rig.refused(insist(rig.relay, APPLY, request(route(rig.other), base=4)), 409, "version 5")
 
 
 def test_single(rig: SettingsRig) -> None:
@@ -100,13 +92,13 @@ def test_single(rig: SettingsRig) -> None:
                     422, "3 MiB")
         huge = {"Content-Type": "application/json", "Content-Length": "100000000"}
         rig.refused(node.request(APPLY, b"", huge), 413, "too_large")
-        rig.equal("the version", version(node), 1)
+        rig.equal("the version", version(node), 2)
     moved = route(rig.host) | {"listener": [{"address": f"0.0.0.0:{port}"}]}
     with rig.case("a listener stays if its port cannot move"):
         with socket.create_server(("127.0.0.3", port)):
             rig.equal("the verdict", verdicts(apply(node, moved)), {"a": "refuses"})
             wait_for("the old listener", lambda: is_listening(port))
-        wait_for("another attempt", lambda: version(node) == 2)
+        wait_for("another attempt", lambda: version(node) == 3)
         rig.goes_to(rig.host, node)
     with rig.case("a change that needs a restart"):
         found = apply(node, moved | {"history": {"enabled": False}})

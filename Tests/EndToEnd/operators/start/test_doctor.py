@@ -52,7 +52,9 @@ def test_records_and_seal_key(rig: Rig):
 def test_faults_of_other_nodes(rig: Rig):
     rig.cluster()
     a, b, c = rig.relays
-    b.settings["route"][0]["via"] = f"smtp://{LOOPBACK}:{free_port()}"
+    via = f"smtp://{LOOPBACK}:{free_port()}"
+    for node in rig.relays:
+        node.settings["route"][0]["via"] = via
     pem = write_secret(rig.folder / "old.pem", Certificate("relay.test", is_expired=True).pem())
     c.add_listener(tls="starttls", certificate=pem, key=pem)
     c.environment = shifted_clock(600)
@@ -63,7 +65,7 @@ def test_faults_of_other_nodes(rig: Rig):
         return {(one["check"], *one["nodes"]) for one in findings(a, 10)
                 if one["level"] != "warning" and one["check"] != "status"}
 
-    expected = {("route", "b"), ("settings", "b"), ("certificate", "c"), ("clock",)}
+    expected = {("route", "a", "b", "c"), ("settings", "b"), ("certificate", "c"), ("clock",)}
     wait_for(f"the failures {expected}", lambda: failures() == expected)
     c.kill()
     wait_for("the lack of c", lambda: ("nodes", "c") in failures())
@@ -72,7 +74,7 @@ def test_faults_of_other_nodes(rig: Rig):
 def test_a_reader_cannot_repeat_logins(rig: StartRig):
     rig.cluster()
     for node in rig.relays:
-        node.settings["route"][0] |= {"via": rig.via, "user": node.name, "password": "old"}
+        node.settings["route"][0] |= {"via": rig.via, "user": "me", "password": "old"}
     rig.start()
     a, b, _ = rig.relays
     key = json.loads(a.command("key", "create", "viewer", "--role", "read", "-o", "json"))["token"]
@@ -87,11 +89,13 @@ def test_a_reader_cannot_repeat_logins(rig: StartRig):
         return sorted(session.login for session in rig.smart_host.sessions if session.login)
 
     for node in (a, a, b):
-        assert logins_after_a_run(node, reader) == ["a:old", "b:old", "c:old"]
+        assert logins_after_a_run(node, reader) == ["me:old"] * 3
     b.settings["route"][0]["password"] = "new"
     b.reload()
-    assert logins_after_a_run(a, reader) == ["a:old", "b:new", "b:old", "c:old"]
-    assert logins_after_a_run(a, {}).count("c:old") > 1
+    wait_for("the new password on all nodes",
+             lambda: all(node.get("/v1/config/effective")["version"] == 2 for node in rig.relays))
+    assert logins_after_a_run(a, reader) == ["me:new"] * 3 + ["me:old"] * 3
+    assert logins_after_a_run(a, {}).count("me:new") > 3
 
 
 def test_without_a_node(rig: StartRig):

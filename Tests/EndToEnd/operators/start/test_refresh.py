@@ -36,15 +36,15 @@ def test_renewal_after_a_colleagues_change(rig: StartRig):
         return code, stored["version"]
 
     write_secret(rig.folder / "password", b"second")
-    assert refresh(str(live)) == (0, 2)
-    write_secret(live / "tls.pem", b"half written")
-    assert refresh(str(live)) == (78, 2)
-    write_secret(live / "tls.pem", (renewed := Certificate("relay.test")).pem())
     assert refresh(str(live)) == (0, 3)
-    assert refresh() == (64, 3)
+    write_secret(live / "tls.pem", b"half written")
+    assert refresh(str(live)) == (78, 3)
+    write_secret(live / "tls.pem", (renewed := Certificate("relay.test")).pem())
+    assert refresh(str(live)) == (0, 4)
+    assert refresh() == (64, 4)
     (live / "tls.pem").unlink()
-    assert refresh("--dir", str(rig.folder)) == (0, 4)
-    assert refresh("--dir", str(live)) == (66, 4)
+    assert refresh("--dir", str(rig.folder)) == (0, 5)
+    assert refresh("--dir", str(live)) == (66, 5)
     with Client(port) as client:
         client.start_tls()
         assert client.tls.getpeercert(True) == renewed.signed.public_bytes(Encoding.DER)
@@ -77,16 +77,16 @@ def test_reads_only_what_its_user_has_chosen(rig: StartRig):
     write_secret(outside, ours)
     not_agreed = node.run("config", "apply", "-", content=toml({"route": [route]}))
     assert not_agreed.returncode == 77
-    assert refreshed(node) == refreshed(node, live) == (77, 1)
+    assert refreshed(node) == refreshed(node, live) == (77, 2)
 
     # The same content at a new path is a change.
     route |= {"certificate": str(inside), "key": str(inside)}
     store_as_colleague(node, {"route": [route]}, {private: "theirs", inside: theirs})
     write_secret(inside, ours)
-    assert refreshed(node, live) == (77, 3)
-    assert refreshed(node, private) == (0, 4)
+    assert refreshed(node, live) == (77, 4)
+    assert refreshed(node, private) == (0, 5)
     write_secret(private, b"ours, renewed")
-    assert refreshed(node) == (0, 5)
+    assert refreshed(node) == (0, 6)
 
 
 def test_leaves_lists_and_a_colleagues_secret(rig: StartRig):
@@ -96,9 +96,9 @@ def test_leaves_lists_and_a_colleagues_secret(rig: StartRig):
     rig.start()
     node.command("config", "adopt", "--yes")
     write_secret(aliases, b"root: bob@far.test\n")
-    assert refreshed(node) == refreshed(node, rig.folder) == (0, 1)
-    assert refreshed(node, aliases) == (0, 2)
+    assert refreshed(node) == refreshed(node, rig.folder) == (0, 2)
+    assert refreshed(node, aliases) == (0, 3)
     store_as_colleague(node, tomllib.loads(node.get("/v1/config")["text"]), {password: "second"})
-    assert "is the copy of version 2" in node.command("config", "refresh")
-    assert refreshed(node, password) == (0, 3)
-    assert refreshed(node, "--force") == (0, 4)
+    assert "is the copy of version 3" in node.command("config", "refresh")
+    assert refreshed(node, password) == (0, 4)
+    assert refreshed(node, "--force") == (0, 5)

@@ -87,6 +87,25 @@ def test_stated_tls_survives_a_new_host(rig: StartRig):
     assert "two.test" in text and 'tls = "verify"' in text
 
 
+def test_beside_files(rig: StartRig):
+    def setup(code, host, says=""):
+        rig.ends(code, *command(rig, "--yes", "--force", "--via", f"smtp://{host}"), says=says)
+
+    def table(domain):
+        return f'[[route]]\ndomains = ["{domain}"]\nvia = "smtp://file.test"\n'
+
+    setup(0, "one.test")
+    (file := rig.config.with_name("posthouse.d") / "partner.toml").parent.mkdir(exist_ok=True)
+    file.write_text(table("partner.test"))
+    rig.serve("--config", str(rig.config))
+    setup(0, "two.test")
+    assert "two.test" in rig.relay.command("config", "get", "route[2].via")
+    assert "file.test" in rig.relay.command("config", "get", "route[1].via")
+    rig.relay.command("config", "unset", "route[2]")
+    file.write_text(table("*"))
+    setup(78, "three.test", says=f"comes from {file}:")
+
+
 def test_bad_input_writes_nothing(rig: StartRig):
     for code, words, options in (
             (77, "add --yes", ()), (78, "--via: ", ("--yes", "--via", "http://x")),

@@ -36,19 +36,30 @@ def test_variables_as_env_files_leave_them(rig: StartRig):
     assert rig.via in (rig.relay.data / "etc/posthouse.toml").read_text()
 
 
-def test_an_addition_that_variables_would_hide(rig: StartRig):
+def test_commands_beside_variables(rig: StartRig):
     data, fragment = str(rig.relay.data), rig.folder / "partner.toml"
     fragment.write_text(toml({"route": [
         {"domains": ["partner.test"], "via": f"smtp://{LOOPBACK}:{rig.host.port}"}]}))
     rig.serve(POSTHOUSE_VIA=rig.via, POSTHOUSE_DATA=data, POSTHOUSE_LISTEN=str(rig.relay.port),
               POSTHOUSE_VIA_USER="me@shop.test", POSTHOUSE_VIA_PASSWORD=PASSWORD,
               POSTHOUSE_SETTINGS=rig.dns_settings)
-    rig.ends(78, "config", "add", str(fragment), says="config adopt", POSTHOUSE_DATA=data)
-    rig.ends(0, "config", "adopt", "--yes", says="version 1 is stored", POSTHOUSE_DATA=data)
-    rig.ends(0, "config", "add", str(fragment), says="applied", POSTHOUSE_DATA=data)
+    os.environ["POSTHOUSE_DATA"] = data
+    rig.ends(0, "config", "add", str(fragment), says="applied")
     rig.relay.send("ann@far.test", "bob@partner.test")
     rig.smart_host.mail_for("ann@far.test")
     rig.host.mail_for("bob@partner.test")
+    (other := rig.folder / "other.toml").write_text(
+        toml({"route": [{"domains": ["*"], "via": "smtp://other.test"}]}))
+    (listener := rig.folder / "listener.toml").write_text(
+        toml({"listener": [{"address": f"{LOOPBACK}:{free_port()}"}]}))
+    for line, code, source in (
+            ("set route[*].tls none", 78, "POSTHOUSE_VIA"), ("unset route[2]", 78, "POSTHOUSE_VIA"),
+            (f"add {other}", 78, "POSTHOUSE_VIA"), (f"add {listener}", 78, "POSTHOUSE_LISTEN"),
+            ("set relay.auth_accept_any false", 78, "POSTHOUSE_SETTINGS"),
+            ("unset dns.dnssec", 78, "POSTHOUSE_SETTINGS"), ("show", 0, "variables of serve")):
+        ended = rig.relay.call(f"config {line}")
+        rig.exits(ended, code, source)
+        rig.check(f"no generated file after {line}", data not in ended.stderr, ended.stderr)
 
 
 def test_only_named_networks_relay(rig: StartRig):
@@ -232,7 +243,6 @@ def test_grows_into_a_cluster_with_its_queue(rig: StartRig):
     rig.ends(0, "init", "--listen", peer)
     rig.relay.stop()
     rig.serve(**variables)
-    rig.ends(0, "config", "adopt", "--yes")
     other = rig.add_relay("b")
     del other.settings["route"]
     other.path.write_text(toml(other.settings))
@@ -253,6 +263,6 @@ def test_grows_into_a_cluster_with_its_queue(rig: StartRig):
 
     rig.relay.stop()
     rig.serve(**variables | {"POSTHOUSE_VIA_PASSWORD": "another"})
-    wait_for("the note on b", lambda: "settings_overridden" in str(other.get("/v1/cluster")))
-    rig.succeeds_soon("status", says="override the cluster's settings: route")
-    rig.relay.daemon.wait_for_line("win over the cluster's settings")
+    rig.settle()
+    other.send("bob@far.test")
+    assert rig.smart_host.mail_for("bob@far.test").session.login == "me:another"

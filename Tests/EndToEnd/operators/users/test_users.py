@@ -98,8 +98,9 @@ def add_to_file(node: Node, user: str, password: str, *options: str) -> None:
 
 def test_changes(rig: Rig) -> None:
     need({"swaks": "swaks"})
-    rig.relay.settings["account"] = [{"name": "shop", "users": ["app"], "from": ["shop.test"]}]
     a, b, c = start(rig)
+    a.settings["account"] = [{"name": "shop", "users": ["app"], "from": ["shop.test"]}]
+    a.reload()
 
     def remove(user: str) -> None:
         """A node that confirms a later change has applied the removal too."""
@@ -200,16 +201,16 @@ def test_adoption(rig: Rig) -> None:
     add_to_file(a, "ann", "of a")
     add_to_file(a, "jörg", "slow", "--hash", "scrypt")
     a.reload()
-    add_to_file(b, "ann", "of b")
-    add_to_file(b, "bob", "only b")
-    b.reload()
+    wait_for("the file's users on all nodes",
+             lambda: all(sources(node).get("jörg") == "file" for node in rig.relays))
     with rig.case("a file wins"):
-        ended = c.run("user", "add", "bob", "--cluster", content="x\n")
-        rig.check("a refusal that names the file", ended.returncode == 77
-                  and f"{b.settings['relay']['users']} on b" in ended.stderr, ended.stderr)
+        path = a.settings["relay"]["users"]
+        ended = c.run("user", "add", "jörg", "--cluster", content="x\n")
+        rig.exits(ended, 77, f"comes from {path};")
         rig.refused(a.request("/v1/users/ann", method="DELETE"), 409, "from_file")
-        rig.equal("the cluster's", codes(rig, "ann", "of the cluster"), [535, 535, 235])
-        rig.check("a note in the list", "hides the cluster's" in a.command("user", "list"))
+        rig.equal("the cluster's", codes(rig, "ann", "of the cluster"), [535] * 3)
+        rig.equal("the file's", codes(rig, "ann", "of a"), [235] * 3)
+        rig.contains("the list", b.command("user", "list"), "hides the cluster's", f" {path} ")
     with rig.case("adopt"), connect(a) as session:
         sasl.plain(session, "ann", "of a").must_be(235)
         a.command("config", "adopt", "--yes")
@@ -217,8 +218,7 @@ def test_adoption(rig: Rig) -> None:
         rig.equal("the adopted password", codes(rig, "ann", "of a"), [235] * 3)
         rig.deliver(session)
         rig.equal("the name in another form", code(c, "jo\u0308rg", "slow"), 235)
-        rig.equal("a user of one file", codes(rig, "bob", "only b"), [535, 235, 535])
-        rig.equal("the list", sources(b), {"ann": "cluster", "bob": "file", "jörg": "cluster"})
+        rig.equal("the list", sources(b), {"ann": "cluster", "jörg": "cluster"})
         add_everywhere(a, "ann", "later")
         add_everywhere(a, "jörg", "fast")
         rig.begins(session.offer(rig.recipient()), "MAIL: 421 4.7.0")
@@ -230,11 +230,6 @@ def test_adoption(rig: Rig) -> None:
         rig.equal("a password that was changed since", code(c, "jörg", "fast"), 235)
         a.restart()
         rig.equal("the file's password", code(a, "ann", "of a"), 535)
-    with rig.case("only users that count make files differ"):
-        wait_for("a note on b alone", lambda: "users of b differ" in c.notes("users_differ"))
-        run(rig.folder, b.program, "user", "remove", "bob", "--file", b.settings["relay"]["users"])
-        b.reload()
-        wait_for("no note", lambda: not any(node.notes("users_differ") for node in rig.relays))
 
 
 def test_restore(rig: Rig) -> None:

@@ -25,23 +25,23 @@ const versionURL = version => url(["cluster", "settings", version]);
 
 /** @param {View} view */
 export async function settingsPage(view) {
-  const [current, list, reloads] = [h("div"), h("div"), h("div")];
+  const [current, further, list, reloads] = [h("div"), h("div"), h("div"), h("div")];
   await view.every(PAUSE_MS.history, async () => {
-    const [{ versions }, { annotations }, { text, written }] = await Promise.all([
+    const [{ versions }, { annotations }, { text, written, files }] = await Promise.all([
       view.get("/v1/config/history"), view.get("/v1/annotations", { since: "30d" }), view.get("/v1/config")]);
     update(current, text ? h("pre.settings-current", { tabindex: 0 },
-      lines(written ?? text)) : empty("No setting is stored."));
-    update(list, versions.length ? versionTable(versions) : h("div.stack",
-      h("p", "The cluster stores no settings: each node reads its own files. To get versions, their ",
-        "differences and rollbacks, move the settings into the cluster."), copyable("posthouse config adopt")));
+      lines(written ?? text)) : empty("No command has stored a setting."));
+    update(further, files && h("p.quiet", `Further settings come from ${files.join(", ")}. `,
+      "Change those in their files. The effective values include them."));
+    update(list, versions.length ? versionTable(versions) : empty("The first change of a setting creates a version."));
     const rows = annotations.filter((/** @type {any} */ one) => one.kind === "reload").slice(-20).reverse();
-    update(reloads, rows.length > 0 && card({ id: "reloads", title: "Changes of the nodes' own files",
-      hint: "The cluster records when a file changed, but not what changed" }, table([
+    update(reloads, rows.length > 0 && card({ id: "reloads", title: "Reloads that changed a node",
+      hint: "A change of a machine's own keys, such as its listeners, creates no version" }, table([
       { title: "Node", cell: one => one.subject }, { title: "Reloaded", cell: one => time(one.time) }], rows)));
   });
   return [card({ id: "current", title: "Stored settings", hint: "For all nodes, without secrets",
     actions: [link(versionURL("effective"), "Effective values"),
-      may("administer") && h("a.button.main", { href: versionURL("edit") }, "Edit the settings")] }, current),
+      may("administer") && h("a.button.main", { href: versionURL("edit") }, "Edit the settings")] }, current, further),
   card({ id: "versions", title: "Versions", hint: "Newest first" }, list), reloads];
 }
 
@@ -50,10 +50,10 @@ export async function settingsPage(view) {
  * @param {string} summary
  */
 function plainSummary(summary) {
-  const [, keys, opens] = summary.match(/^apply: (.*?)(; opens relaying)?$/) ?? [];
+  const [, verb, keys, opens] = summary.match(/^(apply|files): (.*?)(; opens relaying)?$/) ?? [];
   if (!keys) return summary;
   const names = keys.replace(/(\w+)\["([^"]*)"\][\w.#]*/g, "$1 $2").split(", ");
-  return `Changed ${[...new Set(names)].join(", ")}${opens ? "; lets more clients send or sign in" : ""}`;
+  return `${verb === "files" ? "Files changed" : "Changed"} ${[...new Set(names)].join(", ")}${opens ? "; lets more clients send or sign in" : ""}`;
 }
 
 /** @param {any[]} versions */
