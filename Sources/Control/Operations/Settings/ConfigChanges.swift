@@ -109,6 +109,11 @@ extension ConfigService {
                 && old.parts == bundle.parts
             if !isSame || present?.isWhole != true { plan.bundle = bundle }
         }
+        if case .apply(let given) = change, options.base == nil, !plan.document.changes.isEmpty,
+            let present
+        {
+            try self.checkHeading(of: given.written ?? "", over: present.bundle, plan.earlier)
+        }
         try await self.check(bundle, over: present?.bundle, for: change, options, &plan)
         if case .adopt(_, let again) = change { try await self.planAdoption(again: again, &plan) }
         plan.document.warnings += plan.narrowingNotes
