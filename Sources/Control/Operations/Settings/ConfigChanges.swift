@@ -99,11 +99,6 @@ extension ConfigService {
             plan.bundle = bundle
         } else {
             try self.compare(bundle, with: old, for: change, &plan)
-            if case .apply(let given) = change, options.base == nil, let present,
-                !plan.document.changes.isEmpty
-            {
-                try self.checkHeading(of: given.written ?? "", over: present.bundle, plan.earlier)
-            }
             let isSame =
                 plan.document.changes.isEmpty && old.adoptedHashes == bundle.adoptedHashes
                 && old.parts == bundle.parts

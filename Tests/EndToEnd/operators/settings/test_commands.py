@@ -83,7 +83,8 @@ def test_commands(rig: Rig) -> None:
         rig.check("a file's line", origin.startswith(f"{node.path}:"), origin)
     with rig.case("export"):
         path = rig.folder / "export" / "cluster.toml"
-        ends(rig, node.run("config", "export", str(path.parent)), 0, f"lacks the settings from {node.path};")
+        ends(rig, node.run("config", "export", str(path.parent)), 0,
+             f"lacks the settings from {node.path};")
         rig.check("the kept password", PASSWORD in path.read_text())
         rig.equal("the mode", path.stat().st_mode & 0o777, 0o600)
         ends(rig, node.run("config", "apply", str(path)), 0, "unchanged")
