@@ -141,7 +141,7 @@ final class Server: Sendable {
         let services = Services(node.access, settings, admission: admission)
         await Self.monitor(services, delivery, settings)
         await tokens.attach(services.queue)
-        services.domains.start(resolver: resolver, files: signer)
+        await services.domains.start(settings, resolver: resolver, signer: signer)
         let reloader = SettingsReloader(
             start.found.loaded, path: start.path, ignoresCluster: start.ignoresCluster,
             node: node.access)
@@ -190,6 +190,7 @@ final class Server: Sendable {
     ) async throws(StartFailure) {
         do {
             try await node.start()
+            await services.domains.submitKeyFilesAtStart()
             if settings.isDev { try await services.accounts.createDevAccount() }
         } catch {
             throw StartFailure(remedy: "\(error)")

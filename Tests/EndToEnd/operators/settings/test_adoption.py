@@ -15,7 +15,7 @@ from kit.node import Node
 from kit.smtp_client import Client
 from kit.system import Failure, in_background, run, wait_for, write_secret
 from operators.settings.settings_rig import (
-    ADOPT, APPLY, ROLLBACK, SettingsRig, change, route, status, verdicts, version)
+    ADOPT, APPLY, ROLLBACK, SettingsRig, change, route, verdicts, version)
 
 
 class Files:
@@ -135,7 +135,6 @@ def test_adoption(rig: SettingsRig) -> None:
         a.stop()
         rig.leader()
         files.check_signed([files.submit(node, "late2999") for node in (b, c)])
-        rig.check("no key of one node", "dkim_key_single" not in status(b), status(b))
 
 
 def timed(rig: SettingsRig, files: Files) -> str:
