@@ -46,7 +46,7 @@ extension ConfigService {
         return try bundle.converted(with: parts, after: earlier)
     }
 
-    /// After `cluster finalize`, a version lacks its parts only if they were lost with the seal key.
+    /// In a finalized cluster, a version lacks its parts only if they were lost with the seal key.
     /// A conversion would drop the stored routes and rules, so this node's files are added instead.
     private func replacingLostParts(of bundle: SettingsBundle) async throws(APIError)
         -> SettingsBundle

@@ -73,7 +73,8 @@ struct ConfigShowCommand: APICommand {
         if answer.version == 0 { api.terminal.tell(ConfigDocument.absence) }
         guard let sources = try answer.otherSources(api.client) else { return }
         api.terminal.tell(
-            "note: further settings come from \(sources); posthouse config show --effective shows all"
+            "note: further settings come from \(sources); posthouse config show --effective "
+                + "shows all"
         )
     }
 

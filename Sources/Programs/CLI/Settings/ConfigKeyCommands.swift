@@ -94,7 +94,7 @@ struct ConfigSetCommand: CLICommand {
             }
             try text.assign(value, to: origins.target(key, in: text), folder: folder)
         }
-        if key.isAdditive { try self.change.noteFile(of: key, terminal) }
+        if key.isAdditive { self.change.noteFile(of: key, terminal) }
     }
 
     private func readValue(_ terminal: Terminal) throws(CommandFailure) -> String {
@@ -139,7 +139,7 @@ struct ConfigUnsetCommand: CLICommand {
             try origins.refuseIfInFile(key)
             terminal.tell("note: the cluster's settings do not have \(self.key)")
         }
-        if key.chosenTable == nil { try self.change.noteFile(of: key, terminal) }
+        if key.chosenTable == nil { self.change.noteFile(of: key, terminal) }
     }
 }
 
@@ -280,8 +280,9 @@ extension ConfigChange {
     }
 
     /// Says that a file still provides values of a key that has been changed.
-    fileprivate func noteFile(of key: SettingKey, _ terminal: Terminal) throws(CommandFailure) {
-        guard let sentence = try self.origins(terminal).sentence(about: key) else { return }
+    fileprivate func noteFile(of key: SettingKey, _ terminal: Terminal) {
+        // The change is stored, so the command has succeeded even if the node does not answer now.
+        guard let sentence = try? self.origins(terminal).sentence(about: key) else { return }
         terminal.tell("note: besides the stored settings, \(sentence)")
     }
 

@@ -62,7 +62,7 @@ package struct SettingOrigins {
         self.places(of: key).contains { !$0.place.contains("posthouse.d/") }
     }
 
-    /// Says which file or variable provides the key, and how to change it. Returns nil if none does.
+    /// Says which file or variable provides the key, and how to change it, if one does.
     package func sentence(about key: SettingKey) -> String? {
         guard let (name, place) = self.places(of: key).first else { return nil }
         let variable = self.variable(at: place, key: name)
@@ -123,7 +123,7 @@ package struct SettingOrigins {
         }.joined(separator: " ")
     }
 
-    /// The key on a line of the generated main file, or the first key of the table that begins there.
+    /// The key on a line of the generated main file, or the first key of a table there.
     private func key(atOrAfter place: Substring) -> String {
         guard let line = Int(place.dropFirst(self.generatedFile.count + 1)) else { return "" }
         let places = [line, line + 1].map { "\(self.generatedFile):\($0)" }

@@ -2,11 +2,12 @@
 
 import os
 import subprocess
+import tomllib
 from pathlib import Path
 
 from kit.node import Node, toml
 from kit.system import LOOPBACK, PATIENCE_SECONDS, wait_for
-from operators.settings.settings_rig import route, status, version
+from operators.settings.settings_rig import apply, route, status, version
 from operators.settings.test_editing import value
 from operators.settings.test_inputs import InputsRig, block, drop_in
 
@@ -94,8 +95,7 @@ def test_reload_submits_a_stored_file(rig: InputsRig) -> None:
             rig.check("no internal name", "cluster:" not in status(a)["files_ignored"])
             rig.blocks("old")
     with rig.case("an old copy does not undo a newer one"):
-        path.write_text("*@two.test\n")
-        on_machine(b, "config", "refresh", str(path))
+        apply(b, tomllib.loads(b.get("/v1/config")["text"]), {str(path): b"*@two.test\n"})
         path.write_text("*@old.test\n*@three.test\n")
         a.reload()
         rig.says(a, "files_ignored", "that copy has changed")

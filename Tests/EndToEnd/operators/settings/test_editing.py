@@ -227,6 +227,6 @@ def test_during_an_upgrade(rig: Rig) -> None:
     newer = subprocess.run(
         [rig.program, "config", "set", "relay.max_message", "9MB", "--server", old.url],
         capture_output=True, text=True, timeout=PATIENCE_SECONDS)
-    ends(rig, newer, 0, "a: applied", "version 2")
+    ends(rig, newer, 0, "a: applied", "version 3")
     rig.equal("the old node's text", old.ask("config show")["text"],
               '[relay]\nmax_message = "9MB"\n\n[delivery]\nexpire = "3d"\n')

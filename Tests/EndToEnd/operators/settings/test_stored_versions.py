@@ -92,7 +92,7 @@ def test_version_of_the_previous_release(rig: Rig) -> None:
     rig.check("the console's text", 'scope = "provider"' in node.get("/v1/config")["written"])
     exported = node.command("config", "export", str(rig.folder / "export")).strip()
     ends(rig, apply(node, node.command("config", "show").replace("= 2", "= 4"), "--yes"), 0)
-    ends(rig, apply(node, "relay.max_errors = 9", "--yes"), 0)
+    ends(rig, apply(node, "relay.max_recipients = 900", "--yes"), 0)
     node.command("config", "apply", exported, "--yes")
     node.command("config", "set", "provider[yahoo].rate", "5/m")
     node.program = releases.program("0.6.0")

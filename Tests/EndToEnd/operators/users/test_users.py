@@ -15,7 +15,7 @@ from kit import sasl
 from kit.certificates import Certificate
 from kit.http_client import Answer
 from kit.messages import MESSAGE, SENDER
-from kit.node import Node
+from kit.node import Node, toml
 from kit.rig import Rig
 from kit.smtp_client import Client, stuffed
 from kit.system import LOOPBACK, PATIENCE_SECONDS, need, run, wait_for, write_secret
@@ -99,8 +99,6 @@ def add_to_file(node: Node, user: str, password: str, *options: str) -> None:
 def test_changes(rig: Rig) -> None:
     need({"swaks": "swaks"})
     a, b, c = start(rig)
-    a.settings["account"] = [{"name": "shop", "users": ["app"], "from": ["shop.test"]}]
-    a.reload()
 
     def remove(user: str) -> None:
         """A node that confirms a later change has applied the removal too."""
@@ -115,9 +113,13 @@ def test_changes(rig: Rig) -> None:
         for mechanism in MECHANISMS:
             rig.equal("a wrong password", code(b, "app", "wrong", mechanism), 535)
             rig.equal("an unknown user", code(b, "nobody", "first", mechanism), 535)
-    with rig.case("an account names the user"), connect(a) as client:
-        sasl.plain(client, "app", "first").must_be(235)
-        rig.begins(client.offer(rig.recipient("far.test")), "MAIL: 55")
+    with rig.case("an account names the user"):
+        a.command("config", "add", "-", content=toml(
+            {"account": [{"name": "shop", "users": ["app"], "from": ["shop.test"]}]}))
+        with connect(a) as client:
+            sasl.plain(client, "app", "first").must_be(235)
+            rig.begins(client.offer(rig.recipient("far.test")), "MAIL: 55")
+        a.command("config", "unset", "account[shop]")
     with rig.case("a real client"):
         recipient = rig.recipient("far.test")
         run(rig.folder, "swaks", "--server", f"{LOOPBACK}:{port(b)}", "--tls", "--auth", "LOGIN",
