@@ -230,7 +230,6 @@ package struct PeerFuzz {
                     term: self.number(), allocation: self.number(),
                     base: UInt32(truncatingIfNeeded: self.number()), shares: shares))
         case .bootstrap: return .bootstrap(self.bytes(self.dice.below(300)))
-        case .digests: return .digests(SettingsDigests(routes: self.number(), users: self.number()))
         case .signIn:
             return .signIn(SignInNote(user: self.number(), network: IPAddress(v4: 7), guess: 1))
         case .inventory:
@@ -255,8 +254,7 @@ package struct PeerFuzz {
                     refusesBodies: self.dice.chance(permille: 500),
                     isDraining: self.dice.chance(permille: 500),
                     state: StateDigest(index: self.number(), hash: self.number()),
-                    wall: WallTime(milliseconds: Int64(truncatingIfNeeded: self.number())),
-                    settings: self.number()))
+                    wall: WallTime(milliseconds: Int64(truncatingIfNeeded: self.number()))))
         case _:
             return .raft(self.bytes(self.dice.below(50)))
         }
