@@ -151,11 +151,7 @@ package actor SettingsReloader {
         return await self.inTurn {
             do throws(SettingsRefusal) {
                 let combined = try await self.combined(with: bundle)
-                do throws(SettingsRefusal) {
-                    try await consumer.check(combined.settings)
-                } catch {
-                    throw SettingsRefusal(faults: error.faults.map(combined.settings.withPaths))
-                }
+                try await Self.check(combined.settings, with: consumer)
                 return .success(combined)
             } catch {
                 return .failure(error)
@@ -180,6 +176,16 @@ package actor SettingsReloader {
         self.candidate = nil
         if let reused = ready?.reused(for: version) { return reused }
         return try self.current.moved(to: version, insists: insists)
+    }
+
+    private static func check(_ settings: Settings, with consumer: any SettingsConsumer)
+        async throws(SettingsRefusal)
+    {
+        do {
+            try await consumer.check(settings)
+        } catch {
+            throw SettingsRefusal(faults: error.faults.map(settings.withPaths))
+        }
     }
 
     private func inTurn<T: Sendable>(_ job: @escaping @Sendable () async -> T) async -> T {
@@ -225,7 +231,7 @@ package actor SettingsReloader {
             do throws(SettingsRefusal) {
                 awaitsKey = row.map(self.node.lacksKey) ?? false
                 let loaded = try self.load(row.map(self.pages.open), insists: rereads)
-                try await consumer.check(loaded.settings)
+                try await Self.check(loaded.settings, with: consumer)
                 if !self.ignoresCluster {
                     try await self.use(loaded, consumer, rereads ? .signal : .version)
                     isDone = true
@@ -259,7 +265,11 @@ package actor SettingsReloader {
         _ loaded: LoadedSettings, _ consumer: any SettingsConsumer, _ cause: Cause
     ) async throws(SettingsRefusal) {
         if cause == .signal { try self.refuseClosingListeners(by: loaded.combined) }
-        try await consumer.use(loaded.settings, because: cause)
+        do {
+            try await consumer.use(loaded.settings, because: cause)
+        } catch {
+            throw SettingsRefusal(faults: error.faults.map(loaded.settings.withPaths))
+        }
         if cause == .signal, loaded.settings != self.current.settings {
             self.node.annotateReload(of: self.started.node.name)
         }
