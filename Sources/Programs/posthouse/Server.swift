@@ -142,12 +142,7 @@ final class Server: Sendable {
         await Self.monitor(services, delivery, settings)
         await tokens.attach(services.queue)
         await services.domains.start(settings, resolver: resolver, signer: signer)
-        let reloader = SettingsReloader(
-            start.found.loaded, path: start.path, ignoresCluster: start.ignoresCluster,
-            node: node.access)
-        let submitter = InputSubmitter(start.found, services.config, reloader)
-        if !start.ignoresCluster { await submitter.noteNewNode() }
-        services.config.attach(reloader, submitter, adoptables: services.adoptables)
+        let reloader = await Self.attachSettings(start, to: services, node: node.access)
         Self.attachChecks(to: services, resolver: resolver)
         let webhooks = Webhooks(services.webhooks, resolver: resolver, loop: loops.next())
         await webhooks.use(settings)
@@ -207,6 +202,17 @@ final class Server: Sendable {
         delivery.onRecovery { groups in Task { await services.queue.retry(groups, by: "recovery") }
         }
         await services.status.review(LoadedCertificates(atStart: settings))
+    }
+
+    private static func attachSettings(
+        _ start: StartSettings, to services: Services, node: NodeAccess
+    ) async -> SettingsReloader {
+        let reloader = SettingsReloader(
+            start.found.loaded, path: start.path, ignoresCluster: start.ignoresCluster, node: node)
+        let submitter = InputSubmitter(start.found, services.config, reloader)
+        if !start.ignoresCluster { await submitter.noteNewNode() }
+        services.config.attach(reloader, submitter, adoptables: services.adoptables)
+        return reloader
     }
 
     private static func attachChecks(to services: Services, resolver: Networking.Resolver) {

@@ -117,16 +117,17 @@ struct FilePart: Hashable, Sendable {
 }
 
 extension FilePart {
-    /// Reads the files that the entries name. An unreadable file is a fault only if its entry
-    /// applies, and `Check` then reports it.
+    /// Reads the files that the entries name.
     init(reading entries: [PartEntry], _ access: FileAccess) {
         self.entries = entries
+        // An unreadable file is a fault only if its entry applies, and `Check` then reports it.
+        let read = { (path: String) in try? access.read(path) }
         for (key, path) in self.namedFiles where self.files[path] == nil {
-            self.files[path] = try? access.read(path)
-            guard key == "alias.file",
-                let aliases = try? AliasFile(path, domains: [""], files: access)
-            else { continue }
-            for name in aliases.includedPaths { self.included[name] = try? access.read(name) }
+            self.files[path] = read(path)
+            guard key == "alias.file" else { continue }
+            // The same holds for an alias file.
+            let aliases = try? AliasFile(path, domains: [""], files: access)
+            for name in aliases?.includedPaths ?? [] { self.included[name] = read(name) }
         }
     }
 

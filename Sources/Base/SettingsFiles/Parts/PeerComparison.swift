@@ -57,7 +57,7 @@ package struct PeerComparison: Sendable {
     package let dropped: [String]
     /// The settings that this node's files provide.
     private let provided: Set<String>
-    /// Those of `provided` that a peer must provide too, since it would otherwise use another value.
+    /// Those of `provided` that a peer must provide too, or it would use another value.
     private let required: Set<String>
     private let shared: Set<String>
     private let stored: Set<String>

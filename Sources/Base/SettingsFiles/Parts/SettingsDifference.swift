@@ -44,6 +44,7 @@ package struct SettingsDifference: Hashable, Sendable {
         }
         // What this release cannot read is left out. Loading the bundle reports it.
         guard !self.isEmpty, let was = try? Self.settingsWithoutRules(old),
+            // The same holds for the new settings.
             let now = try? Self.settingsWithoutRules(new)
         else { return }
         self.relaying(was, now)

@@ -143,7 +143,7 @@ package struct Submission: Sendable {
     }
 
     /// The inputs without adopted lines, and without the copies that `join` of 0.6.0 has made.
-    package func countingInputs(_ present: SettingsBundle) throws(SettingsFaults) -> FileParts {
+    private func countingInputs(_ present: SettingsBundle) throws(SettingsFaults) -> FileParts {
         var inputs = self.inputs.removing(try self.inputs.adopted(by: present.adoptedHashes))
         for name in FileParts.joinCopies { inputs.parts[name] = nil }
         return inputs
@@ -252,8 +252,8 @@ extension SettingsBundle {
                 let origin =
                     document.isOfCommands
                     ? "the config commands" : document.place(setting).text(mainFile)
-                return
-                    "\(setting) still has \(values.prefix(10).joined(separator: ", "))\(more) from \(origin)"
+                let shown = values.prefix(10).joined(separator: ", ")
+                return "\(setting) still has \(shown)\(more) from \(origin)"
             }
         }
     }

@@ -46,27 +46,8 @@ extension ConfigService {
         if earlier == nil, case .lastSubmission = await self.submitter.basis {
             earlier = await self.reloader.current.bundle
         }
-        if earlier?.parts == nil, stored != nil,
-            await self.node.peekLevel() > FeatureLevel.oldestServed
-        {
-            return try await self.replacingLostParts(of: bundle)
-        }
         guard let earlier, let parts = earlier.parts else { return bundle }
         return try bundle.converted(with: parts, after: earlier)
-    }
-
-    /// In a finalized cluster, a version lacks its parts only if they were lost with the seal key.
-    /// A conversion would drop the stored routes and rules, so this node's files are added instead.
-    private func replacingLostParts(of bundle: SettingsBundle) async throws(APIError)
-        -> SettingsBundle
-    {
-        var whole = bundle
-        do {
-            whole.parts = try await self.submitter.read().countingInputs(bundle)
-        } catch {
-            throw APIError(.badSettings, "\(error)")
-        }
-        return whole
     }
 
     /// Returns the version that results from a node's files.

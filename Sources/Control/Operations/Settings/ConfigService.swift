@@ -70,6 +70,7 @@ package final class ConfigService: Sendable {
     package func export(_ number: UInt64?) async throws -> ConfigDocument {
         let row = try Self.find(number, in: try await self.recentVersions())
         var document = ConfigDocument(row)
+        // An export needs the parts only for their names.
         var bundle = try (try? self.bundle(of: row)) ?? self.bundle(of: row, needsParts: false)
         document.files = self.files(in: bundle)
         // The files' parts have secrets of the nodes, and `config apply` would not take them.

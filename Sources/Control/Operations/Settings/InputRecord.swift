@@ -5,8 +5,8 @@
 //
 // A node without a record has run 0.6.0. So a new or restored node gets one with its data.
 //
-// Format    the file `inputs`: u8 format; u8 kind; varint version; blob of the machine's keys; bool,
-//           and if it is set, u64 data key and blob of the sealed shared entries.
+// Format    the file `inputs`: u8 format; u8 kind; varint version; blob of the machine's keys;
+//           bool, and if it is set, u64 data key and blob of the sealed shared entries.
 // Threads   all calls block on file I/O.
 // See       Docs/Internals/Secrets.md#inputs.
 
@@ -105,10 +105,8 @@ package struct SavedSettings: Sendable {
         let directory = machine?.node.data ?? NodeFiles.dataDirectory(of: path)
         let recorded = machine == nil ? InputRecord.read(in: directory, nil)?.machine : nil
         // Without either, the caller reports the faults of the files.
-        guard
-            let machine = machine
-                ?? recorded.flatMap({ try? NodeFiles(path, machine: $0).machineSettings() })
-        else { return }
+        let former = recorded.flatMap { try? NodeFiles(path, machine: $0).machineSettings() }
+        guard let machine = machine ?? former else { return }
         var keyring: SealKeyring?
         do {
             (self.version, keyring) = try StoredSettings.open(machine)

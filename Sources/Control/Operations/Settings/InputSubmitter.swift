@@ -272,12 +272,9 @@ package actor InputSubmitter {
             holdsMail = false
             if let latest { await self.save(latest) }
         case .refused:
-            // A restored node has no last version, only the backup's.
-            let newest = await self.node.managedSettings().flatMap {
-                try? self.config.bundle(of: $0)
-            }
-            holdsMail =
-                self.basis == .restoredNode || newest?.parts == nil && self.record?.inputs == nil
+            // The node needs a last version, which a backup or an unconverted version is not.
+            let lacksParts = await self.newestBundle()?.parts == nil && self.record?.inputs == nil
+            holdsMail = self.basis == .restoredNode || lacksParts
         case .differs, .lacksVersion: break
         case .notStored:
             // Without a quorum, nothing is gained by releasing the mail.
@@ -311,12 +308,15 @@ package actor InputSubmitter {
         }
     }
 
+    private func newestBundle() async -> SettingsBundle? {
+        // A version that cannot be opened is reported by `SettingsStatus`.
+        await self.node.managedSettings().flatMap { try? self.config.bundle(of: $0) }
+    }
+
     private func compareFiles() async {
         var differing: [String] = []
-        // A version that cannot be opened or read is reported by itself.
-        if !self.isDue, let latest, let row = await self.node.managedSettings(),
-            let bundle = try? self.config.bundle(of: row), bundle.parts != nil
-        {
+        if !self.isDue, let latest, let bundle = await self.newestBundle(), bundle.parts != nil {
+            // A version that cannot be read is reported by `SettingsStatus`.
             differing = await BlockingWork.run { (try? latest.differences(from: bundle)) ?? [] }
         }
         self.status.report(differing: differing, narrowed: self.narrowingNotes)
@@ -371,6 +371,7 @@ package actor InputSubmitter {
             self.status.report(.accepted, from: "input secrets")
         }
         let due = found.filter { self.secretWatch.isDue($0.path, used: $0.used, found: $0.now) }
+            // A secret that cannot be read stays as it is.
             .compactMap { file in (try? file.now.get()).map { (path: file.path, content: $0) } }
         // Secrets that change together take effect together, but a faulty one holds up no other.
         guard !due.isEmpty, await !self.renew(due), due.count > 1 else { return }

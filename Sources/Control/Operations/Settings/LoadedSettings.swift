@@ -157,10 +157,11 @@ package struct StartingSettings: Sendable {
             let submission = Submission(try own.get(), basis: saved.basis)
             self.submission = submission
             let present = saved.version?.bundle ?? SettingsBundle()
-            if submission.needsNoCheck(over: present),
-                let last = try? LoadedSettings(
-                    submission.files, files, over: present, of: saved.version)
-            {
+            let load = { (bundle: SettingsBundle) in
+                // The check below reports the faults.
+                try? LoadedSettings(submission.files, files, over: bundle, of: saved.version)
+            }
+            if submission.needsNoCheck(over: present), let last = load(present) {
                 self.loaded = last
                 self.warnings = last.settings.warnings.map { warning in
                     var named = warning
@@ -175,15 +176,7 @@ package struct StartingSettings: Sendable {
             files.forgetSecrets()
             self.warnings = checked.settings.warnings
             // The saved version may need a listener that the files have given up with their rule.
-            let last =
-                present.parts == nil
-                ? nil
-                : try? LoadedSettings(submission.files, files, over: present, of: saved.version)
-            guard
-                let loaded = last
-                    ?? (try? LoadedSettings(
-                        submission.files, files, over: bundle, of: saved.version))
-            else {
+            guard let loaded = (present.parts == nil ? nil : load(present)) ?? load(bundle) else {
                 throw SettingsFaults(
                     path: path,
                     faults: [Place().fault("the files have just changed", "start again")])
@@ -191,6 +184,7 @@ package struct StartingSettings: Sendable {
             self.loaded = loaded
         } catch {
             let (loaded, isAlone) = try Self.despite(
+                // If the files cannot be read, `error` says why.
                 SettingsRefusal(error), try? own.get(), files, saved, path)
             self.loaded = loaded
             if isAlone { self.unused = saved.fault ?? SettingsRefusal(error) }
@@ -214,6 +208,7 @@ package struct StartingSettings: Sendable {
         let hasWorked = bundle.parts != nil || saved.record?.inputs?.isEmpty == true
         if hasWorked, saved.fault == nil, isMember || alone != nil {
             for machine in [own, recorded].compactMap(\.self) {
+                // The next keys may fit the version.
                 let loaded = try? LoadedSettings(machine, files, over: bundle, of: saved.version)
                 if let loaded { return (loaded, false) }
             }

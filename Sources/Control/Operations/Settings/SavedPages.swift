@@ -17,6 +17,7 @@ struct SavedPages {
 
     /// Returns nil if the page cannot be read. The next `add` writes it again.
     func bytes(of digest: PagedParts.Digest) -> [UInt8]? {
+        // The cluster has the page too.
         try? self.files.contents("\(self.folder)/\(digest.hexDigits)", limit: LookupPage.bytesMax)
     }
 

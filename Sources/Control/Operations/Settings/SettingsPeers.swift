@@ -133,6 +133,7 @@ extension SettingsReloader {
     private func verdict(on encoded: [UInt8]) async throws(CodecError) -> NodeVerdict {
         var bundle = try SettingsBundle(encoded: encoded)
         if let paged = try PagedParts(takenFrom: &bundle) {
+            // The verdict names the causes.
             guard let parts = try? self.pages.parts(paged) else {
                 return NodeVerdict(.unreached, faults: ["it is behind, or lacks the seal key"])
             }

@@ -3,7 +3,7 @@
 // The cluster stores its settings as numbered versions. A version can work on most nodes and fail
 // on one, and that node should continue to work. Each node handles a new version in four steps:
 //
-// 1. It loads the version together with its machine's keys, which it rereads, and checks the result.
+// 1. It loads the version with its machine's keys, which it rereads, and checks the result.
 // 2. It applies the settings, with the same code as for SIGHUP.
 // 3. It writes the version to its data directory (see StoredSettings). This follows step 2, so a
 //    restart does not begin with a version that has failed here. After a crash before this step,

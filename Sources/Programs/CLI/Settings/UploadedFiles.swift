@@ -73,6 +73,7 @@ extension AdminClient {
         guard !paths.isEmpty else { return [] }
         // The command may have gone to another cluster, or lack the right to ask this node.
         guard let own = try? AdminClient.running(settings)?.config(version: version),
+            // Without the version, the files are not linked.
             let stored = try? self.config(version: version), own.time == stored.time,
             own.by == stored.by, own.text == stored.text
         else { return paths.values.sorted() }

@@ -1,4 +1,4 @@
-// SettingsUpgradeCheck.swift - finds the effective settings that an upgrade from 0.6.0 would change.
+// SettingsUpgradeCheck.swift - finds the settings that an upgrade from 0.6.0 would change.
 //
 // The running node of 0.6.0 asks its peers, in dry runs of `config apply` and `config adopt`. It
 // marks only the values of its own files as adopted. So a setting that only a peer's files state is
@@ -93,10 +93,10 @@ struct SettingsUpgradeCheck {
         var adopt = ConfigAdoptRequest()
         adopt.options = options
         // Without an answer, each peer counts as one that cannot be asked.
-        return (
-            (try? self.running.call(API.applyConfig, body: apply))?.value.nodes ?? [],
-            (try? self.running.call(API.adoptConfig, body: adopt))?.value.nodes ?? []
-        )
+        let applied = try? self.running.call(API.applyConfig, body: apply)
+        // The same holds here.
+        let adopted = try? self.running.call(API.adoptConfig, body: adopt)
+        return (applied?.value.nodes ?? [], adopted?.value.nodes ?? [])
     }
 
     private static func faults(

@@ -1,4 +1,4 @@
-// NodeSettings.swift - a node's settings as they would be after a reload, for commands without a node.
+// NodeSettings.swift - a node's settings after its next reload, for commands that need no node.
 //
 // Takes     the node's files; the last version and the last submission in its data directory.
 

@@ -120,6 +120,7 @@ struct SetupPlan {
     }
 
     private static func key(_ name: String) -> SettingKey {
+        // The names are constants.
         guard let key = try? SettingKey(name) else { unreachable("setup names only known keys") }
         return key
     }
