@@ -28,10 +28,9 @@ struct SigningThreadsTests {
         var tasks = news.map { log.add($0, in: lanes.bulk) }
         tasks.append(log.add("reset", in: lanes.transactional))
         tasks.append(log.add("receipt", in: lanes.transactional))
-        tasks.append(log.add("digest", in: lanes.peers))
         gate.signal()
         for task in tasks { await task.value }
-        let start = ["news 0", "reset", "digest", "news 1", "receipt"]
+        let start = ["news 0", "reset", "news 1", "receipt"]
         #expect(log.names.withLock { $0 } == start + news[2...])
     }
 

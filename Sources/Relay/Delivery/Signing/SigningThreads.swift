@@ -6,7 +6,7 @@
 // arrives behind 900 copies of a newsletter lets at most one of those copies begin before it.
 //
 // A whole task runs here, so a message wakes at most one thread, and none while all are busy.
-// A task that waits for the DNS, the disk or a peer occupies neither a thread nor a lane.
+// A task that waits for the DNS or the disk occupies neither a thread nor a lane.
 //
 // Limits    a connection asks for one message at a time, and takes no more mail until it has the
 //           answer. The limits on connections therefore bound the lanes, and further mail waits in
