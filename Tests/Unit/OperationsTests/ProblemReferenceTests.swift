@@ -40,7 +40,7 @@ import Testing
             not_founded oauth_failing pool_missing promotion proxy_failing reads_stalled
             refusals_ignored reload_refused reports_dropped reports_held restart_needed
             scrub_late seal_key_unsaved set_aside
-            settings_overridden settings_refused site_alert site_deferring site_failing
+            settings_refused site_alert site_deferring site_failing
             site_paused site_suspended source_blocked stopping transfers_stalled
             voter_refused voter_replaced voter_unreachable warm_up webhook_failing
             worker_unreachable zone_at_risk zone_copies_under_way zone_down

@@ -17,11 +17,11 @@ struct MachineKeyTests {
         """
 
     @Test func `a machine's key replaces the stored one, and is not submitted`() throws {
-        let bundle = try stored("relay = { max_sessions = 500, max_errors = 5 }\n" + anyListener)
-        let own = "[relay]\nmax_sessions = 300\n[[listener]]\naddress = '10.0.0.1:25'\n"
+        let bundle = try stored("relay = { max_sessions = 900, max_errors = 5 }\n" + anyListener)
+        let own = "[relay]\nmax_sessions = 700\n[[listener]]\naddress = '10.0.0.1:25'\n"
         #expect(try submission(own).inputs.isEmpty)
         let found = try combined(own, over: bundle)
-        #expect(found.settings.relay.maxSessions == 300 && found.settings.relay.maxErrors == 5)
+        #expect(found.settings.relay.maxSessions == 700 && found.settings.relay.maxErrors == 5)
         #expect(found.overrides.map(\.key) == ["listener", "relay.max_sessions"])
         #expect(found.faults(closingListeners: ["0.0.0.0:25"]).map(\.file) == ["/etc/own.toml:6"])
         #expect(found.faults(closingListeners: ["10.0.0.1:25"]).isEmpty)

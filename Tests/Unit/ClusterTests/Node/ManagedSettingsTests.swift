@@ -23,8 +23,24 @@ struct ManagedSettingsTests {
         let rig = try ClusterRig()
         rig.sessionTime = .seconds(60)
         try await rig.start()
-        for member in rig.members { member.running.access.followSettings(from: nil) {} }
+        for member in rig.members {
+            member.running.access.followSettings(from: nil) {}
+            await member.running.access.note(tried: nil, applied: nil)
+        }
         return rig
+    }
+
+    @Test func `a starting node withholds mail until it has submitted its files`() async throws {
+        let rig = try await self.started()
+        try await rig.kill(2)
+        try await rig.reopen(2)
+        let starting = rig.members[2].running
+        starting.access.followSettings(from: nil) {}
+        try await starting.start()
+        #expect(starting.intake.obstacle == .withheld)
+        await starting.access.note(tried: nil, applied: nil)
+        #expect(try await rig.on(2) { $0.context.withholdsMail } == false)
+        try await rig.end()
     }
 
     @Test func `only a node that learns of a version late withholds mail`() async throws {
