@@ -353,13 +353,13 @@ extension ConfigService {
         _ staged: SettingsPages.Staged, isFirst: Bool, isForced: Bool,
         filesOver present: SettingsBundle?
     ) async throws -> [NodeVerdict] {
-        let verdicts = await self.reloader.verdicts(on: staged, isOfFiles: present != nil)
+        let verdicts = await self.reloader.verdicts(on: staged)
         var refusals = verdicts.filter { $0.kind == .refuses }
         let isAccepted = verdicts.contains { $0.kind == .accepts }
         if let present, isAccepted, !refusals.isEmpty {
             // A reload has no --force, so a node's standing fault must not block all files.
             let stored = try await self.reloader.pages.stage(present)
-            let standing = await self.reloader.verdicts(on: stored, isOfFiles: true)
+            let standing = await self.reloader.verdicts(on: stored)
             refusals.removeAll(where: standing.contains)
         }
         if isAccepted, isForced || refusals.isEmpty { return verdicts }

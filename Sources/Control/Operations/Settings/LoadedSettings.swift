@@ -64,9 +64,24 @@ package struct LoadedSettings: Sendable {
         try self.loading(version?.bundle ?? SettingsBundle(), of: version, insists: insists)
     }
 
-    /// Tests a candidate for the next version, in the same way.
+    /// Tests a candidate for the next version. Only the faults that the files already have with the
+    /// present version are excused.
     func loading(candidate: SettingsBundle) throws(SettingsRefusal) -> LoadedSettings {
-        try self.loading(candidate, of: nil, insists: false, isCandidate: true)
+        do {
+            return try self.loading(candidate, of: nil, insists: true, isCandidate: true)
+        } catch {
+            guard error.faults.allSatisfy(self.faultsOfFiles().contains) else { throw error }
+            return try self.loading(candidate, of: nil, insists: false, isCandidate: true)
+        }
+    }
+
+    private func faultsOfFiles() -> [String] {
+        do {
+            _ = try self.moved(to: self.version, insists: true)
+            return []
+        } catch {
+            return error.faults
+        }
     }
 
     private func loading(

@@ -79,20 +79,20 @@ extension NodeAccess {
 }
 
 extension SettingsReloader {
-    /// The check of a node's files may take one second longer for each page, up to this number.
+    /// The check of a candidate may take one second longer for each page, up to this number.
     private static let extraSecondsMax = 50
 
     /// Asks all nodes about a candidate.
     ///
-    /// - Parameter isOfFiles: if no node answers in time, this node decides without a limit. A
-    ///   node's files must not be kept from the cluster by their size.
-    func verdicts(on staged: SettingsPages.Staged, isOfFiles: Bool) async -> [NodeVerdict] {
+    /// If no node answers in time, this node decides without a limit, so that settings are never
+    /// kept from the cluster by their size.
+    func verdicts(on staged: SettingsPages.Staged) async -> [NodeVerdict] {
         let encoded = staged.bundle.encoded
-        let extra = isOfFiles ? min(staged.digests.count, Self.extraSecondsMax) : 0
+        let extra = min(staged.digests.count, Self.extraSecondsMax)
         var verdicts = await self.node.verdicts(
             on: .checkSettings, encoded, timeout: NodeAccess.verdictTimeout + .seconds(extra))
         let name = self.started.node.name
-        guard isOfFiles, verdicts.allSatisfy({ $0.kind == .unreached }),
+        guard verdicts.allSatisfy({ $0.kind == .unreached }),
             let index = verdicts.firstIndex(where: { $0.name == name }),
             // This node can decode what it has encoded.
             let own = try? await self.verdict(on: encoded)
