@@ -48,8 +48,8 @@ package struct KeyFiles: Sendable {
     package private(set) var files: [KeyFile] = []
     /// These faults concern no single file.
     package private(set) var listingFaults: [String] = []
-    /// The folder in which the pattern begins, if it cannot be found. Most nodes have none.
-    package private(set) var missingFolder: String?
+    /// The folder in which the pattern begins is missing, or empty as a bare mount point is.
+    private var lacksFolder = true
     private var pattern: KeyPattern?
 
     package init() {}
@@ -64,7 +64,7 @@ package struct KeyFiles: Sendable {
         let keys = self.keys
         let read = Set(keys.map(\.key.name))
         let seen = Set(self.files.map(\.name))
-        let isComplete = self.listingFaults.isEmpty && self.missingFolder == nil
+        let isComplete = self.listingFaults.isEmpty && !self.lacksFolder
         let kept = earlier.filter {
             !read.contains($0.key.name)
                 && (!isComplete || seen.contains($0.key.name) || self.mayExist($0.key.name))
@@ -73,11 +73,13 @@ package struct KeyFiles: Sendable {
     }
 
     /// glob(3) skips a file silently after any error, such as a fault of a network file system.
+    /// A file counts as deleted only if its folder is there without it.
     private func mayExist(_ name: KeyName) -> Bool {
         guard let pattern else { return true }
         var facts = stat()
         let path = pattern.path(domain: name.domain, selector: name.selector)
-        return lstat(path, &facts) == 0 || (errno != ENOENT && errno != ENOTDIR)
+        return lstat(path, &facts) == 0 || errno != ENOENT
+            || access(Self.folder(of: path), F_OK) != 0
     }
 
     /// Reads the files that are new or have changed. Blocks.
@@ -90,8 +92,8 @@ package struct KeyFiles: Sendable {
         }
         // The folder is tested before and after the listing, since a tool may be replacing it.
         let folder = Self.folder(of: pattern.prefix)
-        let wasPresent = access(folder, F_OK) == 0
-        defer { self.missingFolder = wasPresent && access(folder, F_OK) == 0 ? nil : folder }
+        let wasPresent = Self.hasEntries(folder)
+        defer { self.lacksFolder = !wasPresent || !Self.hasEntries(folder) }
         var paths = Set(Self.find(pattern.glob)).union(known.keys).sorted()
         if paths.count > Limit.files {
             self.listingFaults.append(
@@ -117,6 +119,8 @@ package struct KeyFiles: Sendable {
             return file
         }
     }
+
+    private static func hasEntries(_ folder: String) -> Bool { !Self.find(folder + "/*").isEmpty }
 
     private static func folder(of path: String) -> String {
         path.lastIndex(of: "/").map { String(path[...$0]) } ?? "."

@@ -21,8 +21,6 @@ package import QueueModel
 package struct KeySubmission: Sendable {
     package struct File: Sendable {
         fileprivate var dated: DatedKey
-        /// The modification time at this node's last submission, or nil if the file is new.
-        package var submittedTime: WallTime?
         /// When a new file was put in place. A removed key returns only if that is after its
         /// removal. The time is nil if the node has no earlier submission to compare with.
         package var appeared: WallTime?
@@ -37,8 +35,6 @@ package struct KeySubmission: Sendable {
             case .adopted: false
             }
         }
-
-        fileprivate var isRedated: Bool { self.submittedTime.map { $0 != self.dated.time } == true }
     }
 
     package struct Change {
@@ -77,7 +73,7 @@ package struct KeySubmission: Sendable {
             guard let index = known.firstIndex(of: file.dated.key) else {
                 return !known.contains { $0?.kind == file.dated.key.kind }
             }
-            return file.isRedated || isLost(row.keys[index])
+            return isLost(row.keys[index])
         }
     }
 
@@ -99,7 +95,8 @@ package struct KeySubmission: Sendable {
             let key = file.dated.key
             var fresh = try entry(key)
             fresh.isNext = false
-            if entries[key] == nil || file.isRedated { fresh.created = file.dated.time }
+            // A stored key keeps its age, so a new copy of an old file does not sign again.
+            if entries[key] == nil { fresh.created = file.dated.time }
             entries[key] = fresh
         }
         var order = DatedKey.newestFirst(entries.map { DatedKey($0.key, time: $0.value.created) })

@@ -100,6 +100,22 @@ struct MachineKeyTests {
             again.adoptedHashes == draft.bundle.adoptedHashes && again.text == draft.bundle.text)
     }
 
+    @Test func `an adoption leaves what only files can hold`() throws {
+        var generator = Generator(seed: 1)
+        let names = (0..<400_000).map { _ in "\(String(generator.next(), radix: 36))@a.example\n" }
+        let files = ["/aliases": "team: :include:/team\n", "/team": "jo@b.example\n"]
+            .merging(["/blocked": names.joined()]) { $1 }
+        let alias = "[[alias]]\nfile = '/aliases'\n"
+        let rule = "[[access]]\nfrom_file = '/blocked'\n"
+        let own = "[relay]\nmax_errors = 5\n" + alias + rule
+        let before = try stored("[[alias]]\nmatch = 'x@a.example'\nto = ['y@b.example']\n")
+        let draft = try adopted(own, files, over: before)
+        #expect(draft.left == ["node.name", "node.hostname", "access", "alias"])
+        #expect(draft.bundle.text.contains("max_errors") && draft.bundle.text.contains("x@a.ex"))
+        let settings = try combined(own, files, over: draft.bundle).settings
+        #expect(settings.aliases.count == 2 && settings.access.count == 1)
+    }
+
     @Test func `the admin port of a cluster's node needs no token and no certificate`() {
         #expect(faults(good(Self.clustered + "[admin]\nlisten = '0.0.0.0:8680'")).isEmpty)
     }

@@ -83,21 +83,24 @@ extension SettingsBundle {
     /// bundle gets hashes by which nodes recognize the copies in their files.
     package func adopting(_ submission: Submission) throws(SettingsFaults) -> Draft {
         let files = submission.files
-        let open = try OpenParts(self, mainFile: files.path)
-        let machine = MachineKeys(files, over: open, adopted: self.adoptedHashes).settings
+        let all = try OpenParts(self, mainFile: files.path)
+        let machine = MachineKeys(files, over: all, adopted: self.adoptedHashes).settings
         let own = machine.filter(\.isAdoptable)
         let parts = self.parts ?? FileParts()
-        let left = parts.settings.intersection(["relay.users"])
+        let left = parts.settings.filter(parts.needsFiles)
         var hashes = Set(self.adoptedHashes)
         hashes.formUnion(own.flatMap { [$0.writtenHash, $0.meaningHash(files.access.content)] })
         for source in [parts, submission.inputs] {
-            let alone = try OpenParts(SettingsBundle(parts: source))
+            let alone = try OpenParts(SettingsBundle(parts: source.removing(left)))
             for setting in WrittenSetting.all(of: alone.reading) where setting.isAdoptable {
                 hashes.formUnion([setting.writtenHash, setting.meaningHash(alone.content)])
             }
         }
+        var adoptable = self
+        adoptable.parts = parts.removing(left)
+        let open = try OpenParts(adoptable, mainFile: files.path)
         // Where this node keeps its own value, the others go on with the cluster's.
-        let replaced = left.union(own.map(\.name))
+        let replaced = Set(own.map(\.name))
         let shared = WrittenSetting.all(of: open.reading).filter { !replaced.contains($0.name) }
         let ownPaths = Set(own.flatMap(\.values).compactMap(\.held))
         var bundle = try self.rebuilt(from: own + shared, adoptedHashes: hashes.sorted()) {
@@ -105,8 +108,8 @@ extension SettingsBundle {
             ownPaths.contains($0) ? try? files.access.read($0) : open.content(ofFile: $0)
         }
         bundle.parts = parts.removing(parts.settings.subtracting(left))
-        return Draft(
-            bundle: bundle, left: machine.filter { !$0.isAdoptable }.map(\.name) + left, paths: [])
+        let ofMachine = machine.filter { !$0.isAdoptable }.map(\.name)
+        return Draft(bundle: bundle, left: ofMachine + left.sorted(), paths: [])
     }
 
     /// Builds the commands' part anew, with the present comments.
@@ -124,6 +127,19 @@ extension SettingsBundle {
         var bundle = try builder.build(settings, adoptedHashes: adoptedHashes)
         bundle.takeLayout(of: self.written)
         return bundle
+    }
+}
+
+extension FileParts {
+    /// Whether the commands' part cannot hold a setting: it has no users file, no `:include:`, and
+    /// little room.
+    fileprivate func needsFiles(_ setting: String) -> Bool {
+        let own = self.parts.values.map { $0.removing { $0.setting != setting } }
+        let contents = own.flatMap(\.files.values)
+        return setting == "relay.users" || own.contains { !$0.included.isEmpty }
+            || contents.map(\.count).reduce(0, +) > SettingsBundle.fileBytesMax
+            || contents.map { SettingsBundle.compressed($0).count }.reduce(0, +)
+                > SettingsBundle.bytesMax
     }
 }
 

@@ -61,9 +61,6 @@ extension DomainService {
         await self.input?.reload(settings.dkim.keys)
     }
 
-    /// Submits all key files of this node, including those whose keys the cluster has removed.
-    package func submitAllFiles() async throws { try await self.input?.submit(revives: true) }
-
     func keysOfFiles(of account: String?) async -> KeysOfFiles {
         guard account == nil else { return KeysOfFiles() }
         return KeysOfFiles(own: await self.input?.filesByDomain ?? [:], stored: await self.stored())

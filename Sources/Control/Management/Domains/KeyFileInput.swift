@@ -54,7 +54,7 @@ actor KeyFileInput {
     private(set) var filesByDomain: [String: [KeyFile]] = [:]
     private var scannedAt = SystemClock.wallTime()
     /// This is nil until the node has submitted a key.
-    private var submitted: [DatedKey]?
+    private var submitted: SubmittedKeys?
     private var isStarting = true
     /// The digests of the cluster's state for which the present files need no submission.
     private var settled: [UInt64]?
@@ -78,8 +78,8 @@ actor KeyFileInput {
         } catch {
             self.log(.error, "the record of submitted DKIM keys cannot be read", ["\(error)"])
         }
-        await self.scan()
-        let hasKeys = !self.files.files.isEmpty || self.submitted?.isEmpty == false
+        await self.scan(self.pattern)
+        let hasKeys = !self.files.files.isEmpty || self.submitted?.keys.isEmpty == false
         if hasKeys { await self.node.withholdMailForKeys(true) }
     }
 
@@ -103,13 +103,12 @@ actor KeyFileInput {
     }
 
     /// Reads the files, and stores their changes. Calls run one after the other.
-    ///
-    /// - Parameter revives: also submit the files of keys that the cluster has removed.
-    func submit(revives: Bool = false) async throws {
+    func submit() async throws {
         let task = Task { [earlier = self.running] in
             _ = await earlier?.result
-            await self.scan()
-            try await self.storeChanges(revives: revives)
+            let pattern = self.pattern
+            await self.scan(pattern)
+            try await self.storeChanges(foundBy: pattern)
         }
         self.running = task
         try await task.value
@@ -130,24 +129,18 @@ actor KeyFileInput {
 
     // MARK: The files.
 
-    private func scan() async {
+    private func scan(_ pattern: KeyPattern) async {
         let before = self.files
         self.scannedAt = SystemClock.wallTime()
-        let (files, hasChanged) = await BlockingWork.run { [pattern, signer] in
+        let (files, hasChanged) = await BlockingWork.run { [signer] in
             var files = before
             files.scan(pattern)
-            let hasChanged =
-                files.keys != before.keys || files.faults != before.faults
-                || files.missingFolder != before.missingFolder
+            let hasChanged = files.keys != before.keys || files.faults != before.faults
             if hasChanged { signer.expect(files) }
             return (files, hasChanged)
         }
         self.files = files
-        var faults = files.faults
-        if let folder = files.missingFolder, self.submitted?.isEmpty == false {
-            faults.append("\(folder) is missing; its keys stay in use until it exists again")
-        }
-        self.log(.error, "a DKIM key cannot be read", faults)
+        self.log(.error, "a DKIM key cannot be read", files.faults)
         self.log(.warning, "a DKIM key is unsafe", files.files.flatMap(\.warnings))
         guard hasChanged else { return }
         self.settled = nil
@@ -177,13 +170,17 @@ actor KeyFileInput {
         }
     }
 
-    private func storeChanges(revives: Bool) async throws {
-        let keys = self.files.keys(keeping: self.submitted ?? [])
-        let hasChanged = keys != self.submitted ?? []
-        if hasChanged || revives { try await self.node.awaitCurrentState() }
+    private func storeChanges(foundBy pattern: KeyPattern) async throws {
+        // Another pattern may be a mistake, so the files that it does not find are not deleted.
+        let earlier = self.submitted?.pattern == pattern.text ? self.submitted?.keys ?? [] : []
+        let record = SubmittedKeys(pattern: pattern.text, keys: self.files.keys(keeping: earlier))
+        let hasChanged = self.submitted.map { $0 != record } ?? !record.keys.isEmpty
+        if hasChanged { try await self.node.awaitCurrentState() }
         var cluster = try await self.readCluster()
-        guard cluster.digests != self.settled || revives else { return }
-        let due = self.submissions(keeping: keys, cluster, revives: revives).filter {
+        guard hasChanged || cluster.digests != self.settled else { return }
+        let present = Set(record.keys.map(\.key))
+        let deleted = earlier.map(\.key).filter { !present.contains($0) }
+        let due = self.submissions(deleting: deleted, cluster).filter {
             self.isDue($0, cluster.stored)
         }
         var surplus: [KnownKey] = []
@@ -195,43 +192,36 @@ actor KeyFileInput {
             cluster = try await self.readCluster()
         }
         if hasChanged {
-            try await BlockingWork.run { [data] in
-                Result { try SubmittedKeys.write(keys, in: data) }
-            }
-            .get()
-            self.submitted = keys
-            self.node.logger.notice("DKIM keys read", metadata: ["count": "\(keys.count)"])
+            try await BlockingWork.run { [data] in Result { try record.write(in: data) } }.get()
+            self.submitted = record
+            self.node.logger.notice("DKIM keys read", metadata: ["count": "\(present.count)"])
         }
         self.isStarting = false
         try await self.shortenAnnouncedList(cluster)
         self.settled = cluster.digests
         self.logUnusedFiles(surplus: surplus, cluster.stored)
+        self.logMissingFiles(of: record, cluster.stored)
     }
 
-    /// - Parameter kept: the keys of the files, and the submitted keys that cannot be read now.
-    private func submissions(keeping kept: [DatedKey], _ cluster: ClusterKeys, revives: Bool)
+    private func submissions(deleting deleted: [KnownKey], _ cluster: ClusterKeys)
         -> [KeySubmission]
     {
-        let before = Dictionary((self.submitted ?? []).map { ($0.key, $0.time) }) { time, _ in time
-        }
+        let before = Set(self.submitted?.keys.map(\.key) ?? [])
         let mayRevive = self.submitted != nil || !self.isStarting
         var submissions: [String: KeySubmission] = [:]
         for found in self.files.files {
             guard let dated = found.content?.dated else { continue }
             var file = KeySubmission.File(dated)
-            file.submittedTime = before[dated.key]
-            if mayRevive, file.submittedTime == nil { file.appeared = found.appeared }
-            if revives { file.appeared = WallTime(milliseconds: .max) }
+            if mayRevive, !before.contains(dated.key) { file.appeared = found.appeared }
             let domain = dated.key.name.domain
             submissions[domain, default: KeySubmission(domain)].files.append(file)
         }
-        let present = Set(kept.map(\.key))
-        for key in (self.submitted ?? []).map(\.key) where !present.contains(key) {
+        for key in deleted {
             let domain = key.name.domain
             submissions[domain, default: KeySubmission(domain)].deleted.append(key)
         }
         // In release 0.6.0, a key is as old as its oldest file on any node.
-        for dated in cluster.lists.flatMap(DatedKey.announced) where before[dated.key] == nil {
+        for dated in cluster.lists.flatMap(DatedKey.announced) where !before.contains(dated.key) {
             submissions[dated.key.name.domain]?.backdate(to: dated)
         }
         return submissions.values.sorted { $0.domain < $1.domain }
@@ -360,8 +350,19 @@ actor KeyFileInput {
         }
         self.log(
             .warning, "a DKIM key file is ignored",
-            ignored.map {
-                "the key of \($0.path) was removed; delete the file, or run posthouse config submit"
+            ignored.map { "the key of \($0.path) was removed; delete the file" })
+    }
+
+    private func logMissingFiles(of record: SubmittedKeys, _ stored: StoredKeys) {
+        let seen = Set(self.files.files.map(\.name))
+        let missing = record.keys.map(\.key).filter {
+            !seen.contains($0.name) && $0.origin(in: stored) == .file
+        }
+        self.log(
+            .error, "a DKIM key file is not found; its key stays in use",
+            missing.map {
+                let path = self.pattern.path(domain: $0.name.domain, selector: $0.name.selector)
+                return "restore \(path), or run posthouse domain remove \($0.name.domain)"
             })
     }
 }

@@ -16,12 +16,8 @@ package protocol AdoptableInput: Sendable {
     func adopt(again: Bool) async throws
     /// What the operator should know before the adoption. By default nothing.
     func adoptionWarnings(again: Bool) async throws -> [String]
-    /// Does the work of `config submit` for files that no version contains. By default nothing.
-    func submitAllFiles() async throws
 }
 
 extension AdoptableInput {
     package func adoptionWarnings(again: Bool) -> [String] { [] }
-
-    package func submitAllFiles() async throws {}
 }

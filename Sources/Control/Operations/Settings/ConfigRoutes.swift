@@ -51,10 +51,7 @@ extension RouteList<ConfigService> {
         }
         routes.add(API.submitConfig) { service, call, input in
             let files = try await service.readFiles(basis: .operatorsWish)
-            let outcome = try await service.make(call, .submit(files), input.body.options)
-            guard input.body.options.dryRun != true else { return outcome }
-            for other in service.adoptables { try await other.submitAllFiles() }
-            return outcome
+            return try await service.make(call, .submit(files), input.body.options)
         }
         return routes
     }

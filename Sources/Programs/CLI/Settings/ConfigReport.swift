@@ -15,7 +15,7 @@ struct ConfigReport {
     var refusing: [String] { self.change.nodes.filter { $0.verdict == "refuses" }.map(\.name) }
 
     static func sentence(left keys: [String]) -> String {
-        "not stored, since each machine has its own: \(keys.joined(separator: ", "))"
+        "not stored, since they belong in files: \(keys.joined(separator: ", "))"
     }
 
     var difference: String {

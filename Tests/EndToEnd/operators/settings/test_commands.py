@@ -121,7 +121,7 @@ def test_bad_input(rig: Rig) -> None:
     ends(rig, apply(node, '\n\n[delivery]\nretry = []', "--yes"), 78, "-:4: delivery.retry is")
     ends(rig, apply(node, 'relay.users = "cluster:/gone"', "--yes"), 78, "keeps no /gone")
     ends(rig, node.run("config", "apply", str(node.path), "--dry-run"), 0,
-         "each machine has its own: node.name")
+         "they belong in files: node.name")
     ends(rig, node.run("config", "apply", str(rig.folder), "--yes"), 64, "is a folder")
     anchor = rig.folder / "anchor"
     for record, code in ((f"20326 8 2 {'AB' * 32}", 0), ("cut short", 78)):

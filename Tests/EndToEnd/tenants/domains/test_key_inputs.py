@@ -40,6 +40,10 @@ def test_old_files_undo_no_change(rig: DomainRig) -> None:
     new = rig.add_file(a, DOMAIN, "new", Key())
     a.reload()
     rig.all_sign(rig.relays, DOMAIN, "new")
+    with rig.case("a new copy of the old file"):
+        os.utime(paths[1], (time.time() + 60,) * 2)
+        b.reload()
+        rig.all_sign(rig.relays, DOMAIN, "new")
     for path in (paths[0], new):
         os.remove(path)
     a.reload()
@@ -61,11 +65,13 @@ def test_old_files_undo_no_change(rig: DomainRig) -> None:
         rig.add_file(a, DOMAIN, "old", old)
         a.reload()
         rig.all_sign(rig.relays, DOMAIN, "old")
-    with rig.case("an ignored file is submitted by a command"):
+    with rig.case("only a command that names the file brings an ignored key back"):
         os.remove(paths[0])
         a.reload()
         rig.all_sign(rig.relays, DOMAIN, None)
         b.command("config", "submit", "--yes")
+        rig.all_sign(rig.relays, DOMAIN, None)
+        b.command("domain", "add", DOMAIN, "--key", paths[1], "--selector", "old")
         rig.all_sign(rig.relays, DOMAIN, "old")
 
 
@@ -73,13 +79,20 @@ def test_a_fault_is_no_removal(rig: DomainRig) -> None:
     relay, away = rig.relay, rig.folder / "away"
     path = rig.add_file(relay, DOMAIN, "s", Key())
     rig.start()
-    with rig.case("a missing folder"):
-        rig.keys(relay).rename(away)
-        relay.reload()
-        relay.wait_for_log("a DKIM key cannot be read", "is missing")
-        relay.restart()
-        rig.all_sign([relay], DOMAIN, "s")
-        away.rename(rig.keys(relay))
+    for folder in (rig.keys(relay), rig.keys(relay) / DOMAIN):
+        with rig.case(f"the folder {folder.name} is missing"):
+            folder.rename(away)
+            relay.restart()
+            relay.wait_for_log("a DKIM key file is not found", path)
+            rig.all_sign([relay], DOMAIN, "s")
+            away.rename(folder)
+    with rig.case("a mistyped pattern"):
+        right = relay.settings["dkim"]["keys"]
+        for pattern in (f"{rig.keys(relay)}/{{domain}}/{{selector}}.key", right):
+            relay.settings["dkim"]["keys"] = pattern
+            relay.restart()
+            rig.all_sign([relay], DOMAIN, "s")
+            rig.equal("removals", relay.daemon.find("is removed with its file"), [])
     with rig.case("a link to nowhere"):
         os.remove(path)
         os.symlink(away, path)
@@ -91,6 +104,21 @@ def test_a_fault_is_no_removal(rig: DomainRig) -> None:
         relay.start()
         rig.all_sign([relay], DOMAIN, None)
         rig.equal("the domains", relay.ask("domain list")["domains"], [])
+
+
+def test_an_empty_mount_point_is_no_removal(rig: DomainRig) -> None:
+    relay, folder = rig.relay, rig.folder / "mounted"
+    folder.mkdir()
+    os.rename(rig.add_file(relay, DOMAIN, "s", Key()), folder / f"{DOMAIN}_s.pem")
+    relay.settings["dkim"]["keys"] = f"{folder}/{{domain}}_{{selector}}.pem"
+    rig.start()
+    folder.rename(rig.folder / "away")
+    folder.mkdir()
+    relay.restart()
+    relay.wait_for_log("a DKIM key file is not found", f"domain remove {DOMAIN}")
+    rig.all_sign([relay], DOMAIN, "s")
+    relay.ask(f"domain remove {DOMAIN} --yes")
+    rig.all_sign([relay], DOMAIN, None)
 
 
 def test_queued_mail_waits_for_the_files_of_a_starting_node(rig: DomainRig) -> None:
