@@ -56,11 +56,13 @@ def broken_route(rig: ConsoleRig) -> None:
     usual, wrong = rig.relay.settings["route"][0], f"{LOOPBACK}:{free_port()}"
     partner = usual | {"domains": ["partner.test"]}
     refusal = {"domains": ["closed.test"], "via": "refuse", "reply": f"550 5.7.1 {MARKUP}"}
-    good = apply(rig, [partner, usual])
     with files_restored(rig):
+        # A change of a machine's keys makes no version, and is listed as a reload.
+        rig.relays[1].add_listener()
         for relay in rig.relays:
             del relay.settings["route"]
             relay.reload()
+        good = apply(rig, [partner, usual])
         bad = apply(rig, [partner | {"via": f"smtp://{wrong}"}, usual])
         # A later change of another route must not get the blame.
         later = apply(rig, [partner | {"via": f"smtp://{wrong}"}, refusal, usual])

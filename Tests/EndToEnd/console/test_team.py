@@ -122,6 +122,7 @@ def edit_settings(rig: ConsoleRig, page: Browser) -> None:
 
 def manage_users(rig: ConsoleRig, page: Browser) -> None:
     port = rig.relays[1].add_submission()
+    del rig.relays[1].settings["relay"]["users"]
     rig.relays[1].reload()
     page.choose("Senders", "#menu")
     page.choose("SMTP users")

@@ -40,7 +40,7 @@ struct DiskFault: Sendable, CustomTestStringConvertible {
 
     /// Anywhere: files that are opened or made ready. In a segment: mail that is promised.
     static let all = Call.allCases.flatMap { call in
-        [(3, nil), (10, nil), (40, nil), (3, Self.segment), (10, Self.segment), (40, Self.segment)]
+        [(3, nil), (10, nil), (90, nil), (3, Self.segment), (8, Self.segment), (40, Self.segment)]
             .flatMap { at, path in
                 [
                     DiskFault(call: call, at: at, path: path, code: EIO, isOnce: true),
@@ -130,8 +130,8 @@ extension ProcessTests {
             // What is on the disk is sound: nobody is told to give it up.
             #expect(!story.end.errorText.contains("Move the data directory"))
             // Proof that the fault met a relay that worked: a message is a batch, and so are the
-            // vote, the first entry of the term, and the session of a start.
-            if fault.path != nil && fault.at >= 10 {
+            // steps of a first start, such as the vote and the storing of the settings.
+            if fault.path != nil && fault.at >= 40 {
                 #expect(story.accepted.count >= (fault.at - 3) / 2)
                 #expect(story.accepted.count < fault.at)
                 #expect(story.unanswered.count == 1)

@@ -15,7 +15,7 @@ struct LocalCommandTests {
         #expect(outcome.status == 78 && outcome.out == "")
         #expect(
             outcome.messages.first?.split(separator: "\n").map(String.init) == [
-                "\(file):1: node.hostname is missing; add hostname = \"relay.example.com\"",
+                "\(file):2: node.hostname is missing; add hostname = \"relay.example.com\"",
                 "\(file):3: unknown key node.hostnam; did you mean hostname?",
                 "\(file):5: dns.dnssec: expected true, false or \"auto\", found an integer; write "
                     + "it like true or false",

@@ -24,6 +24,14 @@ private struct Fleet {
     /// The settings of a node that has none of the files.
     var settings: Settings { get throws { try combined(anyListener, over: self.bundle).settings } }
 
+    var users: [String] {
+        get throws {
+            let combined = try combined(anyListener, over: self.bundle)
+            defer { withExtendedLifetime(combined) {} }
+            return try UserFile(saved: FileAccess.system.read(combined.settings.relay.users)).names
+        }
+    }
+
     var routes: String {
         get throws { try self.settings.routes.map { $0.domains[0].prefix(1) }.joined() }
     }
@@ -122,6 +130,46 @@ struct SubmissionTests {
         let narrowed = try stored("relay.allow = []", over: fleet.bundle)
         let notes = try narrowed.narrowingNotes(since: fleet.bundle, mainFile: "/etc/own.toml")
         #expect(notes == [#"relay.allow still has "10.1.0.0/16" from /etc/own.toml:7"#])
+    }
+
+    @Test func `webhooks without names differ by their URLs`() throws {
+        func hook(_ host: String) -> String {
+            "[[webhook]]\nurl = 'https://\(host).example/'\nsecret_file = '/secret'\n"
+        }
+        var fleet = Fleet()
+        try fleet.submit("1", hook("a"))
+        try fleet.submit("1", hook("a") + hook("b"))
+        try fleet.apply(hook("c"))
+        #expect(try fleet.settings.webhooks.count == 3)
+    }
+
+    @Test func `nodes may keep the same files at different paths`() throws {
+        func text(_ node: String) -> String {
+            "[relay]\nusers = '/\(node)/users'\n[[access]]\nfrom_file = '/\(node)/blocked'\n"
+        }
+        func files(_ node: String, _ names: String...) -> [String: String] {
+            [
+                "/\(node)/users": names.map { "\($0):$scrypt$x\n" }.joined(),
+                "/\(node)/blocked": names.map { "\($0)@a.example\n" }.joined(),
+            ]
+        }
+        var fleet = Fleet()
+        for node in ["1", "2"] { try fleet.submit(node, text(node), files(node, "ann", "jo")) }
+        let second = try submission(anyListener + text("2"), files("2", "ann", "jo"))
+        #expect(try second.differences(from: fleet.bundle).isEmpty)
+        try fleet.submit("2", text("2"), files("2", "ann"))
+        #expect(try fleet.users == ["ann"] && fleet.settings.access.count == 1)
+        #expect(try second.differences(from: fleet.bundle).count == 2)
+    }
+
+    @Test(arguments: [false, true]) func `a rollback brings no user back`(renews: Bool) throws {
+        var fleet = Fleet()
+        let text = "[relay]\nusers = '/users'\n"
+        try fleet.submit("1", text)
+        let first = fleet.bundle
+        try fleet.submit("1", text, ["/users": "ann:$scrypt$x\n"])
+        fleet.bundle = first.restoringParts(after: fleet.bundle, renews: renews)
+        #expect(try fleet.users == ["ann"])
     }
 
     @Test func `a rollback keeps a renewed secret only for the same host`() throws {

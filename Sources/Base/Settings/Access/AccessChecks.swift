@@ -19,7 +19,8 @@ extension Check {
             self.load(&settings.access[index].users, "\(path).users")
             self.load(&settings.access[index].from, "\(path).from")
             self.load(&settings.access[index].to, "\(path).to")
-            self.conditions(of: settings.access[index], path, settings.listeners)
+            self.listeners(settings.access[index].listeners, namedIn: path, settings)
+            self.conditions(of: settings.access[index], path)
             self.reply(of: settings.access[index], path)
         }
         let lists = Set(settings.access.map(\.list)).count
@@ -32,15 +33,24 @@ extension Check {
         settings.warnings += self.order(settings.access)
     }
 
-    private mutating func conditions(
-        of rule: Settings.Access, _ path: String, _ listeners: [Settings.Listener]
-    ) {
-        let known = listeners.map(\.address)
-        for address in rule.listeners where !known.contains(where: address.isSame) {
-            self.fault(
-                "\(path).listeners", "no [[listener]] has the address \(address)",
-                "choose from \(known.map(\.description).joined(separator: ", "))")
+    /// All nodes of a cluster have the same rules and filters, so those may name the listener of
+    /// another machine.
+    mutating func listeners(_ named: [Endpoint], namedIn path: String, _ settings: Settings) {
+        let known = settings.listeners.map(\.address)
+        let unknown = named.filter { !known.contains(where: $0.isSame) }
+        let choice = "choose from \(known.map(\.description).joined(separator: ", "))"
+        for address in unknown {
+            let what = "no [[listener]] has the address \(address)"
+            if !settings.isClustered || IPAddress(address.host)?.isUnspecified == true {
+                self.fault("\(path).listeners", what, choice)
+            } else if unknown.count == named.count {
+                let remedy = "nothing, if another node has it; otherwise \(choice)"
+                self.warnings.append(self.places["\(path).listeners"].fault(what, remedy))
+            }
         }
+    }
+
+    private mutating func conditions(of rule: Settings.Access, _ path: String) {
         if !rule.waysIn.isEmpty, !rule.waysIn.contains(.smtp),
             !rule.listeners.isEmpty || rule.mayRelay == false
         {

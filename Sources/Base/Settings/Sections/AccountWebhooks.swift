@@ -16,7 +16,7 @@ extension Catalogue {
     static let accountWebhooks = Section<Settings.AccountWebhooks>(
         name: "account_webhooks", storage: .one(\.accountWebhooks),
         text: "Restricts the addresses to which accounts' webhooks may connect; see "
-            + "Docs/Guides/Webhooks.md. Use the same values on all nodes.",
+            + "Docs/Guides/Webhooks.md.",
         keys: accountWebhookKeys)
 
     private static var accountWebhookKeys: [Key<Settings.AccountWebhooks>] {

@@ -40,7 +40,7 @@ extension Catalogue {
     static let feedback = Section<Settings.Feedback>(
         name: "feedback", storage: .one(\.feedback), check: { $0.feedback($1.feedback) },
         text: "The processing of bounces and complaints that arrive by mail; see "
-            + "Docs/Guides/Bounces.md. Use the same values on all nodes.",
+            + "Docs/Guides/Bounces.md.",
         keys: [
             Key(
                 "domain", .host, \.domain,

@@ -227,7 +227,6 @@ extension Check {
                 "\(settings.filters.count) filters, \(Settings.Filter.countMax) are allowed",
                 "leave some out")
         }
-        let known = settings.listeners.map(\.address)
         var names: Set<String> = []
         for (index, filter) in settings.filters.enumerated() {
             if !names.insert(filter.name).inserted {
@@ -243,11 +242,7 @@ extension Check {
                     "filter[\(index)].listeners", "listeners are for SMTP, which ways_in lacks",
                     "add \"smtp\" to ways_in, or remove this line")
             }
-            for address in filter.listeners where !known.contains(where: address.isSame) {
-                self.fault(
-                    "filter[\(index)].listeners", "no [[listener]] has the address \(address)",
-                    "choose from \(known.map(\.description).joined(separator: ", "))")
-            }
+            self.listeners(filter.listeners, namedIn: "filter[\(index)]", settings)
             self.policyKeys(of: filter, at: "filter[\(index)]", settings)
         }
     }

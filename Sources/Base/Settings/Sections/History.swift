@@ -113,8 +113,7 @@ extension Catalogue {
     static let webhook = Section<Settings.Webhook>(
         name: "webhook", storage: .many(\.webhooks), identity: ["name"],
         check: { $0.webhooks(&$1) },
-        text: "An HTTP endpoint that receives events; see Docs/Guides/Webhooks.md. The leader "
-            + "sends the events, so configure the same webhooks on all voters.",
+        text: "An HTTP endpoint that receives events; see Docs/Guides/Webhooks.md.",
         keys: webhookKeys, synonyms: ["secret": "secret_file"])
 
     private static var webhookKeys: [Key<Settings.Webhook>] {

@@ -56,6 +56,38 @@ struct FilePart: Hashable, Sendable {
             included: hasAliasFile ? self.included : [:])
     }
 
+    /// Another node may keep the same files elsewhere. For each entry that the cluster's part has
+    /// only with other paths, returns those paths by ours.
+    ///
+    /// - Parameter edited: this part after an edit. A path that it has newly is no other node's.
+    func otherPaths(in stored: FilePart, notIn edited: FilePart = FilePart()) -> [String: String] {
+        func unmatched(_ part: FilePart, by others: [PartEntry]) -> [PartEntry: [PartEntry]] {
+            let known = Set(others.filter { !$0.namedFiles.isEmpty })
+            let entries = part.entries.filter { !$0.namedFiles.isEmpty && !known.contains($0) }
+            return Dictionary(grouping: entries) { $0.replacingPaths { _ in "" } }
+        }
+        let theirs = unmatched(stored, by: self.entries + edited.entries)
+        var paths: [String: String] = [:]
+        let groups = unmatched(self, by: stored.entries).sorted {
+            $0.value[0].line < $1.value[0].line
+        }
+        for (shape, ours) in groups {
+            guard let twins = theirs[shape], twins.count == ours.count else { continue }
+            for (own, twin) in zip(ours.flatMap(\.namedFiles), twins.flatMap(\.namedFiles)) {
+                paths[own.path] = twin.path
+            }
+        }
+        return paths
+    }
+
+    func moved(to paths: [String: String]) -> FilePart {
+        guard !paths.isEmpty else { return self }
+        var part = self
+        part.entries = self.entries.map { $0.replacingPaths { paths[$0] ?? $0 } }
+        for (own, other) in paths.byName { part.files[other] = self.files[own] }
+        return part.removing { _ in false }
+    }
+
     /// Applies the edits from `base` to `ours` to this part, which is the cluster's.
     func merging(from base: FilePart, to ours: FilePart) -> FilePart {
         let edited = PartEntry.mergingTables(

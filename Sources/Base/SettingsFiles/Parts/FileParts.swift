@@ -59,11 +59,12 @@ package struct FileParts: Hashable, Sendable {
     /// The names of the settings that some part provides.
     var settings: Set<String> { Set(self.parts.values.flatMap(\.entries).map(\.setting)) }
 
-    /// The total size of the files that the parts name.
-    var fileBytes: Int {
-        self.parts.values.flatMap { [$0.files, $0.included] }.flatMap(\.values)
-            .reduce(0) { $0 + $1.count }
+    /// The files that the parts name, each with its path as the key.
+    package var contents: [(key: String, value: [UInt8])] {
+        self.parts.values.flatMap { Array($0.files) + Array($0.included) }
     }
+
+    var fileBytes: Int { self.contents.reduce(0) { $0 + $1.value.count } }
 
     func removing(_ settings: Set<String>) -> FileParts {
         guard !settings.isEmpty else { return self }
@@ -79,6 +80,13 @@ package struct FileParts: Hashable, Sendable {
             }
         }
         return found.byName.map { ($0.key, $0.value) }
+    }
+
+    var usersFile: (path: String, content: [UInt8])? {
+        self.names.lazy.compactMap { name in
+            let path = self[name].namedFiles.first { $0.key == "relay.users" }?.path
+            return path.flatMap { path in self[name].files[path].map { (path, $0) } }
+        }.first
     }
 
     /// Whether `check config` might warn of the permissions of a file that the parts name.
@@ -104,11 +112,13 @@ package struct FileParts: Hashable, Sendable {
         }
     }
 
-    /// Returns these parts of an earlier version, to be stored after `newest`.
+    /// Returns these parts of an earlier version, to be stored after `newest`. The users stay as
+    /// they are now, as those of the commands do, so that no old password works again.
     ///
     /// - Parameter renews: an entry that has not changed keeps its newer certificates and secrets.
     func restored(after newest: FileParts, renews: Bool) -> FileParts {
         var restored = self
+        let users = newest.usersFile?.content
         for (name, newer) in newest.parts {
             var part = self[name]
             let lasting = renews ? Set(newer.entries) : []
@@ -117,6 +127,9 @@ package struct FileParts: Hashable, Sendable {
             for (key, path) in part.namedFiles
             where SettingsBundle.isCredential(key: key) && !unchanged.contains(path) {
                 part.files[path] = newer.files[path]
+            }
+            for (key, path) in part.namedFiles where key == "relay.users" {
+                part.files[path] = users ?? part.files[path]
             }
             restored[name] = part
         }

@@ -69,8 +69,18 @@ struct PartEntry: Hashable, Sendable {
             if !self.isOfAdditiveList { values = [] }
         } else if let keys = CatalogueIndex.shared.sections[self.section]?.identifyingKeys {
             values = keys.map { self.value[$0] }
+            // A webhook without a name is named after its URL.
+            if self.section == "webhook", values == [nil] { values.append(self.value["url"]) }
         }
         return Identity(setting: self.setting, values: values)
+    }
+
+    func replacingPaths(_ replace: (String) -> String) -> PartEntry {
+        guard !self.namedFiles.isEmpty else { return self }
+        let value = self.value.replacingHeldTexts(at: self.setting) { _, content, text in
+            content == .file ? replace(text) : text
+        }
+        return Self(section: self.section, kind: self.kind, value: value, lines: self.lines)
     }
 
     /// Compares two entries of one identity, whatever their spelling.
@@ -155,7 +165,7 @@ extension PartEntry {
             lines.merge(zip(entry.value.paths(below: path), entry.lines)) { first, _ in first }
         }
         let tops = Dictionary(grouping: entries, by: \.section).byName.map { section, own in
-            lines[section] = own[0].line
+            lines[section] = own.map(\.line).min()
             if own[0].kind == .malformed { return RawNode.Entry(key: section, value: own[0].value) }
             if own[0].kind == .table {
                 for (index, entry) in own.enumerated() { note(entry, at: "\(section)[\(index)]") }

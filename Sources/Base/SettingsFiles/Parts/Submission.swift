@@ -54,6 +54,19 @@ package struct Submission: Sendable {
             .sorted()
     }
 
+    /// The users whose lines have a new password since the node's last submission.
+    package var editedUsers: [(name: String, hash: String, place: Place)] {
+        guard case .lastSubmission(let last) = self.basis, let now = self.inputs.usersFile,
+            last.usersFile?.content.isSame(as: now.content) != true
+        else { return [] }
+        // `checked` reports the faults of the file.
+        let (before, after) = (
+            try? UserFile(saved: last.usersFile?.content ?? []), try? UserFile(saved: now.content)
+        )
+        return (after?.users ?? []).filter { before?.hash(of: $0.name) != $0.hash }
+            .map { ($0.name, $0.hash, Place(file: now.path, line: $0.line)) }
+    }
+
     /// Whether `checked` can find nothing that loading the version does not find.
     package func needsNoCheck(over present: SettingsBundle) -> Bool {
         present.parts != nil && self.basis == .lastSubmission(self.inputs)
@@ -132,7 +145,9 @@ package struct Submission: Sendable {
         case .lastSubmission(let last):
             let adopted = present.files.isEmpty ? [] : try last.adopted(by: present.adoptedHashes)
             for name in Set(last.names + self.inputs.names) where last[name] != self.inputs[name] {
-                parts[name] = parts[name].merging(from: last[name], to: self.inputs[name])
+                let paths = last[name].otherPaths(in: parts[name], notIn: self.inputs[name])
+                parts[name] = parts[name].merging(
+                    from: last[name].moved(to: paths), to: self.inputs[name].moved(to: paths))
                 bundle.updateFiles(
                     from: last[name].removing { !adopted.contains($0.setting) },
                     to: self.inputs[name])
@@ -165,7 +180,8 @@ package struct Submission: Sendable {
             grouping: commands.entries + parts.parts.values.flatMap(\.entries), by: \.identity)
         let present = Set(self.inputs.parts.values.flatMap(\.entries))
         return names.flatMap { name in
-            let (own, stored) = (inputs[name], parts[name])
+            let stored = parts[name]
+            let own = inputs[name].moved(to: inputs[name].otherPaths(in: stored))
             let file = FileParts.file(of: name, beside: self.files.path) ?? self.files.path
             let unused = own.entries.filter { entry in
                 stated[entry.identity]?.contains(where: entry.meansSame) != true
@@ -174,7 +190,8 @@ package struct Submission: Sendable {
                             from: stored.files[$0.path] == nil ? commands : stored, in: $0.path)
                     }
             }
-            let lacking = stored.entries.filter { !present.contains($0) }
+            let known = present.union(own.entries)
+            let lacking = stored.entries.filter { !known.contains($0) }
             let places =
                 unused.map { ($0.setting, "\(file):\($0.line)") }
                 + lacking.map { ($0.setting, "missing in \(file)") }

@@ -173,10 +173,14 @@ actor KeyFileInput {
     private func storeChanges(foundBy pattern: KeyPattern) async throws {
         // Another pattern may be a mistake, so the files that it does not find are not deleted.
         let earlier = self.submitted?.pattern == pattern.text ? self.submitted?.keys ?? [] : []
-        let record = SubmittedKeys(pattern: pattern.text, keys: self.files.keys(keeping: earlier))
-        let hasChanged = self.submitted.map { $0 != record } ?? !record.keys.isEmpty
-        if hasChanged { try await self.node.awaitCurrentState() }
         var cluster = try await self.readCluster()
+        let keys = self.files.keys(keeping: earlier) + self.overwritten(earlier, cluster.stored)
+        let record = SubmittedKeys(pattern: pattern.text, keys: keys)
+        let hasChanged = self.submitted.map { $0 != record } ?? !record.keys.isEmpty
+        if hasChanged {
+            try await self.node.awaitCurrentState()
+            cluster = try await self.readCluster()
+        }
         guard hasChanged || cluster.digests != self.settled else { return }
         let present = Set(record.keys.map(\.key))
         let deleted = earlier.map(\.key).filter { !present.contains($0) }
@@ -201,6 +205,17 @@ actor KeyFileInput {
         self.settled = cluster.digests
         self.logUnusedFiles(surplus: surplus, cluster.stored)
         self.logMissingFiles(of: record, cluster.stored)
+    }
+
+    /// A key whose file now has another key goes on signing until that key's record is published.
+    private func overwritten(_ earlier: [DatedKey], _ stored: StoredKeys) -> [DatedKey] {
+        earlier.filter { old in
+            let domain = old.key.name.domain
+            let file = self.filesByDomain[domain]?.first { $0.name == old.key.name }
+            guard let new = file?.content?.dated.key, new != old.key else { return false }
+            let confirmed = stored[domain]?.keys.filter(\.isConfirmed).map { $0.known(in: domain) }
+            return confirmed?.contains(new) != true
+        }
     }
 
     private func submissions(deleting deleted: [KnownKey], _ cluster: ClusterKeys)

@@ -64,7 +64,7 @@ struct InputStatus {
         var notes = narrowed.map {
             StatusReason(
                 .filesIgnored, "\(self.name) has narrowed a list in its files, but \($0)",
-                remedy: "remove those entries there too")
+                remedy: "if you meant to remove those entries too, remove them there")
         }
         if !differing.isEmpty {
             let start = "the files of \(self.name) differ from the cluster's settings, which apply"

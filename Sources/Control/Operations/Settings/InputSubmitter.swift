@@ -197,6 +197,7 @@ package actor InputSubmitter {
             if !isDeliberate {
                 submission.basis = try await self.basisWithoutStoredEdits(of: given)
             }
+            try await AdoptableUsers(self.config).refuseEdits(in: submission)
             let plan = try await self.config.plan(.submit(submission), ConfigChangeOptions())
             if !plan.narrowingNotes.isEmpty { self.narrowingNotes = plan.narrowingNotes }
             guard !plan.document.isUnchanged else { return .accepted }
@@ -383,8 +384,13 @@ package actor InputSubmitter {
             let machine = self.record?.machine ?? self.latest?.files.machine
         else { return false }
         for (path, content) in secrets { inputs.replace(path, with: content) }
+        // All other files count as they are in use, so that a faulty one holds up no secret.
+        let access = inputs.contents.reduce(await self.reloader.current.files) {
+            $0.replacing($1.key, with: .success($1.value))
+        }.access
         let submission = Submission(
-            NodeFiles(self.reloader.path, machine: machine), inputs: inputs, basis: self.basis)
+            NodeFiles(self.reloader.path, machine: machine, access), inputs: inputs,
+            basis: self.basis)
         let outcome = await self.submit(submission, isDeliberate: true)
         if case .lacksVersion = outcome { return false }
         if let problem = outcome.problem(of: self.name) {

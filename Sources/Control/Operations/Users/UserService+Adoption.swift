@@ -7,10 +7,12 @@
 package import API
 import Cluster
 import Directories
+import Networking
 import OpenSSL
 import QueueModel
 import SMTP
 import Settings
+import SettingsFiles
 import Tables
 
 package struct AdoptableUsers: AdoptableInput {
@@ -40,12 +42,29 @@ package struct AdoptableUsers: AdoptableInput {
         }
         try await self.node.tables.putInSlices(users)
         _ = await self.node.seal.holders(awaitsPeers: true)
-        let records = names.map { name in
-            // The hash has a random salt, so its digest does not help to guess the password.
-            AdoptedObject(
-                .user, name, digest: SHA256.digest(Array((file.hash(of: name) ?? "").utf8)).a)
+        let records = names.map {
+            AdoptedObject(.user, $0, digest: Self.digest(of: file.hash(of: $0) ?? ""))
         }
         try await self.node.tables.putInSlices(records)
+    }
+
+    /// The hash has a random salt, so its digest does not help to guess the password.
+    private static func digest(of hash: String) -> UInt64 { SHA256.digest(Array(hash.utf8)).a }
+
+    /// An adopted user's line has no effect, so a new password there would leave the old one valid.
+    func refuseEdits(in submission: Submission) async throws {
+        let edited = await BlockingWork.run { submission.editedUsers }
+        guard !edited.isEmpty else { return }
+        let adopted = try await self.node.readRows(AdoptedObject.self)
+        for user in edited {
+            guard let record = adopted[AdoptedObject.key(.user, ClusterUsers.canonical(user.name))],
+                record.digest != Self.digest(of: user.hash)
+            else { continue }
+            let fault = user.place.fault(
+                "config adopt has handed the user \(user.name) over to the commands",
+                "delete this line, and set the password with posthouse user add --cluster")
+            throw SettingsFaults(path: submission.files.path, faults: [fault])
+        }
     }
 
     package func adoptionWarnings(again: Bool) async throws -> [String] {

@@ -297,9 +297,9 @@ def test_one_senders_deferrals_take_no_node_out(rig: SickRig) -> None:
     senders = ["127.0.0.7", LOOPBACK]
     milter = rig.milter("strict")
     milter.script[END] = TEMPFAIL
-    rig.add_filter(milter)
     rig.cluster()
     a, b, _ = rig.relays
+    rig.add_filter(milter, a.port)
     for node in rig.relays:
         node.settings["relay"]["allow"] = senders
     rig.start()

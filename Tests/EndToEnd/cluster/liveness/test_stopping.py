@@ -117,9 +117,9 @@ def test_queued_mail_needs_its_pool_but_no_key_file(rig: Rig) -> None:
     rig.cluster()
     a, b, c = rig.relays
     for node in rig.relays:
-        address = LOOPBACK if node is a else NOBODYS_ADDRESS
-        node.settings["pool"] = [{"name": "default", "addresses": [address]}]
+        node.settings["pool"] = [{"name": "default", "addresses": [NOBODYS_ADDRESS]}]
         node.settings["dkim"] = {"keys": f"{node.data}.keys/{{domain}}/{{selector}}.pem"}
+    a.settings["delivery"] |= {"source": [LOOPBACK], "source_pool": "default"}
     (keys := rig.folder / "b.keys" / DOMAIN).mkdir(parents=True)
     write_secret(keys / "s.pem", Key().pem)
     rig.start()

@@ -93,7 +93,8 @@ def test_two_zones(rig: ZoneRig) -> None:
         rig.equal("voters", voters(rig.until_safe()), ["a", "b", "b2"])
 
     with rig.case("a pool has addresses in one zone only"):
-        b2.settings["pool"] = [{"name": "news", "addresses": ["127.0.0.1"]}]
+        b2.settings["pool"] = [{"name": "news", "addresses": ["192.0.2.1"]}]
+        b2.settings["delivery"] |= {"source": ["127.0.0.1"], "source_pool": "news"}
         b2.reload()
         rig.until("the note", lambda status: status["can_lose_zone"] is False and said(
             status, "zone_at_risk").startswith("zone c must stay up: only its nodes have an"))

@@ -390,15 +390,12 @@ def test_cluster(rig: Rig) -> None:
     path.write_text(toml({"route": by_sender(smart)}))
     node = wait_for("a new leader", lambda: [
         one for one in rig.running if one.get("/v1/cluster").get("leader") == one.name])[0]
+    del node.settings["route"]
+    node.reload()
     node.command("config", "apply", str(path), "--yes")
     shown = node.command("config", "show")
     rig.check("the fallback without its password",
               "[[route.fallback]]" in shown and "three" not in shown, shown)
-    for relay in rig.running:
-        wait_for("the version", lambda relay=relay: relay.daemon.find("settings are applied"))
-    for relay in rig.running:
-        del relay.settings["route"]
-        relay.reload()
     node.retry()
     check_sign_ins(rig, smart, expected)
 

@@ -56,6 +56,8 @@ def test_a_cluster_outlives_its_first_node(rig: MachineRig) -> None:
     (a.folder / "posthouse.d/mail.toml").write_text(toml({
         "route": route(rig.host.port), "delivery": {"expire": "2h"},
         "tls_override": [{"domains": ["x.test"], "tls": "verify"}]}))
+    for machine in b, c:
+        del machine.settings["relay"], machine.settings["delivery"]["postmaster"]
     for machine in machines:
         machine.settings["delivery"]["enabled"] = False
     a.start()

@@ -244,7 +244,7 @@ def test_settings(rig: OAuthRig) -> None:
         apply("mistyped")
         for node in rig.relays:
             wait_for("the refusal", lambda n=node: n.logged("no new OAuth token", "invalid_grant"))
-        a.command("config", "rollback", "1", "--yes")
+        a.command("config", "rollback", "2", "--yes")
         rig.sends()
         renews()
     with rig.case("a new token"):
@@ -253,11 +253,10 @@ def test_settings(rig: OAuthRig) -> None:
         rig.sends()
         rig.equal("spent last", provider.spent()[-1], second)
     with rig.case("a rollback"):
-        a.command("config", "rollback", "1", "--yes")
+        a.command("config", "rollback", "2", "--yes")
         renews()
-    with rig.case("an old file on one node"):
-        c.settings["route"] = [rig.route(first)]
-        apply(second)
+    with rig.case("the first token is given again"):
+        apply(first)
         c.restart()
         renews()
     rig.equal("reused", provider.reused, [])
@@ -268,6 +267,11 @@ def test_quorum(rig: OAuthRig) -> None:
     provider = rig.provider
     rig.start_cluster_without_routes()
     a, *others = rig.relays
+    # Until their next start, the others cannot ask the endpoint, since they do not trust it.
+    for node in others:
+        trusted = node.environment.pop("SSL_CERT_FILE")
+        node.restart()
+        node.environment["SSL_CERT_FILE"] = trusted
     a.settings["route"] = [rig.route(first := provider.consent())]
     with rig.held_answer() as reached:
         a.reload()
@@ -275,7 +279,6 @@ def test_quorum(rig: OAuthRig) -> None:
         for node in others:
             node.kill()
     wait_for("no quorum", lambda: a.run("cluster", "status").returncode == 11)
-    rig.give(first)
     for node in others:
         node.launch()
     for node in others:

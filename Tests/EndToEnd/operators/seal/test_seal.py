@@ -221,7 +221,7 @@ def test_lost(rig: Rig) -> None:
     rig.leader()
     ends(rig, rig.relay.run("seal", "reset", "--yes"), 75, "--force")
     ends(rig, rig.relay.run("seal", "reset", "--force"), 77, "--yes")
-    rig.check("the loss", SIGNED in rig.relay.ask("seal reset --yes --force")["lost"][0])
+    rig.contains("the loss", " ".join(rig.relay.ask("seal reset --yes --force")["lost"]), SIGNED)
     rig.relays[2].start()
     add_domain(rig)
     rig.check("signed mail from all nodes", all(is_signed(rig, node) for node in rig.relays))

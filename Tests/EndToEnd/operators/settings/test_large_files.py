@@ -120,15 +120,18 @@ def test_three_nodes(rig: LargeRig) -> None:
 
 def test_backup(rig: LargeRig) -> None:
     node = rig.relay
-    drop_in(node, "large.toml").write_text(toml(rig.large_settings()))
+    (large := drop_in(node, "large.toml")).write_text(text := toml(rig.large_settings()))
     node.start()
     node.command("seal", "export", key := str(rig.folder / "key"))
     node.command("backup", "save", backup := str(rig.folder / "backup"))
     rig.write_list("one")
-    # A restored node is new, so its files count only if the cluster lacks their parts.
+    large.unlink()
+    # The first restore has only the backup's part, and the second only the node's file.
     for name, options in {"old": ["--seal-key", key], "one": []}.items():
         with rig.case(f"a restore with {options}"):
             node.stop()
+            if not options:
+                large.write_text(text)
             shutil.rmtree(node.data)
             rig.exits(node.offline("backup", "restore", backup, "--yes", *options), 0)
             node.start()

@@ -64,7 +64,8 @@ def test_doctor_with_a_login_that_is_no_address(rig: Rig) -> None:
     rig.host.script = lambda stage, _: NOT_OWNED if stage == "mail" else None
     rig.start()
     page = rig.relay.run("doctor").stdout
-    rig.check("advice on the sender", "allow the sender" in page and "password" not in page, page)
+    rig.check("advice on the sender",
+              "allow the sender" in page and "user or password" not in page, page)
 
 
 @pytest.mark.parametrize(("source", "to", "remedy"), [
@@ -196,24 +197,23 @@ def test_problems_cross_releases(rig: Rig) -> None:
     old.program = releases.program("0.6.0")
     secret = rig.folder / "secret"
     secret.write_text("secret")
-    ports = [node.add_listener() for node in (new, old)]
+    ports = [new.port, old.port]
     milter = rig.milter("dead", listens=False)
-    for node, port in zip((new, old), ports, strict=True):
-        node.filters.append({"name": "dead", "address": milter.address,
-                             "listeners": [f"{LOOPBACK}:{port}"]})
-        node.settings["route"].insert(0, {
-            "domains": ["oauth.test"], "via": f"smtp://{LOOPBACK}:{free_port()}",
-            "user": f"{node.name}@client.test", "oauth_client_id": "id",
-            "oauth_token_url": f"https://{LOOPBACK}:{free_port()}/token",
-            "oauth_client_secret_file": str(secret)})
+    rig.add_filter(milter)
+    route = {"domains": ["oauth.test"], "via": f"smtp://{LOOPBACK}:{free_port()}",
+             "user": "relay@client.test", "oauth_client_id": "id",
+             "oauth_token_url": f"https://{LOOPBACK}:{free_port()}/token",
+             "oauth_client_secret_file": str(secret)}
+    for node in rig.relays:
+        node.settings["route"].insert(0, route)
     rig.start()
     for port in ports:
         rig.attempt(port)
     for node in rig.relays:
         for label in "filter_failing", "oauth_failing":
-            wait_for(f"{label} of both releases on {node.name}", lambda n=node, k=label: sorted(
+            wait_for(f"{label} of both releases on {node.name}", lambda n=node, k=label: {
                 one["node"] for one in n.get("/v1/cluster")["notes"] if one["label"] == k
-            ) == [new.name, old.name])
+            } >= {new.name, old.name})
     milter.listen()
     for port in ports:
         rig.deliver(port)

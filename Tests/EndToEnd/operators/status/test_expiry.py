@@ -32,7 +32,8 @@ def test_expiry(rig: Rig) -> None:
     a.path.write_text("[nonsense")
     a.daemon.process.send_signal(signal.SIGHUP)
     (rig.folder / "api.pem").write_text("damaged")
-    wait_for("both refusals", lambda: b.notes("reload_refused").count("start again") == 2)
+    wait_for("both refusals", lambda: all(
+        words in b.notes("reload_refused") for words in ("refused its settings", "start again")))
     for use in files:
         (rig.folder / f"{use}.pem").write_bytes(Certificate("relay.test").pem())
     a.reload()

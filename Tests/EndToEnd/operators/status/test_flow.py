@@ -330,7 +330,7 @@ def test_one_clients_sessions_do_not_make_a_node_sick(rig: FlowRig) -> None:
 def test_all_nodes_agree(rig: FlowRig) -> None:
     rig.cluster()
     a, b, c = rig.relays
-    c.filters.append({"name": "dead", "address": rig.milter("dead", listens=False).address})
+    rig.add_filter(rig.milter("dead", listens=False), c.port)
     rig.start()
 
     def is_named() -> bool:
@@ -362,7 +362,9 @@ def test_one_node_shuts_mail_out(rig: FlowRig) -> None:
     (folder := rig.folder / "drop").mkdir()
     folder.chmod(0o3777)
     b.settings["relay"]["drop_folder"] = str(folder)
-    c.settings["access"] = [{"to": ["*@far.test"], "do": "refuse"}]
+    for node in rig.relays:
+        node.settings["access"] = [
+            {"to": ["*@far.test"], "listeners": [f"{LOOPBACK}:{c.port}"], "do": "refuse"}]
     rig.start()
     moved = folder.rename(rig.folder / "moved")
 

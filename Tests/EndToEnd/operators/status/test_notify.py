@@ -178,8 +178,9 @@ def test_beside_the_last_release(rig: Rig) -> None:
     for node in (a, b):
         node.stop()
         node.program = rig.program
-        node.settings["notify"] = {"url": chat.url}
         node.start()
+    a.settings["notify"] = {"url": chat.url}
+    a.reload()
 
     def term_of_old_leader() -> str | None:
         make_leader(rig, old)

@@ -232,6 +232,13 @@ def test_adoption(rig: Rig) -> None:
         rig.equal("a password that was changed since", code(c, "jörg", "fast"), 235)
         a.restart()
         rig.equal("the file's password", code(a, "ann", "of a"), 535)
+    with rig.case("a new password in an adopted line is refused, and a new line counts"):
+        add_to_file(a, "ben", "new")
+        a.reload()
+        rig.equal("the new user", code(a, "ben", "new"), 235)
+        add_to_file(a, "jörg", "edited")
+        a.reload("settings not reloaded")
+        a.wait_for_log("over to the commands", f"{path}:2")
 
 
 def test_restore(rig: Rig) -> None:

@@ -117,17 +117,13 @@ def test_commands(rig: AccountRig) -> None:
             rig.check(f"{code} and {words!r} from check relay", ended.returncode == code
                       and words in ended.stdout + ended.stderr, ended.stdout + ended.stderr)
     with rig.case("a clash"):
-        # The node's own accounts would hide those of the cluster's settings.
-        node.settings["account"] = []
-        node.reload()
         (file := rig.folder / "shared.toml").write_text('[[account]]\nname = "free"\nusers = ["x"]')
         ended = node.run("config", "apply", str(file), "--yes")
         rig.check("a refusal", ended.returncode == 78 and "a managed account is" in ended.stderr,
                   (ended.returncode, ended.stdout, ended.stderr))
         node.settings["account"].append({"name": "shop", "networks": [LOOPBACK]})
-        node.reload()
-        rig.begins(rig.attempt(node.port), "MAIL: 451 4.3.5")
-        rig.check("a note", "shop" in node.notes("account_clash"))
+        node.reload("settings not reloaded")
+        rig.contains("the note", node.notes("reload_refused"), "a managed account is")
 
 
 def test_pause(rig: AccountRig) -> None:

@@ -3,6 +3,7 @@
 import os
 import shutil
 import time
+from pathlib import Path
 
 import pytest
 
@@ -73,6 +74,23 @@ def test_old_files_undo_no_change(rig: DomainRig) -> None:
         rig.all_sign(rig.relays, DOMAIN, None)
         b.command("domain", "add", DOMAIN, "--key", paths[1], "--selector", "old")
         rig.all_sign(rig.relays, DOMAIN, "old")
+
+
+def test_an_overwritten_key_signs_until_the_new_one_is_published(rig: DomainRig) -> None:
+    relay, new = rig.relay, Key()
+    path = rig.add_file(relay, DOMAIN, "s", Key())
+    rig.start()
+    rig.all_sign([relay], DOMAIN, "s")
+    write_secret(Path(path), new.pem)
+    relay.restart()
+    rig.all_sign([relay], DOMAIN, "s")
+    rig.dns.put(f"s._domainkey.{DOMAIN}", "TXT", new.record)
+    relay.run("domain", "check", DOMAIN)
+    relay.wait_for_log("a DKIM key is removed with its file")
+    rig.all_sign([relay], DOMAIN, "s")
+    os.remove(path)
+    relay.reload()
+    rig.all_sign([relay], DOMAIN, None)
 
 
 def test_a_fault_is_no_removal(rig: DomainRig) -> None:

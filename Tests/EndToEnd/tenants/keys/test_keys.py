@@ -121,10 +121,10 @@ def test_audit(rig: KeyRig) -> None:
     entries = c.ask("audit")["entries"]
     rig.equal("the entries", [(one["action"], one["node"], one["key"]) for one in entries],
               [("getBackup", "c", None), *[("addSuppressions", "b", key["id"])] * 5,
-               ("createKey", "a", None)])
+               ("createKey", "a", None), ("submitConfig", entries[-1]["node"], None)])
     rig.equal("another node's", a.ask("audit")["entries"], entries)
     for line, expected in (("--by bert", entries[1:6]), (f"--by {key['id']}", entries[1:6]),
-                           ("--action KEY", entries[6:]), ("n4@far.test", entries[1:2]),
+                           ("--action KEY", entries[6:7]), ("n4@far.test", entries[1:2]),
                            ("--since 1h", entries), ("--since 0s", []), ("--by nobody", []),
                            (f"--limit 2 --after {entries[2]['id']}", entries[3:5])):
         rig.equal(f"audit {line}", a.ask(f"audit {line}")["entries"], expected)

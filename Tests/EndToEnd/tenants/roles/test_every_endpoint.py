@@ -47,7 +47,8 @@ NEITHER = [
     "listConfigVersions", "compareConfigVersions", "exportConfig", "applyConfig", "rollBackConfig",
     "adoptConfig", "listAudit", "getBackup", "dropDelivered", "getSeal", "exportSealKeys",
     "importSealKeys", "rotateSealKey", "resetSealKey", "drainNode", "undrainNode", "removeNode",
-    "transferLeader", "promoteNode", "demoteNode", "finalizeUpgrade", "clearKeptMessages"]
+    "transferLeader", "promoteNode", "demoteNode", "finalizeUpgrade", "clearKeptMessages",
+    "submitConfig"]
 
 
 class World:

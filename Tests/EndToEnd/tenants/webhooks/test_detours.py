@@ -51,18 +51,17 @@ def test_leader_is_cut_off(rig: WebhookRig) -> None:
     for endpoint in own, theirs:
         rig.check("a valid signature", endpoint.is_signed(endpoint.secret))
 
-    # Only the leader may now reach the account's endpoint, so the other nodes must decline.
-    for relay in others:
-        relay.settings["account_webhooks"]["deny"] = [ALLOWED]
-        relay.reload()
+    # A forbidden endpoint is not reached through another node either.
+    leader.settings["account_webhooks"]["deny"] = [ALLOWED]
+    leader.reload()
     rig.wait_until_empty()
     held = send_one()
     own.wait_for(held)
-    wait_for("the failure",
-             lambda: leads() and "refused" in (shop.get(theirs.path).get("failure") or ""))
+    wait_for("the failure", lambda: leads() and shop.get(theirs.path).get("failure"))
     rig.check("no event from a forbidden node", all(one["to"] != held for one in theirs.events))
 
     machines[leader].end()
-    wait_for("all events in order", lambda: leads() and theirs.distinct == stream(shop))
+    del leader.settings["account_webhooks"]["deny"]
     leader.reload()
+    wait_for("all events in order", lambda: leads() and theirs.distinct == stream(shop))
     wait_for("a clear status", lambda: not others[0].notes("webhook_detour"))

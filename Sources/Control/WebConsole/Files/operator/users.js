@@ -33,7 +33,7 @@ export function showUsers(owner) {
       { title: "Stream", kind: "tight",
         cell: user => user.stream ? badge(user.stream) : h("span.quiet", "set by each message") },
       { title: "Password", kind: "text", cell: user => user.source === "file"
-        ? h("span.quiet", "in this node's file ", h("code", file)) : user.changed && ["set ", time(user.changed)] },
+        ? h("span.quiet", "in the file ", h("code", file)) : user.changed && ["set ", time(user.changed)] },
       { title: "", kind: "actions", cell: user => mayChange && user.source === "cluster" && [
         about(button("New password", () => setPassword(view, user), "small"), user.name), " ",
         about(button("Change stream", () => setStream(view, user), "small"), user.name), " ",
