@@ -65,21 +65,36 @@ package struct KeyFiles: Sendable {
         let read = Set(keys.map(\.key.name))
         let seen = Set(self.files.map(\.name))
         let isComplete = self.listingFaults.isEmpty && !self.lacksFolder
-        let kept = earlier.filter {
-            !read.contains($0.key.name)
-                && (!isComplete || seen.contains($0.key.name) || self.mayExist($0.key.name))
+        let unread = earlier.filter { !read.contains($0.key.name) }
+        let folders = unread.isEmpty ? [] : self.presentFolders()
+        let kept = unread.filter {
+            !isComplete || seen.contains($0.key.name) || self.mayExist($0.key.name, folders)
         }
         return keys + kept.prefix(Limit.files - keys.count)
     }
 
     /// glob(3) skips a file silently after any error, such as a fault of a network file system.
     /// A file counts as deleted only if its folder is there without it.
-    private func mayExist(_ name: KeyName) -> Bool {
+    private func mayExist(_ name: KeyName, _ folders: Set<String>) -> Bool {
         guard let pattern else { return true }
         var facts = stat()
         let path = pattern.path(domain: name.domain, selector: name.selector)
         return lstat(path, &facts) == 0 || errno != ENOENT
-            || access(Self.folder(of: path), F_OK) != 0
+            || !folders.contains(Self.folder(of: path))
+    }
+
+    /// The folders that can hold key files. "Example.com/" is returned as "example.com/".
+    private func presentFolders() -> Set<String> {
+        guard let pattern else { return [] }
+        let sample = pattern.path(domain: "a.example", selector: "s")
+        let file = sample.dropFirst(Self.folder(of: sample).count)
+        let names = Self.find(Self.folder(of: pattern.glob)).compactMap { folder in
+            pattern.names(in: folder + file).flatMap {
+                KeyName(domain: $0.domain, selector: $0.selector)
+            }
+        }
+        return Set(
+            names.map { Self.folder(of: pattern.path(domain: $0.domain, selector: $0.selector)) })
     }
 
     /// Reads the files that are new or have changed. Blocks.

@@ -21,6 +21,8 @@ package enum KeyOrigin: Equatable, Sendable {
     case removed(at: Int64)
     /// The key was handed over to the commands, so its files are no inputs.
     case adopted
+
+    package var isRemoved: Bool { if case .removed = self { true } else { false } }
 }
 
 extension KnownKey {

@@ -106,19 +106,20 @@ struct MachineKeyTests {
         let files = ["/aliases": "team: :include:/team\n", "/team": "jo@b.example\n"]
             .merging(["/blocked": names.joined()]) { $1 }
         let alias = "[[alias]]\nfile = '/aliases'\n"
-        let rule = "[[access]]\nfrom_file = '/blocked'\n"
+        let rule = "[[access]]\nfrom_file = '/blocked'\ndo = 'refuse'\n"
         let own = anyListener + "[relay]\nmax_errors = 5\n" + alias + rule
         let before = try stored("[[alias]]\nmatch = 'x@a.example'\nto = ['y@b.example']\n")
-        let draft = try adopted(own, files, over: before)
+        let node = try submission(own, files)
+        let draft = try node.checked(over: before, version: nil).bundle.adopting(node)
         #expect(draft.left == ["node.name", "node.hostname", "access", "alias"])
         #expect(draft.bundle.text.contains("max_errors") && draft.bundle.text.contains("x@a.ex"))
-        let settings = try combined(own, files, over: draft.bundle).settings
+        let settings = try node.checked(over: draft.bundle, version: nil).settings.settings
         #expect(settings.aliases.count == 2 && settings.access.count == 1)
     }
 
     @Test func `a cluster's rule may name the listener of another machine`() throws {
         func rule(_ addresses: String) -> String {
-            "[[access]]\nfrom = ['*@a.example']\nlisteners = [\(addresses)]\n"
+            "[[access]]\ndo = 'refuse'\nfrom = ['*@a.example']\nlisteners = [\(addresses)]\n"
         }
         func warnings(_ addresses: String) throws -> Int {
             try combined(anyListener + Self.clustered + rule(addresses), over: nil)
@@ -126,6 +127,7 @@ struct MachineKeyTests {
         }
         #expect(try warnings("'10.0.0.2:25'") == 1)
         #expect(try warnings("'10.0.0.2:25', '0.0.0.0:25'") == 0)
+        #expect(try warnings("'0.0.0.0:26', '0.0.0.0:25'") == 1)
         #expect(refusal { try warnings("'0.0.0.0:26'") }.contains("no [[listener]]"))
         let single = refusal { try combined(anyListener + rule("'10.0.0.2:25'"), over: nil) }
         #expect(single.contains("no [[listener]]"))

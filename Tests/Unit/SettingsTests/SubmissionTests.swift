@@ -137,15 +137,18 @@ struct SubmissionTests {
             "[[webhook]]\nurl = 'https://\(host).example/'\nsecret_file = '/secret'\n"
         }
         var fleet = Fleet()
-        try fleet.submit("1", hook("a"))
-        try fleet.submit("1", hook("a") + hook("b"))
-        try fleet.apply(hook("c"))
+        let files = ["/secret": "whsec_" + String(repeating: "A", count: 32)]
+        try fleet.submit("1", hook("a"), files)
+        try fleet.submit("1", hook("a") + hook("b"), files)
+        fleet.bundle = try stored(hook("c"), files, over: fleet.bundle)
+        try fleet.bundle.refuseContradictions(mainFile: "/etc/own.toml")
         #expect(try fleet.settings.webhooks.count == 3)
     }
 
     @Test func `nodes may keep the same files at different paths`() throws {
         func text(_ node: String) -> String {
-            "[relay]\nusers = '/\(node)/users'\n[[access]]\nfrom_file = '/\(node)/blocked'\n"
+            "[relay]\nusers = '/\(node)/users'\n"
+                + "[[access]]\nfrom_file = '/\(node)/blocked'\ndo = 'refuse'\n"
         }
         func files(_ node: String, _ names: String...) -> [String: String] {
             [
@@ -157,9 +160,28 @@ struct SubmissionTests {
         for node in ["1", "2"] { try fleet.submit(node, text(node), files(node, "ann", "jo")) }
         let second = try submission(anyListener + text("2"), files("2", "ann", "jo"))
         #expect(try second.differences(from: fleet.bundle).isEmpty)
+        var last = FileParts()
+        last.skipChanges(to: second.inputs, storedIn: try #require(fleet.bundle.parts))
+        #expect(last == second.inputs)
         try fleet.submit("2", text("2"), files("2", "ann"))
         #expect(try fleet.users == ["ann"] && fleet.settings.access.count == 1)
         #expect(try second.differences(from: fleet.bundle).count == 2)
+    }
+
+    /// The first node gives one route its own file. The second renews the file that both had.
+    @Test(arguments: [("/other", ""), ("/other/p", "b.example")])
+    func `an old copy renews no secret of a newer file`(path: String, sharer: String) throws {
+        func text(_ path: String) -> String {
+            let login = { "user = 'jo'\npassword_file = '\($0 as String)'\n" }
+            return route("a.example", login(path))
+                + (sharer.isEmpty ? "" : route(sharer, login("/p")))
+        }
+        var fleet = Fleet()
+        for node in ["1", "2"] { try fleet.submit(node, text("/p"), ["/p": "old"]) }
+        try fleet.submit("1", text(path), ["/p": "old", path: "own"])
+        try fleet.submit("2", text("/p"), ["/p": "new"])
+        #expect(
+            try fleet.settings.routes.map(\.password) == ["own"] + (sharer.isEmpty ? [] : ["new"]))
     }
 
     @Test(arguments: [false, true]) func `a rollback brings no user back`(renews: Bool) throws {

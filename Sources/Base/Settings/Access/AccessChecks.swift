@@ -39,11 +39,13 @@ extension Check {
         let known = settings.listeners.map(\.address)
         let unknown = named.filter { !known.contains(where: $0.isSame) }
         let choice = "choose from \(known.map(\.description).joined(separator: ", "))"
+        let ports = named.filter { !unknown.contains($0) }.map(\.port)
         for address in unknown {
             let what = "no [[listener]] has the address \(address)"
-            if !settings.isClustered || IPAddress(address.host)?.isUnspecified == true {
+            let isOfAllMachines = IPAddress(address.host)?.isUnspecified == true
+            if !settings.isClustered || isOfAllMachines && ports.isEmpty {
                 self.fault("\(path).listeners", what, choice)
-            } else if unknown.count == named.count {
+            } else if !ports.contains(address.port) {
                 let remedy = "nothing, if another node has it; otherwise \(choice)"
                 self.warnings.append(self.places["\(path).listeners"].fault(what, remedy))
             }

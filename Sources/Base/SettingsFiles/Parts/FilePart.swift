@@ -56,15 +56,17 @@ struct FilePart: Hashable, Sendable {
             included: hasAliasFile ? self.included : [:])
     }
 
-    /// Another node may keep the same files elsewhere. For each entry that the cluster's part has
-    /// only with other paths, returns those paths by ours.
+    /// Another node may keep files of the same names in other folders. For each entry that the
+    /// cluster's part has only with such paths, returns those paths by ours.
     ///
     /// - Parameter edited: this part after an edit. A path that it has newly is no other node's.
     func otherPaths(in stored: FilePart, notIn edited: FilePart = FilePart()) -> [String: String] {
         func unmatched(_ part: FilePart, by others: [PartEntry]) -> [PartEntry: [PartEntry]] {
             let known = Set(others.filter { !$0.namedFiles.isEmpty })
             let entries = part.entries.filter { !$0.namedFiles.isEmpty && !known.contains($0) }
-            return Dictionary(grouping: entries) { $0.replacingPaths { _ in "" } }
+            return Dictionary(grouping: entries) { entry in
+                entry.replacingPaths { String($0.split(separator: "/").last ?? "") }
+            }
         }
         let theirs = unmatched(stored, by: self.entries + edited.entries)
         var paths: [String: String] = [:]
@@ -77,7 +79,9 @@ struct FilePart: Hashable, Sendable {
                 paths[own.path] = twin.path
             }
         }
-        return paths
+        // Where one side has both paths, they are two files.
+        let named = Set((self.namedFiles + edited.namedFiles).map(\.path))
+        return paths.filter { stored.files[$0.key] == nil && !named.contains($0.value) }
     }
 
     func moved(to paths: [String: String]) -> FilePart {

@@ -107,8 +107,11 @@ package struct FileParts: Hashable, Sendable {
 
     /// Counts as submitted each of the given parts that another node has already stored.
     package mutating func skipChanges(to ours: FileParts, storedIn stored: FileParts) {
-        for name in self.parts.keys.sorted() + ours.names where stored.parts[name] == ours[name] {
-            self[name] = ours[name]
+        for name in self.parts.keys.sorted() + ours.names {
+            let own = ours[name]
+            if stored.parts[name] == own.moved(to: own.otherPaths(in: stored[name])) {
+                self[name] = own
+            }
         }
     }
 

@@ -172,8 +172,13 @@ actor KeyFileInput {
 
     private func storeChanges(foundBy pattern: KeyPattern) async throws {
         // Another pattern may be a mistake, so the files that it does not find are not deleted.
-        let earlier = self.submitted?.pattern == pattern.text ? self.submitted?.keys ?? [] : []
+        var earlier = self.submitted?.pattern == pattern.text ? self.submitted?.keys ?? [] : []
         var cluster = try await self.readCluster()
+        // A removed key whose file is gone is forgotten, so that the file can be put back.
+        let seen = Set(self.files.files.map(\.name))
+        earlier.removeAll {
+            !seen.contains($0.key.name) && $0.key.origin(in: cluster.stored).isRemoved
+        }
         let keys = self.files.keys(keeping: earlier) + self.overwritten(earlier, cluster.stored)
         let record = SubmittedKeys(pattern: pattern.text, keys: keys)
         let hasChanged = self.submitted.map { $0 != record } ?? !record.keys.isEmpty
@@ -211,8 +216,10 @@ actor KeyFileInput {
     private func overwritten(_ earlier: [DatedKey], _ stored: StoredKeys) -> [DatedKey] {
         earlier.filter { old in
             let domain = old.key.name.domain
-            let file = self.filesByDomain[domain]?.first { $0.name == old.key.name }
-            guard let new = file?.content?.dated.key, new != old.key else { return false }
+            let present = (self.filesByDomain[domain] ?? []).compactMap { $0.content?.dated.key }
+            guard !present.contains(old.key),
+                let new = present.first(where: { $0.name == old.key.name })
+            else { return false }
             let confirmed = stored[domain]?.keys.filter(\.isConfirmed).map { $0.known(in: domain) }
             return confirmed?.contains(new) != true
         }
@@ -361,7 +368,7 @@ actor KeyFileInput {
             .error, "a domain has too many DKIM keys; delete its old key files",
             surplus.map { "\($0.name) is not stored" })
         let ignored = self.files.files.filter { file in
-            if case .removed? = file.content?.dated.key.origin(in: stored) { true } else { false }
+            file.content?.dated.key.origin(in: stored).isRemoved == true
         }
         self.log(
             .warning, "a DKIM key file is ignored",

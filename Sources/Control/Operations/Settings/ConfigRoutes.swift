@@ -6,6 +6,7 @@ import Hummingbird
 import HummingbirdCore
 import Logging
 import Primitives
+import Settings
 import SettingsFiles
 
 extension RouteList<ConfigService> {
@@ -59,11 +60,16 @@ extension RouteList<ConfigService> {
 
 extension ConfigService {
     /// - Parameter basis: nil for the node's last submission.
-    fileprivate func readFiles(basis: Submission.Basis?) async throws(APIError) -> Submission {
+    fileprivate func readFiles(basis: Submission.Basis?) async throws -> Submission {
         do {
-            return try await self.submitter.read(basis: basis)
-        } catch {
-            throw APIError(.badSettings, error.description)
+            var files = try await self.submitter.read()
+            try await AdoptableUsers(self).refuseEdits(in: files)
+            files.basis = basis ?? files.basis
+            return files
+        } catch let refusal as SettingsRefusal {
+            throw APIError(.badSettings, refusal.description)
+        } catch let faults as SettingsFaults {
+            throw APIError(.badSettings, faults.description)
         }
     }
 

@@ -118,8 +118,8 @@ package actor InputSubmitter {
     }
 
     /// Reads the files as they are now.
-    func read(basis: Submission.Basis? = nil) async throws(SettingsRefusal) -> Submission {
-        let (path, basis) = (self.reloader.path, basis ?? self.basis)
+    func read() async throws(SettingsRefusal) -> Submission {
+        let (path, basis) = (self.reloader.path, self.basis)
         return try await BlockingWork.run {
             Result { () throws(SettingsFaults) in
                 Submission(try NodeFiles(path, ReadFiles().access), basis: basis)

@@ -239,6 +239,7 @@ def test_adoption(rig: Rig) -> None:
         add_to_file(a, "jörg", "edited")
         a.reload("settings not reloaded")
         a.wait_for_log("over to the commands", f"{path}:2")
+        rig.exits(a.run("config", "submit", "--yes"), 78, "over to the commands")
 
 
 def test_restore(rig: Rig) -> None:

@@ -124,6 +124,26 @@ def test_a_fault_is_no_removal(rig: DomainRig) -> None:
         rig.equal("the domains", relay.ask("domain list")["domains"], [])
 
 
+def test_a_domains_folder_is_deleted_and_put_back(rig: DomainRig) -> None:
+    relay, key = rig.relay, Key()
+    rig.add_file(relay, "other.example", "s", Key())
+    folder = Path(rig.add_file(relay, DOMAIN, "s", key)).parent
+    rig.start()
+    shutil.rmtree(folder)
+    relay.reload()
+    relay.ask(f"domain remove {DOMAIN} --yes")
+    relay.reload()
+    rig.all_sign([relay], DOMAIN, None)
+    rig.add_file(relay, DOMAIN, "s", key)
+    relay.reload()
+    rig.all_sign([relay], DOMAIN, "s")
+    with rig.case("a file is deleted from a folder with capitals"):
+        folder = folder.rename(folder.with_name(DOMAIN.upper()))
+        (folder / "s.pem").unlink()
+        relay.reload()
+        rig.all_sign([relay], DOMAIN, None)
+
+
 def test_an_empty_mount_point_is_no_removal(rig: DomainRig) -> None:
     relay, folder = rig.relay, rig.folder / "mounted"
     folder.mkdir()
