@@ -108,7 +108,8 @@ struct MachineKeyTests {
         let alias = "[[alias]]\nfile = '/aliases'\n"
         let rule = "[[access]]\nfrom_file = '/blocked'\ndo = 'refuse'\n"
         let own = anyListener + "[relay]\nmax_errors = 5\n" + alias + rule
-        let before = try stored("[[alias]]\nmatch = 'x@a.example'\nto = ['y@b.example']\n")
+        var before = try stored("[[alias]]\nmatch = 'x@a.example'\nto = ['y@b.example']\n")
+        before.parts = FileParts()
         let node = try submission(own, files)
         let draft = try node.checked(over: before, version: nil).bundle.adopting(node)
         #expect(draft.left == ["node.name", "node.hostname", "access", "alias"])
