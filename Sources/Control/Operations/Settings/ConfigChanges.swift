@@ -176,7 +176,7 @@ extension ConfigService {
             "incoming mail for \($0.domain) would stop: \($0.reason)"
         }
         document.warnings += Self.lockout(from: old, to: new)
-        document.warnings += try await self.node.checkAccounts(against: new)
+        document.warnings += try await self.node.checkAccounts(against: new, over: old)
     }
 
     /// Notes the difference in the plan.

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from kit import many_keys, sasl
+from kit import many_keys, releases, sasl
 from kit.certificates import Certificate
 from kit.http_client import Answer, request
 from kit.messages import MESSAGE, PASSWORD, SENDER
@@ -124,6 +124,23 @@ def test_commands(rig: AccountRig) -> None:
         node.settings["account"].append({"name": "shop", "networks": [LOOPBACK]})
         node.reload("settings not reloaded")
         rig.contains("the note", node.notes("reload_refused"), "a managed account is")
+
+
+def test_a_clash_from_the_last_release_stops_no_other_mail(rig: Rig) -> None:
+    node, clashing = rig.relay, "127.0.0.7"
+    node.program = releases.program("0.6.0")
+    node.settings["relay"]["allow"].append(clashing)
+    rig.start()
+    node.command("account", "create", "shop")
+    node.settings["account"] = [{"name": "shop", "networks": [clashing]}]
+    node.reload()
+    node.program = rig.program
+    node.restart()
+    rig.equal("readiness", node.request("/readyz").status, 200)
+    rig.deliver(node.port)
+    with Client(node.port, clashing) as client:
+        rig.begins(client.offer(rig.recipient()), "MAIL: 451 4.3.5")
+    rig.contains("the note", node.notes("account_clash"), "shop")
 
 
 def test_pause(rig: AccountRig) -> None:
