@@ -39,6 +39,7 @@ extension Check {
         let known = settings.listeners.map(\.address)
         let unknown = named.filter { !known.contains(where: $0.isSame) }
         let choice = "choose from \(known.map(\.description).joined(separator: ", "))"
+        // An unknown address with one of these ports is taken to be another node's listener.
         let ports = named.filter { !unknown.contains($0) }.map(\.port)
         for address in unknown {
             let what = "no [[listener]] has the address \(address)"

@@ -117,9 +117,8 @@ extension Catalogue {
                 "addresses",
                 .list(of: address, limit: Settings.Pool.addressesMax, name: "list of addresses"),
                 \.addresses,
-                "The IP addresses of all nodes, or the public address of each "
-                    + "proxy. The list may be omitted only for proxies that send from the "
-                    + "address in their URL."
+                "The IP addresses of all nodes, or the public address of each proxy. The list "
+                    + "may be omitted only for proxies that send from the address in their URL."
             ).shown(as: "[\"198.51.100.10\"]"),
             Key(
                 "warm_up", .day, \.warmUpDay,

@@ -131,8 +131,8 @@ extension SettingsBundle {
 }
 
 extension FileParts {
-    /// Whether the commands' part cannot hold a setting: it has no users file, no `:include:`, and
-    /// little room.
+    /// Whether a setting must stay in the files' parts. The commands' part cannot hold a users
+    /// file, a file that is named by `:include:`, or files above its size limits.
     fileprivate func needsFiles(_ setting: String) -> Bool {
         let own = self.parts.values.map { $0.removing { $0.setting != setting } }
         let contents = own.flatMap(\.files.values)

@@ -56,10 +56,12 @@ struct FilePart: Hashable, Sendable {
             included: hasAliasFile ? self.included : [:])
     }
 
-    /// Another node may keep files of the same names in other folders. For each entry that the
-    /// cluster's part has only with such paths, returns those paths by ours.
+    /// Maps the paths in this part to the paths under which the cluster has stored the same files.
     ///
-    /// - Parameter edited: this part after an edit. A path that it has newly is no other node's.
+    /// For example, this node has /b/users, and another node has submitted /a/users. Two files are
+    /// the same if their entries differ only in the folders.
+    ///
+    /// - Parameter edited: this part after an edit. The paths that it names are never targets.
     func otherPaths(in stored: FilePart, notIn edited: FilePart = FilePart()) -> [String: String] {
         func unmatched(_ part: FilePart, by others: [PartEntry]) -> [PartEntry: [PartEntry]] {
             let known = Set(others.filter { !$0.namedFiles.isEmpty })
@@ -84,6 +86,7 @@ struct FilePart: Hashable, Sendable {
         return paths.filter { stored.files[$0.key] == nil && !named.contains($0.value) }
     }
 
+    /// Returns this part with the paths of its files replaced.
     func moved(to paths: [String: String]) -> FilePart {
         guard !paths.isEmpty else { return self }
         var part = self

@@ -59,10 +59,10 @@ package struct Submission: Sendable {
         guard case .lastSubmission(let last) = self.basis, let now = self.inputs.usersFile,
             last.usersFile?.content.isSame(as: now.content) != true
         else { return [] }
-        // `checked` reports the faults of the file.
-        let (before, after) = (
-            try? UserFile(saved: last.usersFile?.content ?? []), try? UserFile(saved: now.content)
-        )
+        // The last submission has passed `checked`, so its file has no fault.
+        let before = try? UserFile(saved: last.usersFile?.content ?? [])
+        // `checked` refuses a faulty file, and names the line.
+        let after = try? UserFile(saved: now.content)
         return (after?.users ?? []).filter { before?.hash(of: $0.name) != $0.hash }
             .map { ($0.name, $0.hash, Place(file: now.path, line: $0.line)) }
     }
