@@ -137,11 +137,13 @@ def test_finalize_skipped(rig: UnevenRig, version: str) -> None:
 @pytest.mark.release("0.6.0")
 def test_finalize_late(rig: UnevenRig) -> None:
     """The remedy ends the wait, and the two releases then agree on the state."""
-    accepted, (first, second, _) = start_unfinalized(rig, "0.2.0")
+    accepted, (first, second, leader) = start_unfinalized(rig, "0.2.0")
     second.command("cluster", "finalize", "--yes")
     first.wait_until_ready()
-    rig.equal("the exit code of check config", subprocess.run(
-        [rig.program, "check", "config", "--config", str(second.path)]).returncode, 0)
+    # Only b has the DKIM key files. The check lets no other node go until b has stored them.
+    upcoming = leader if leader.name == "b" else second
+    wait_for("check config to pass", lambda: subprocess.run(
+        [rig.program, "check", "config", "--config", str(upcoming.path)]).returncode == 0)
     check_mail(rig, accepted)
 
 

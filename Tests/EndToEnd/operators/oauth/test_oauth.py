@@ -412,11 +412,14 @@ def test_secret_files(rig: OAuthRig) -> None:
         wait_for("two warnings", lambda: len(node.daemon.find("secret not read again")) >= 2)
         rig.equal("the sign-in", login(), "jo:first")
         rig.equal("the old token gets", node.request("/v1/queue").status, 200)
-    for token, status in ((TOKEN[::-1], 401), (TOKEN, 200)):
-        count = len(node.logged("secret read again", "/token"))
-        publish(oauth=provider.secret, password="second", token=token)
-        wait_for("the token", lambda n=count: node.logged("secret read again", "/token")[n:])
-        rig.equal("the first token gets", node.request("/v1/queue").status, status)
+    # The version that stores the password reads the token too, and logs nothing about it.
+    publish(oauth=provider.secret, password="second", token=TOKEN[::-1])
+    wait_for("the password", lambda: node.logged("secret read again", "/password"))
+    wait_for("the end of the first token", lambda: node.request("/v1/queue").status == 401)
+    count = len(node.logged("secret read again", "/token"))
+    publish(oauth=provider.secret, password="second", token=TOKEN)
+    wait_for("the token", lambda: node.logged("secret read again", "/token")[count:])
+    wait_for("the first token to work again", lambda: node.request("/v1/queue").status == 200)
     rig.equal("the sign-in", login(), "jo:second")
 
 
