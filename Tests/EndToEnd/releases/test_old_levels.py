@@ -93,6 +93,9 @@ def start_unfinalized(rig: UnevenRig, version: str) -> tuple[list[str], list[Nod
         node.program = releases.program("0.6.0")
     start_all([follower, behind])
     leader.start()
+    # The archive has no key files. An upgrade before 0.6.0 has noticed that would wait for them.
+    wait_for("the end of the announced keys", lambda: not any(
+        one["files"] for node in rig.relays for one in node.ask("domain list")["domains"]))
     nodes = sorted(rig.relays, key=lambda node: node is rig.leader())
     checked = subprocess.run([rig.program, "check", "config", "--config", str(nodes[0].path)],
                              capture_output=True, text=True)
@@ -137,13 +140,11 @@ def test_finalize_skipped(rig: UnevenRig, version: str) -> None:
 @pytest.mark.release("0.6.0")
 def test_finalize_late(rig: UnevenRig) -> None:
     """The remedy ends the wait, and the two releases then agree on the state."""
-    accepted, (first, second, leader) = start_unfinalized(rig, "0.2.0")
+    accepted, (first, second, _) = start_unfinalized(rig, "0.2.0")
     second.command("cluster", "finalize", "--yes")
     first.wait_until_ready()
-    # Only b has the DKIM key files. The check lets no other node go until b has stored them.
-    upcoming = leader if leader.name == "b" else second
-    wait_for("check config to pass", lambda: subprocess.run(
-        [rig.program, "check", "config", "--config", str(upcoming.path)]).returncode == 0)
+    rig.equal("the exit code of check config", subprocess.run(
+        [rig.program, "check", "config", "--config", str(second.path)]).returncode, 0)
     check_mail(rig, accepted)
 
 
