@@ -16,16 +16,16 @@
 package enum AccountID: Hashable, Sendable {
     case noAccount
     /// An `[[account]]` of the settings. Its name is not empty.
-    case configured(String)
+    case own(String)
     /// A row of the cluster's table, with the index of the log entry that has created it.
-    case managed(String, createdIndex: UInt64)
+    case customer(String, createdIndex: UInt64)
 
     /// Rebuilds an id from its `name` and `createdIndex`.
     package init(name: String, createdIndex: UInt64?) {
         if let createdIndex {
-            self = .managed(name, createdIndex: createdIndex)
+            self = .customer(name, createdIndex: createdIndex)
         } else {
-            self = name.isEmpty ? .noAccount : .configured(name)
+            self = name.isEmpty ? .noAccount : .own(name)
         }
     }
 
@@ -38,24 +38,24 @@ package enum AccountID: Hashable, Sendable {
     package var name: String {
         switch self {
         case .noAccount: ""
-        case .configured(let name), .managed(let name, _): name
+        case .own(let name), .customer(let name, _): name
         }
     }
 
     /// The index is nil unless the account is managed.
     package var createdIndex: UInt64? {
         switch self {
-        case .noAccount, .configured: nil
-        case .managed(_, let index): index
+        case .noAccount, .own: nil
+        case .customer(_, let index): index
         }
     }
 
     /// Row keys, tokens and hashes store a nil `createdIndex` as 0. The log begins at index 1.
     package var storedIndex: UInt64 { self.createdIndex ?? 0 }
 
-    package var isManaged: Bool { self.createdIndex != nil }
+    package var isCustomer: Bool { self.createdIndex != nil }
 
     /// This name is nil unless the account is managed. Other mail uses the operator's domains and
     /// bounce list.
-    package var managedName: String? { self.isManaged ? self.name : nil }
+    package var customerName: String? { self.isCustomer ? self.name : nil }
 }

@@ -21,8 +21,9 @@ package final class Services: Sendable {
     package let admission: AdmissionService
     package let userDirectory: ClusterUsers
     private let keyDirectory: APIKeyDirectory
-    private let accountDirectory: ManagedAccounts
+    private let accountDirectory: ClusterAccounts
     private let tokens: ReportTokens
+    private let declarations: Declarations
 
     package let queue: QueueService
     package let history: HistoryService
@@ -59,7 +60,7 @@ package final class Services: Sendable {
         self.tokens = ReportTokens(node, settings)
         let keys = APIKeyDirectory(node)
         node.serveApplyWaits()
-        let accounts = ManagedAccounts(node, settings)
+        let accounts = ClusterAccounts(node, settings)
         self.keyDirectory = keys
         self.accountDirectory = accounts
         self.userDirectory = ClusterUsers(node, keys: keys, accounts: accounts)
@@ -78,6 +79,7 @@ package final class Services: Sendable {
         self.domains = DomainService(node, self.tokens)
         self.keys = KeyService(
             node, admission: admission, accounts: accounts, keys: keys, webhooks: self.webhooks)
+        self.declarations = Declarations(node, settings, kinds: [])
         self.suppression = SuppressionService(node, accounts: accounts)
         self.messages = MessageService(
             node, settings, admission: admission, accounts: accounts, keys: keys,
@@ -98,7 +100,7 @@ package final class Services: Sendable {
         self.status = StatusService(
             node, settings, providers: self.providers, statistics: statistics)
         self.membership = MembershipService(node)
-        self.config = ConfigService(node)
+        self.config = ConfigService(node, declarations: self.declarations)
         self.recovery = RecoveryService(
             node, settings, queue: self.queue, formerEnds: self.history.formerEnds)
         self.addresses = AddressService(
@@ -119,7 +121,8 @@ package final class Services: Sendable {
     /// Begins the periodic work. Call once, before the node starts.
     package func monitor() {
         self.node.lookAfterKeptContent()
-        self.status.monitor { [accounts, addresses, suppression] in
+        self.status.monitor { [accounts, addresses, declarations, suppression] in
+            declarations.review()
             accounts.finishRemovals()
             addresses.finishErasures()
             suppression.foldOldNames()
@@ -129,6 +132,7 @@ package final class Services: Sendable {
     package func reload(_ settings: Settings) {
         self.accountDirectory.use(settings)
         self.accounts.use(settings)
+        self.declarations.use(settings)
         self.queue.use(settings)
         self.history.use(settings)
         self.users.use(settings)
@@ -165,7 +169,7 @@ extension Services: AdminNode {
 
     package var hasOperatorKeys: Bool { self.keyDirectory.hasOperatorKeys }
 
-    package func account(_ name: String) -> ManagedAccount? { self.accountDirectory.row(name) }
+    package func account(_ name: String) -> AccountRow? { self.accountDirectory.row(name) }
 
     package func noteShortage(of resource: String, largestOwners: () -> String) {
         self.node.noteShortage(of: resource, largestOwners: largestOwners)

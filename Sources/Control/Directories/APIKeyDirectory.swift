@@ -67,14 +67,14 @@ package final class APIKeyDirectory: Sendable {
 
     package let uses: KeyUses
     private let node: NodeAccess
-    private let accounts: TableWatch<ManagedAccount>
+    private let accounts: TableWatch<AccountRow>
     private let known = Mutex(Known())
     private let searchers = Atomic(0)
 
     package init(_ node: NodeAccess) {
         self.node = node
         self.uses = KeyUses(node)
-        self.accounts = node.tables.watch(ManagedAccount.self)
+        self.accounts = node.tables.watch(AccountRow.self)
         // The log is watched first, so that no key of the checkpoint is ever visible without its
         // revocation.
         node.tables.watchUnapplied(APIKey.table) { changes in

@@ -32,7 +32,7 @@ package final class ClusterUsers: UserDirectory {
     private let keys: KeySignIns
     private let state = Mutex(State())
 
-    package init(_ node: NodeAccess, keys: APIKeyDirectory, accounts: ManagedAccounts) {
+    package init(_ node: NodeAccess, keys: APIKeyDirectory, accounts: ClusterAccounts) {
         self.node = node
         self.keys = KeySignIns(node, keys, accounts)
         _ = node.tables.watch(ClusterUser.self) { [weak self] rows, changed in

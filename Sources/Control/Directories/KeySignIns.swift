@@ -20,11 +20,11 @@ final class KeySignIns: Sendable {
 
     private let node: NodeAccess
     private let keys: APIKeyDirectory
-    private let accounts: ManagedAccounts
+    private let accounts: ClusterAccounts
     /// By the key's id, which never gets another secret.
     private let verifiers = Mutex<[String: String]>([:])
 
-    init(_ node: NodeAccess, _ keys: APIKeyDirectory, _ accounts: ManagedAccounts) {
+    init(_ node: NodeAccess, _ keys: APIKeyDirectory, _ accounts: ClusterAccounts) {
         (self.node, self.keys, self.accounts) = (node, keys, accounts)
     }
 

@@ -17,7 +17,7 @@ package protocol AdminNode: AnyObject, Sendable {
     func record(_ row: AuditRow) async
     var hasOperatorKeys: Bool { get }
     /// Nil unless it is active.
-    func account(_ name: String) -> ManagedAccount?
+    func account(_ name: String) -> AccountRow?
     /// Waits until the node knows what was committed before, if it has a leader.
     func catchUp() async
     /// Returns once the node has opened all of its ports.

@@ -11,7 +11,7 @@ import SMTP
 extension AccountID {
     /// The tokens of forwarded mail are made for this name, which no account can have. So a report
     /// is recognized as one about forwarded mail even without the history.
-    package static let forwarding = AccountID.configured("(forwarded)")
+    package static let forwarding = AccountID.own("(forwarded)")
 }
 
 package struct Addressee: Hashable, Sendable {

@@ -13,11 +13,11 @@ package import Tables
 package final class FeedbackRules: Sendable {
     package let settings: FeedbackOptions
     package let key: FeedbackKey
-    private let accounts: ResidentRows<ManagedAccount>
+    private let accounts: ResidentRows<AccountRow>
     private let domains: ResidentRows<SigningDomain>
 
     package init(
-        _ settings: FeedbackOptions, key: FeedbackKey, accounts: ResidentRows<ManagedAccount>,
+        _ settings: FeedbackOptions, key: FeedbackKey, accounts: ResidentRows<AccountRow>,
         domains: ResidentRows<SigningDomain>
     ) {
         (self.settings, self.key, self.accounts, self.domains) = (settings, key, accounts, domains)
@@ -27,14 +27,14 @@ package final class FeedbackRules: Sendable {
     ///
     /// - Parameter author: the domain of From.
     package func returnDomain(of account: AccountID, author: String) -> String? {
-        let row = account.isManaged ? self.accounts[RowKey(account.name)] : nil
+        let row = account.isCustomer ? self.accounts[RowKey(account.name)] : nil
         let replaces =
-            account.isManaged
+            account.isCustomer
             ? row?.replacesSender
             : self.settings.accounts[account.name]?.replacesSender
         guard replaces ?? true else { return nil }
         let organization = PublicSuffixes.organization(of: author) ?? author
-        let owner = account.managedName ?? ""
+        let owner = account.customerName ?? ""
         // The author's domain, then its parents up to the organization's.
         var name = author[...]
         while name.utf8.count >= organization.utf8.count {

@@ -90,7 +90,7 @@ extension MessageFact {
         let record: Fact.Copies = [.events, .refusals]
         return switch self {
         case .account, .pool: Fact(Size.name, level: 3, personal: .no, copies: .events)
-        case .managedAccount: Fact(Size.number, level: 3, personal: .no, copies: .events)
+        case .customerIndex: Fact(Size.number, level: 3, personal: .no, copies: .events)
         case .accountOptions: Fact(Size.number, level: 5, personal: .no, copies: .events)
         case .priority, .hasRate: Fact(Size.small, level: 3, personal: .no, copies: [])
         case .userLimit: Fact(Size.number, level: 4, personal: .no, copies: [])

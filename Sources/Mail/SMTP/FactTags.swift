@@ -14,11 +14,11 @@ extension Facts<MessageFact> {
     /// Whose mail the message is.
     package var account: AccountID {
         get {
-            AccountID(name: self[text: .account] ?? "", createdIndex: self[number: .managedAccount])
+            AccountID(name: self[text: .account] ?? "", createdIndex: self[number: .customerIndex])
         }
         set {
             self[text: .account] = newValue == .noAccount ? nil : newValue.name
-            self[number: .managedAccount] = newValue.createdIndex
+            self[number: .customerIndex] = newValue.createdIndex
         }
     }
 

@@ -206,7 +206,9 @@ struct ErasureFilter {
 
     /// Only the events of a managed account say so themselves.
     private func isCopy(_ record: Record, _ details: MessageDetails) -> Bool {
-        if details.account.isManaged { return details.roles[record.event?.recipient ?? 0] == .copy }
+        if details.account.isCustomer {
+            return details.roles[record.event?.recipient ?? 0] == .copy
+        }
         let address = String(decoding: record.address, as: UTF8.self)
         return self.copyAddresses.contains(Suppression.folded(address))
     }

@@ -20,7 +20,7 @@ extension Event {
     package func shown(to account: AccountID) -> Event? {
         let (roles, index) = (self.message.roles, self.details.recipient)
         let original = self.original.isEmpty ? nil : self.original
-        guard account.isManaged || Platform.name(ofOwner: account.name) != nil,
+        guard account.isCustomer || Platform.name(ofOwner: account.name) != nil,
             self.message.account == account,
             let address = roles.address(at: index, queued: self.address, original: original)
         else { return nil }
@@ -69,5 +69,5 @@ extension Event {
 extension AccountID {
     /// A key that all its events have. The indexes of earlier releases name no account, so only a
     /// managed account is looked up there.
-    var searchKey: UInt64? { self.managedName.map { SearchKey.ofAccount($0) } }
+    var searchKey: UInt64? { self.customerName.map { SearchKey.ofAccount($0) } }
 }

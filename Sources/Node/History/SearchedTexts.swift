@@ -13,7 +13,7 @@ struct DetailSpans {
     var author = 0..<0, givenSender = 0..<0, subject = 0..<0, authorName = 0..<0
     /// One span for each address.
     var replyTo: [Range<Int>] = []
-    var managedAccount: UInt64?
+    var customerIndex: UInt64?
     var isTest = false
 
     init() {}
@@ -52,9 +52,9 @@ struct DetailSpans {
         case MessageFact.givenSender.rawValue: self.givenSender = span
         case MessageFact.replyTo.rawValue where !span.isEmpty:
             self.replyTo = bytes[span].split(separator: 0x0A).map(\.indices)
-        case MessageFact.managedAccount.rawValue:
+        case MessageFact.customerIndex.rawValue:
             var number = ByteReader(bytes, range: span)
-            self.managedAccount = try number.varint()
+            self.customerIndex = try number.varint()
         case MessageFact.simulation.rawValue:
             self.isTest = bytes[span].first == UInt8(Simulation.all.rawValue)
         case _: break
@@ -78,7 +78,7 @@ struct SearchedTexts {
         guard !self.details.subject.isEmpty || !self.details.authorName.isEmpty else { return }
         if !filter.subjects.includes(isTest: self.details.isTest)
             || filter.isConfined && filter.scope == nil
-                && filter.account?.createdIndex != self.details.managedAccount
+                && filter.account?.createdIndex != self.details.customerIndex
         {
             self.details.subject = 0..<0
             self.details.authorName = 0..<0
@@ -88,7 +88,7 @@ struct SearchedTexts {
     var account: AccountID {
         AccountID(
             name: String(decoding: self.bytes[self.details.account], as: UTF8.self),
-            createdIndex: self.details.managedAccount)
+            createdIndex: self.details.customerIndex)
     }
 
     /// - Parameter event: as the reader sees it.

@@ -168,7 +168,7 @@ package final class AdmissionSession {
         if let obstacle = self.service.intake.obstacle { return .failure(.queue(obstacle)) }
         guard self.hasMemoryForMessage else { return .failure(.memory) }
         // If two accounts shared a name, one's mail and events would be shown to the other's keys.
-        if let account = principal.account, !account.isManaged,
+        if let account = principal.account, !account.isCustomer,
             self.service.accounts?.account(named: account.name) != nil
         {
             return .failure(.queue(.accountClash))

@@ -48,7 +48,7 @@ extension Skipping {
 
 extension AdmissionSession {
     private var managedAccount: AccountID? {
-        self.principal.account.flatMap { $0.isManaged ? $0.id : nil }
+        self.principal.account.flatMap { $0.isCustomer ? $0.id : nil }
     }
 
     /// Call for each message, once its account is known.

@@ -32,6 +32,8 @@ package enum FeatureLevel {
     package static let lastingCopies: UInt8 = 7
     /// No member has limits of its own for kept content.
     package static let sharedRetention: UInt8 = 7
+    /// The settings can declare rows. The operator's own accounts and webhooks are rows too.
+    package static let declarations: UInt8 = 7
 }
 
 extension Command {

@@ -28,7 +28,7 @@ struct Searches {
 
     private var all: [(String, MailSearch)] {
         let middle = WallTime(milliseconds: (self.period.lowerBound + self.period.upperBound) / 2)
-        let account = AccountID.managed("customer77", createdIndex: 1)
+        let account = AccountID.customer("customer77", createdIndex: 1)
         var byTag = QueueFilter()
         byTag[.tag] = "invoice=none"
         return [

@@ -197,8 +197,8 @@ final class FakeNode: AdminNode, StatusServing, MessageServing, QueueServing, Pr
 
     var hasOperatorKeys: Bool { self.state.withLock { !$0.keys.isEmpty } }
 
-    func account(_ name: String) -> ManagedAccount? {
-        var account = ManagedAccount(name: name, createdAt: WallTime(milliseconds: 1))
+    func account(_ name: String) -> AccountRow? {
+        var account = AccountRow(name: name, createdAt: WallTime(milliseconds: 1))
         account.platform = name == "shop" ? "anna" : ""
         return name == "deleted" ? nil : account
     }

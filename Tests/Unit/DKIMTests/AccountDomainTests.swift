@@ -105,7 +105,7 @@ import Testing
             (most - 1, shared - 1), (most, most), (assured - 1, shared), (assured, shared),
         ].map { DomainQuota.obstacle(owned: $0.0, rows: $0.1) == nil }
         #expect(fits == [true, false, true, false])
-        let taken = shared + assured * ManagedAccount.table.rowsMax
+        let taken = shared + assured * AccountRow.table.rowsMax
         #expect(SigningDomain.table.rowsMax - taken >= 100_000)
     }
 

@@ -11,7 +11,7 @@ struct TokenTests {
     private let key = FeedbackKey(FeedbackSecret(Array(0..<32)))
     private var copy = Addressee(
         message: QueueID(session: SessionID(raw: 300), sequence: 5), recipient: 2,
-        account: .managed("shop", createdIndex: 7), address: "Jo@far.example")
+        account: .customer("shop", createdIndex: 7), address: "Jo@far.example")
 
     init() { (self.copy.list, self.copy.sender) = ("news", "ann@shop.example") }
 
@@ -38,7 +38,7 @@ struct TokenTests {
         #expect(token.issuedAt == Self.time)
         #expect(self.key.fits(token, address: "JO@FAR.example", of: self.copy.account))
         #expect(!self.key.fits(token, address: "al@far.example", of: self.copy.account))
-        for other in [AccountID.managed("shop", createdIndex: 8), .configured("shop"), .noAccount] {
+        for other in [AccountID.customer("shop", createdIndex: 8), .own("shop"), .noAccount] {
             #expect(!self.key.fits(token, address: self.copy.address, of: other))
         }
     }
@@ -74,7 +74,7 @@ struct TokenTests {
         copies[0].list = "no list"
         copies[1].recipient = .max
         copies[2].address = String(repeating: "a", count: 601)
-        copies[3].account = .configured(copies[2].address)
+        copies[3].account = .own(copies[2].address)
         for copy in copies {
             #expect(
                 self.key.addressee(FeedbackTokenWriter(self.key).sealed(copy).readableBytesView)

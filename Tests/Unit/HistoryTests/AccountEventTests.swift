@@ -7,11 +7,11 @@ import Testing
 @testable import History
 
 @Suite("Events of an account") struct AccountEventTests {
-    private static let shop = AccountID.managed("shop", createdIndex: 9)
+    private static let shop = AccountID.customer("shop", createdIndex: 9)
     private static let namesakes: [AccountID] = [
-        .configured("shop"), .managed("shop", createdIndex: 4), Self.shop,
+        .own("shop"), .customer("shop", createdIndex: 4), Self.shop,
     ]
-    private static let others: [AccountID] = [.noAccount, .managed("club", createdIndex: 9)]
+    private static let others: [AccountID] = [.noAccount, .customer("club", createdIndex: 9)]
 
     /// The accounts whose events match.
     private func found(for account: AccountID, isConfined: Bool) -> [AccountID] {
@@ -35,11 +35,11 @@ import Testing
 
     @Test func `an operator sees the events of every account that has had the name`() {
         #expect(self.found(for: Self.shop, isConfined: false) == Self.namesakes)
-        #expect(self.found(for: .configured("shop"), isConfined: false) == Self.namesakes)
+        #expect(self.found(for: .own("shop"), isConfined: false) == Self.namesakes)
     }
 
     @Test func `a confined reader that is no managed account sees nothing`() {
         #expect(self.found(for: .noAccount, isConfined: true).isEmpty)
-        #expect(self.found(for: .configured("shop"), isConfined: true).isEmpty)
+        #expect(self.found(for: .own("shop"), isConfined: true).isEmpty)
     }
 }

@@ -104,7 +104,7 @@ import Testing
         #expect(tagged.map(\.address) == ["v12@d0.example", "U12@d0.example"])
         #expect(try self.rows(store, tagged[0].id.text) == tagged)
         #expect(try self.rows(store, tagged[0].messageID) == tagged)
-        for account in [AccountID.configured("shop"), .managed("shop", createdIndex: 1)] {
+        for account in [AccountID.own("shop"), .customer("shop", createdIndex: 1)] {
             let found = try self.rows(store) { $0.select(account, isConfined: false) }
             #expect(found == all.filter { $0.message.account.name == "shop" })
         }

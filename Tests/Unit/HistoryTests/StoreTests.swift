@@ -161,7 +161,7 @@ import Testing
 
     @Test func `a flood costs only its own events, and only its readers see a gap`() throws {
         var invoice = self.log.message(to: ["customer@there.example"])
-        invoice.envelope.facts.account = .configured("bank")
+        invoice.envelope.facts.account = .own("bank")
         let id = self.log.send(.enqueue(invoice))
         let store = self.filled(messages: 3000)
         let status = store.upkeep(at: self.log.time)
@@ -188,7 +188,7 @@ import Testing
 
     @Test func `a peer does not take a thinned history for a complete one`() throws {
         var invoice = self.log.message(to: ["customer@there.example"])
-        invoice.envelope.facts.account = .configured("bank")
+        invoice.envelope.facts.account = .own("bank")
         self.log.send(.enqueue(invoice))
         let (store, other) = (self.filled(messages: 3000), Shelf())
         _ = store.upkeep(at: self.log.time)
@@ -208,7 +208,7 @@ import Testing
         self.shelf.limits.freeBytesMin = 3 << 20
         self.shelf.limits.sparingBytes = 1 << 20
         var invoice = self.log.message(to: ["customer@there.example"])
-        invoice.envelope.facts.account = .configured("bank")
+        invoice.envelope.facts.account = .own("bank")
         let id = self.log.send(.enqueue(invoice))
         let store = self.filled()
         self.shelf.disk.free.store(5 << 19, ordering: .relaxed)

@@ -13,7 +13,7 @@ import Testing
     private let jo = "jo@far.example"
 
     private func account(named name: String) -> AccountID {
-        self.mail.rig.queue.records.managedAccount(named: name)?.id
+        self.mail.rig.queue.records.activeAccount(named: name)?.id
             ?? AccountID(name: name, createdIndex: nil)
     }
 
@@ -92,7 +92,7 @@ import Testing
 
     @Test func `mail of an earlier account of the name changes no list`() {
         var copy = self.delivered(list: "news")
-        copy.message.account = .managed("shop", createdIndex: 999)
+        copy.message.account = .customer("shop", createdIndex: 999)
         self.take(.complained, copy)
         #expect(self.cause(list: "news") == nil)
     }

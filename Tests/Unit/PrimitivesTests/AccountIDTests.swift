@@ -5,24 +5,24 @@ import Testing
 
 @Suite("Account ids") struct AccountIDTests {
     private static let kinds: [AccountID] = [
-        .noAccount, .configured("shop"), .managed("shop", createdIndex: 1),
+        .noAccount, .own("shop"), .customer("shop", createdIndex: 1),
     ]
 
     @Test func `an account differs from every other one of its name`() {
         let shop = AccountID(name: "shop", createdIndex: 7)
-        #expect(shop == .managed("shop", createdIndex: 7))
-        #expect(shop != .managed("shop", createdIndex: 8))
-        #expect(shop != .configured("shop"))
+        #expect(shop == .customer("shop", createdIndex: 7))
+        #expect(shop != .customer("shop", createdIndex: 8))
+        #expect(shop != .own("shop"))
     }
 
     @Test func `accounts that one log entry has created differ`() {
-        #expect(AccountID(name: "shop", createdIndex: 7) != .managed("club", createdIndex: 7))
+        #expect(AccountID(name: "shop", createdIndex: 7) != .customer("club", createdIndex: 7))
     }
 
     @Test func `only a managed account has an index and a managed name`() {
-        #expect(Self.kinds.map(\.isManaged) == [false, false, true])
+        #expect(Self.kinds.map(\.isCustomer) == [false, false, true])
         #expect(Self.kinds.map(\.createdIndex) == [nil, nil, 1])
-        #expect(Self.kinds.map(\.managedName) == [nil, nil, "shop"])
+        #expect(Self.kinds.map(\.customerName) == [nil, nil, "shop"])
     }
 
     @Test func `a missing name is stored as empty, and a missing index as 0`() {
@@ -38,7 +38,7 @@ import Testing
     }
 
     @Test func `damaged parts do not turn a managed account into another kind`() {
-        #expect(AccountID(name: "", storedIndex: 7) == .managed("", createdIndex: 7))
-        #expect(AccountID(name: "shop", createdIndex: 0) == .managed("shop", createdIndex: 0))
+        #expect(AccountID(name: "", storedIndex: 7) == .customer("", createdIndex: 7))
+        #expect(AccountID(name: "shop", createdIndex: 0) == .customer("shop", createdIndex: 0))
     }
 }

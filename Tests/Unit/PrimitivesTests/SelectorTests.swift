@@ -56,7 +56,7 @@ import Testing
 
     @Test func `what a customer chooses steers its mail only together with its account`() {
         var mail = self.mail
-        mail.isManaged = true
+        mail.isCustomer = true
         let cases: [(MailCondition, String, Bool)] = [
             (.tag, "a", false), (.stream, "bulk", false), (.user, "my app", false),
             (.user, Self.keyID, true), (.provider, "google", true),

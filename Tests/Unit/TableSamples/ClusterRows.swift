@@ -22,7 +22,7 @@ extension SavedSourcePause: SampledRow {
     }
 }
 
-extension ManagedAccount: SampledRow {
+extension AccountRow: SampledRow {
     package static func sample(_ number: Int, _ generator: inout Generator) -> Self {
         var account = Self(name: "sample-\(number)", createdAt: WallTime(milliseconds: 1))
         account.rate = AccountRate(count: 1 + Int(generator.below(100)), per: .seconds(60))

@@ -178,7 +178,7 @@ extension ReportReceipt: SampledRow {
 
 extension BrakeRecord: SampledRow {
     package static func sample(_ number: Int, _ generator: inout Generator) -> Self {
-        var row = Self(.configured("sample \(number)"))
+        var row = Self(.own("sample \(number)"))
         row.days = [Day(number: 1, answered: UInt64(generator.below(1000)))]
         row.reporters = [Reporter(id: UInt32(generator.below(1000)), day: 1)]
         row.keptUntil = .zero + .seconds(1 + generator.below(120))
@@ -198,7 +198,7 @@ extension BrakePolicy: SampledRow {
 extension BrakeWarning: SampledRow {
     package static func sample(_ number: Int, _ generator: inout Generator) -> Self {
         Self(
-            owner: .configured("sample \(number)"), text: "sample", hasPaused: false,
+            owner: .own("sample \(number)"), text: "sample", hasPaused: false,
             keptUntil: .zero + .seconds(1 + generator.below(120)))
     }
 }
@@ -244,7 +244,7 @@ extension BounceThrottle: SampledRow {
 extension BulkSenders: SampledRow {
     package static func sample(_ number: Int, _ generator: inout Generator) -> Self {
         var row = Self(domain: "\(number).sample.invalid")
-        row.accounts = [.configured("sample \(generator.below(1000))")]
+        row.accounts = [.own("sample \(generator.below(1000))")]
         return row
     }
 }

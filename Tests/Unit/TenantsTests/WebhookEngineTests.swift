@@ -57,7 +57,7 @@ private struct Scene {
     mutating func happen(to account: Int) {
         self.index += 1
         var message = MessageDetails()
-        message.account = .managed("a\(account)", createdIndex: 1)
+        message.account = .customer("a\(account)", createdIndex: 1)
         self.history.append(
             Event(
                 cluster: ClusterID(raw: 1), index: self.index, kind: .delivered,

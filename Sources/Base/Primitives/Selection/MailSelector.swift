@@ -61,13 +61,13 @@ package struct MailSelector: Hashable, Sendable {
     /// steered by such values only if the selector also says whose mail it means.
     package func maySteer(_ mail: MailTraits) -> Bool {
         if mail.isIncoming, !self.conditions.has(.incoming) { return false }
-        guard mail.isManaged, !self.conditions.has(.account) else { return true }
+        guard mail.isCustomer, !self.conditions.has(.account) else { return true }
         return self.conditions.isDisjoint(with: .chosenBySender) && self.identifiesUser(of: mail)
     }
 
     /// Returns false if a customer's key matches only by its name, which any customer can choose.
     package func identifiesUser(of mail: MailTraits) -> Bool {
-        guard mail.isManaged, !self.conditions.has(.account),
+        guard mail.isCustomer, !self.conditions.has(.account),
             let clause = self.clauses.first(where: { $0.condition == .user }),
             var user = mail.user
         else { return true }

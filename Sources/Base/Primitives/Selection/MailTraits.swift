@@ -15,7 +15,7 @@ package struct MailTraits: Hashable, Sendable {
     package var otherSenders: [String] = []
     package var account: String?
     /// The account is a managed one, whose owner is not the operator.
-    package var isManaged = false
+    package var isCustomer = false
     /// An SMTP user, or an API key in the form `NAME (key ID)`.
     package var user: String?
     /// The text of a `MessageOrigin`. It is parsed only for a selector that names a client.

@@ -14,8 +14,8 @@ package enum MessageFact: UInt8, Sendable, CaseIterable {
     case hasRate = 4
     /// Number: the messages that the envelope's user may queue in an hour.
     case userLimit = 5
-    /// Number: the account is managed, and this is its `ManagedAccount.createdIndex`.
-    case managedAccount = 40
+    /// Number: the account is managed, and this is its `AccountRow.createdIndex`.
+    case customerIndex = 40
     /// Numbers: the queue's limits on the accepting node. Managed accounts' quotas follow them.
     case queueMessagesMax = 41
     case queueBytesMax = 42

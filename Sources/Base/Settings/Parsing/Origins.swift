@@ -3,8 +3,8 @@
 /// Any two are equal: a setting that moves to another line has not changed.
 package struct Origins: Hashable, Sendable {
     private static let kept = [
-        "relay.", "listener[", "account[", "feedback.domain", "history.keep_content",
-        "history.content_size",
+        "relay.", "listener[", "account[", "key[", "domain[", "webhook[", "feedback.domain",
+        "history.keep_content", "history.content_size",
     ]
 
     private var places: [String: String] = [:]

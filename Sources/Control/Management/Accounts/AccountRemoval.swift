@@ -45,7 +45,7 @@ extension AccountService {
 
     /// Removes the account's rows from other tables. This is safe to repeat, even after a crash.
     /// Commit each batch with `commit(_:whileRemoving:)`.
-    private func removeData(of account: Versioned<ManagedAccount>) async throws(NodeError) {
+    private func removeData(of account: Versioned<AccountRow>) async throws(NodeError) {
         try await self.revokeKeys(of: account)
         let tables = await self.node.peek { queue, _ in queue.records.tablesOfAccounts }
         for table in tables where !account.row.mayHaveRows(in: table) {
@@ -128,8 +128,8 @@ extension AccountService {
     /// - Parameter keepsSuppressions: whether the new account takes over a list that was kept. Only
     ///   the operator knows whether the name goes to the same customer.
     func clearName(
-        of former: Versioned<ManagedAccount>, keepsSuppressions: Bool?
-    ) async throws -> Versioned<ManagedAccount>? {
+        of former: Versioned<AccountRow>, keepsSuppressions: Bool?
+    ) async throws -> Versioned<AccountRow>? {
         var row = former.row
         if row.keepsSuppressions {
             guard let keepsSuppressions else {
@@ -153,8 +153,7 @@ extension AccountService {
         return cleared
     }
 
-    private func awaitRemoval(of name: String) async throws(NodeError) -> Versioned<ManagedAccount>?
-    {
+    private func awaitRemoval(of name: String) async throws(NodeError) -> Versioned<AccountRow>? {
         let end = SystemClock.bootTime() + Self.removalTimeout
         self.beginRemoval(of: name)
         while true {
@@ -213,7 +212,7 @@ extension AccountService {
     }
 
     private func removeRows(
-        of account: Versioned<ManagedAccount>, from table: Table
+        of account: Versioned<AccountRow>, from table: Table
     ) async throws(NodeError) {
         var after: RowKey?
         repeat {
@@ -229,7 +228,7 @@ extension AccountService {
 
     /// Commits the batch unless the account's removal has ended meanwhile.
     func commit(
-        _ batch: TableBatch, whileRemoving account: Versioned<ManagedAccount>
+        _ batch: TableBatch, whileRemoving account: Versioned<AccountRow>
     ) async throws(NodeError) {
         guard !batch.isEmpty else { return }
         var batch = batch
@@ -237,7 +236,7 @@ extension AccountService {
         try await self.node.tables.commit(batch)
     }
 
-    private func revokeKeys(of account: Versioned<ManagedAccount>) async throws(NodeError) {
+    private func revokeKeys(of account: Versioned<AccountRow>) async throws(NodeError) {
         var batch = TableBatch()
         for key in self.keys.all(of: account.row.name) {
             batch.put(key.revoked(at: SystemClock.wallTime(), leavingAccount: true))

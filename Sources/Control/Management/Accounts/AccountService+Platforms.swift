@@ -72,7 +72,7 @@ extension AccountService {
 
     /// - Parameter platform: the one that asks; nil for an operator.
     func apply(
-        _ request: AccountRequest, to account: inout ManagedAccount, within platform: Platform?
+        _ request: AccountRequest, to account: inout AccountRow, within platform: Platform?
     ) async throws {
         let old = account
         guard let platform else {
@@ -98,7 +98,7 @@ extension AccountService {
     }
 
     /// Replaces the account's addresses at its platform's domains, unless `texts` is nil.
-    func allow(_ texts: [String]?, for account: inout ManagedAccount) async throws {
+    func allow(_ texts: [String]?, for account: inout AccountRow) async throws {
         guard let texts else { return }
         guard texts.isEmpty || !account.platform.isEmpty else {
             throw APIError.invalid("senders is only for an account that belongs to a platform")
@@ -136,12 +136,12 @@ extension AccountService {
 
     /// Limits that an operator has set are fixed, until the same platform is stated without any.
     private func assign(
-        _ account: inout ManagedAccount, to name: String?, old: ManagedAccount
+        _ account: inout AccountRow, to name: String?, old: AccountRow
     ) async throws {
         account.platform = name ?? old.platform
         let isMoved = account.platform != old.platform
         if isMoved { account.senders = AllowedSenders() }
-        let base = isMoved ? ManagedAccount(name: old.name, createdAt: old.createdAt) : old
+        let base = isMoved ? AccountRow(name: old.name, createdAt: old.createdAt) : old
         let isFixed =
             account.firstLimit(differingFrom: base) != nil || name == nil && old.hasFixedLimits
         account.hasFixedLimits = isFixed && !account.platform.isEmpty
@@ -150,8 +150,8 @@ extension AccountService {
         if !isFixed { account = platform.fitted(account, inQueueOf: self.queueLimit) }
     }
 
-    private func allAccounts() async throws(NodeError) -> [ManagedAccount] {
-        let rows = try await self.node.lastKnownRows(ManagedAccount.self)
+    private func allAccounts() async throws(NodeError) -> [AccountRow] {
+        let rows = try await self.node.lastKnownRows(AccountRow.self)
         return rows.all().filter { $0.life != .deleted }
     }
 
@@ -211,7 +211,7 @@ extension AccountService {
     }
 
     private func fitAccounts(to platform: Platform) async throws(NodeError) {
-        try await self.node.tables.update(ManagedAccount.self, pageRows: Self.batchAccounts) {
+        try await self.node.tables.update(AccountRow.self, pageRows: Self.batchAccounts) {
             found, batch in
             guard found.row.platform == platform.name, found.row.life == .active,
                 !found.row.hasFixedLimits
@@ -225,7 +225,7 @@ extension AccountService {
     {
         // They are read as an account's are.
         var (platform, limits) = (old, AccountRequest())
-        var largest = ManagedAccount(name: old.name, createdAt: SystemClock.wallTime())
+        var largest = AccountRow(name: old.name, createdAt: SystemClock.wallTime())
         limits.rate = request.rate
         limits.priority = request.priority
         try self.apply(limits, to: &largest)
@@ -248,13 +248,13 @@ extension AccountService {
 }
 
 extension Platform {
-    func refuseForeignPause(of account: ManagedAccount) throws(APIError) {
+    func refuseForeignPause(of account: AccountRow) throws(APIError) {
         guard account.pause?.isByPlatform == false else { return }
         throw APIError(.forbidden, "\(account.name) has a pause that only the operator can end")
     }
 }
 
-extension ManagedAccount {
+extension AccountRow {
     /// Its name in a request.
     fileprivate func firstLimit(differingFrom other: Self) -> String? {
         if self.rate != other.rate { return "rate" }

@@ -34,7 +34,7 @@ package final class AccountService: Sendable {
     static let attemptsMax = 10
 
     let node: NodeAccess
-    let accounts: ManagedAccounts
+    let accounts: ClusterAccounts
     let keys: APIKeyDirectory
     let queue: any TenantQueue  // `any`: Operations is beside this target
     let webhooks: WebhookService
@@ -45,7 +45,7 @@ package final class AccountService: Sendable {
     private let settings: Mutex<Settings>
 
     package init(
-        _ node: NodeAccess, _ settings: Settings, accounts: ManagedAccounts, keys: APIKeyDirectory,
+        _ node: NodeAccess, _ settings: Settings, accounts: ClusterAccounts, keys: APIKeyDirectory,
         queue: any TenantQueue, webhooks: WebhookService
     ) {
         self.node = node
@@ -108,12 +108,12 @@ package final class AccountService: Sendable {
         return await self.documents(of: [row])[0]
     }
 
-    func stored(_ name: String) async throws(NodeError) -> Versioned<ManagedAccount>? {
-        try await self.node.tables.row(ManagedAccount.self, RowKey(name))
+    func stored(_ name: String) async throws(NodeError) -> Versioned<AccountRow>? {
+        try await self.node.tables.row(AccountRow.self, RowKey(name))
     }
 
     /// The row as the whole cluster has it now.
-    func current(account name: String) async throws(NodeError) -> Versioned<ManagedAccount>? {
+    func current(account name: String) async throws(NodeError) -> Versioned<AccountRow>? {
         try await self.node.awaitCurrentState()
         return try await self.stored(name)
     }
@@ -124,7 +124,7 @@ package final class AccountService: Sendable {
             : APIError(.noSuchAccount, "no account is named \(name.prefix(100))")
     }
 
-    func documents(of rows: [ManagedAccount]) async -> [AccountDocument] {
+    func documents(of rows: [AccountRow]) async -> [AccountDocument] {
         let (limit, now) = (self.queueLimit, SystemClock.wallTime())
         let found = await self.node.peek { queue, _ in
             var found: [(load: AccountLoad, results: AccountDocument.Results)] = []
@@ -151,7 +151,7 @@ package final class AccountService: Sendable {
         guard Self.isName(name) else {
             throw APIError.invalid("name takes 1 to 63 of a-z, 0-9, \"-\", \"_\" and \".\"")
         }
-        var account = ManagedAccount(name: name, createdAt: SystemClock.wallTime())
+        var account = AccountRow(name: name, createdAt: SystemClock.wallTime())
         if let platform = platform?.row {
             account = platform.fitted(account, inQueueOf: self.queueLimit)
             account.platform = platform.name
@@ -229,7 +229,7 @@ package final class AccountService: Sendable {
         guard reason.utf8.count <= Self.reasonBytesMax,
             !reason.hasControlCharacter
         else { throw APIError.invalid("reason takes one line of at most 500 bytes") }
-        let pause = ManagedAccount.Pause(
+        let pause = AccountRow.Pause(
             reason: reason, by: String(String.UnicodeScalarView(by.unicodeScalars.prefix(200))),
             at: SystemClock.wallTime())
         return try await self.edit(name, of: platform, audit) { account, platform in
@@ -251,7 +251,7 @@ package final class AccountService: Sendable {
     /// - Parameter platform: the requesting platform, or nil for an operator.
     func edit(
         _ given: String, of platform: String?, _ audit: AuditRow,
-        _ change: (inout ManagedAccount, Platform?) async throws -> Void
+        _ change: (inout AccountRow, Platform?) async throws -> Void
     ) async throws -> AccountDocument {
         let name = given.lowercased()
         for _ in 0..<Self.attemptsMax {
@@ -276,7 +276,7 @@ package final class AccountService: Sendable {
         throw APIError(.conflict, "the account \(name) keeps changing; try again")
     }
 
-    func apply(_ request: AccountRequest, to account: inout ManagedAccount) throws(APIError) {
+    func apply(_ request: AccountRequest, to account: inout AccountRow) throws(APIError) {
         if let text = request.rate {
             let rate = Settings.Rate(text)
             guard rate != nil || text.isEmpty else {
@@ -318,7 +318,7 @@ extension Priority {
 }
 
 extension AccountDocument {
-    fileprivate init(_ row: ManagedAccount, _ load: AccountLoad, queueLimit: AccountLoad) {
+    fileprivate init(_ row: AccountRow, _ load: AccountLoad, queueLimit: AccountLoad) {
         self.init()
         (self.name, self.created) = (row.name, row.createdAt.rfc3339)
         self.state =

@@ -36,7 +36,7 @@ struct PlatformAccess {
     let isKept: Bool?
 
     /// Call before the change is committed.
-    func settle(_ account: ManagedAccount, formerPlatform: String) async throws {
+    func settle(_ account: AccountRow, formerPlatform: String) async throws {
         let isLeaving = !formerPlatform.isEmpty && formerPlatform != account.platform
         if self.isKept == false {
             return try await self.end(in: account.name, except: account.platform, isLeaving)

@@ -68,7 +68,7 @@ extension AddressService {
         guard let name = call.wholePlatform,
             let platform = try await self.node.tables.row(Platform.self, RowKey(name))
         else { return nil }
-        let rows = try await self.node.lastKnownRows(ManagedAccount.self)
+        let rows = try await self.node.lastKnownRows(AccountRow.self)
         let left = rows.all().count(where: { $0.platform == name && $0.isMadeByPlatform })
         return UInt64(left) < platform.row.accountsMade ? true : nil
     }

@@ -35,9 +35,10 @@ extension AddressService {
         -> QueuedReports
     {
         // Only a report on a managed account's mail says whose it is.
-        let isManaged = people.isConfined || people.account.flatMap { self.accounts.row($0) } != nil
+        let isCustomer =
+            people.isConfined || people.account.flatMap { self.accounts.row($0) } != nil
         let reports = queued.reports.filter {
-            $0.account.map(people.covers(account:)) ?? !isManaged
+            $0.account.map(people.covers(account:)) ?? !isCustomer
         }
         let known = Set(survey.findings.flatMap(\.history.reports))
         let end = SystemClock.bootTime() + Self.reportSearchTime

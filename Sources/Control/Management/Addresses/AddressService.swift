@@ -17,7 +17,7 @@ package import Tenants
 
 package final class AddressService: Sendable {
     let node: NodeAccess
-    let accounts: ManagedAccounts
+    let accounts: ClusterAccounts
     let history: HistoryService
     let reports: ReportService
     let search: AddressSearch
@@ -27,7 +27,7 @@ package final class AddressService: Sendable {
     let turns = KeyedLock()
 
     package init(
-        _ node: NodeAccess, accounts: ManagedAccounts, history: HistoryService,
+        _ node: NodeAccess, accounts: ClusterAccounts, history: HistoryService,
         reports: ReportService
     ) {
         self.node = node

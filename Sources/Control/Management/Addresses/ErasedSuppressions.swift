@@ -20,7 +20,7 @@ extension AddressService {
         }
         let accounts = try await self.accountsEntries(for: person)
         for old in accounts where !old.row.entry.isHashed {
-            let account = try await self.node.tables.row(ManagedAccount.self, old.row.key.owner)
+            let account = try await self.node.tables.row(AccountRow.self, old.row.key.owner)
             guard account?.row.mayHaveRows(in: AccountSuppression.table) != false else {
                 try await self.node.tables.delete(AccountSuppression.self, old.row.key)
                 continue

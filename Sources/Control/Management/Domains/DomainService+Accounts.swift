@@ -18,7 +18,7 @@ extension DomainService {
         guard let account else { return }
         if try await self.node.platform(owning: account) != nil { return }
         let row = try await self.node.readLastKnown { queue, now in
-            queue.records.tables.rows(ManagedAccount.self, at: now)[RowKey(account)]
+            queue.records.tables.rows(AccountRow.self, at: now)[RowKey(account)]
         }
         guard row?.life == .active else { throw Self.noSuchAccount(account) }
     }
@@ -41,7 +41,7 @@ extension DomainService {
     /// Returns the first subdomains in `senders` for which each of a platform's domains signs.
     package func sharedSubdomains(of owner: String?) async throws -> [String: [String]] {
         guard let owner, let platform = Platform.name(ofOwner: owner) else { return [:] }
-        let rows = try await self.node.lastKnownRows(ManagedAccount.self)
+        let rows = try await self.node.lastKnownRows(AccountRow.self)
         let keys = try await self.node.lastKnownRows(SigningDomain.self)
         let known = VerifiedDomains(keys)
         var found: [String: Set<String>] = [:]

@@ -29,13 +29,13 @@ extension KeyToken {
 package final class KeyService: Sendable {
 
     let node: NodeAccess
-    let accounts: ManagedAccounts
+    let accounts: ClusterAccounts
     let keys: APIKeyDirectory
     let admission: AdmissionService
     let webhooks: WebhookService
 
     package init(
-        _ node: NodeAccess, admission: AdmissionService, accounts: ManagedAccounts,
+        _ node: NodeAccess, admission: AdmissionService, accounts: ClusterAccounts,
         keys: APIKeyDirectory, webhooks: WebhookService
     ) {
         self.node = node

@@ -34,7 +34,7 @@ struct Explanation {
     /// Those with due mail in `own`.
     var senders: [Sender] = []
     /// The managed accounts among `senders`.
-    var accounts: [ManagedAccount] = []
+    var accounts: [AccountRow] = []
     var rules: [RuleDocument] = []
     /// By the id of a move to a route: the suspended groups that have some of its mail.
     var suspendedByMove: [String: [GroupLoad]] = [:]

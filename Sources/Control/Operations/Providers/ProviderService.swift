@@ -45,14 +45,14 @@ package final class ProviderService: ProviderServing {
     private static let resumeAttempts = 5
 
     let node: NodeAccess
-    let accounts: ManagedAccounts
+    let accounts: ClusterAccounts
     let statistics: StatisticsSource
     let routeTrier = Mutex<(any RouteTrier)?>(nil)  // existential: Delivery is beside this target
     let recentProviders = CachedAnswer<Result<ProviderOverview, NodeError>>()
     private let configuration: Mutex<Configuration>
 
     package init(
-        _ node: NodeAccess, _ settings: Settings, accounts: ManagedAccounts,
+        _ node: NodeAccess, _ settings: Settings, accounts: ClusterAccounts,
         statistics: @escaping StatisticsSource
     ) {
         self.node = node
@@ -133,7 +133,7 @@ package final class ProviderService: ProviderServing {
                 return found
             }
         }
-        explanation.accounts = explanation.senders.filter(\.isManaged)
+        explanation.accounts = explanation.senders.filter(\.isCustomer)
             .compactMap { self.accounts.row($0.name) }
         return explanation.document
     }

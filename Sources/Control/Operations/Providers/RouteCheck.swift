@@ -21,12 +21,12 @@ extension ProviderService {
     package func checkRoute(_ request: RouteCheckRequest) async throws -> RouteCheckDocument {
         guard let trier = self.routeTrier.withLock({ $0 }) else { throw NodeError.starting }
         var pools = self.pools
-        var isManaged = false
+        var isCustomer = false
         if let managed = request.account.flatMap({ self.accounts.row($0.lowercased()) }) {
             pools[managed.name] = managed.pool
-            isManaged = true
+            isCustomer = true
         }
-        let mail = try TrialMail(request, by: self.routes, pools: pools, isManaged: isManaged)
+        let mail = try TrialMail(request, by: self.routes, pools: pools, isCustomer: isCustomer)
         var document = RouteCheckDocument(await trier.tryRoute(of: mail))
         document.node = await self.node.state().name
         return document
@@ -44,7 +44,7 @@ extension TrialMail {
     /// - Parameter pools: `Settings.accountPools`.
     package init(
         _ request: RouteCheckRequest, by routes: RouteTable, pools: [String: String],
-        isManaged: Bool = false
+        isCustomer: Bool = false
     ) throws(APIError) {
         // Only a route for every address of the domain should match a bare domain.
         let to = request.to.contains("@") ? request.to : "check-route@\(request.to)"
@@ -65,7 +65,7 @@ extension TrialMail {
             throw .invalid("incoming mail has no account and no user")
         }
         envelope.facts[text: .account] = account
-        envelope.facts[number: .managedAccount] = isManaged ? 1 : nil
+        envelope.facts[number: .customerIndex] = isCustomer ? 1 : nil
         let address = request.client.flatMap { IPAddress($0) }
         if request.client != nil, address == nil { throw .invalid("client takes an IP address") }
         let origin = MessageOrigin(.smtp, address: address, localUser: nil)

@@ -153,7 +153,7 @@ private struct DeliveryRewrite {
         for rule in self.view.rules {
             try await self.act(rule.order.target == nil ? .limit : .move, onCopy: id, rule: rule.id)
         }
-        if let user = mail.envelope.user, !mail.envelope.facts.has(.managedAccount),
+        if let user = mail.envelope.user, !mail.envelope.facts.has(.customerIndex),
             let action = await node.peek({ queue, _ in queue.records.action(uncounting: user) })
         {
             _ = try await node.propose(action)

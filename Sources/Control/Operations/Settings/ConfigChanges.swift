@@ -22,6 +22,7 @@
 
 import API
 import Cluster
+import Directories
 import Networking
 import NodeAPI
 import Primitives
@@ -59,6 +60,7 @@ struct ConfigPlan: Sendable {
     /// The summary appears in the history and in the audit log.
     fileprivate(set) var summary = ""
     fileprivate var earlier: [SettingsVersion] = []
+    fileprivate var keyID: String?
     /// The bundle is nil if the settings are unchanged.
     fileprivate var bundle: SettingsBundle?
     fileprivate var staged: SettingsPages.Staged?
@@ -72,11 +74,13 @@ extension ConfigService {
     /// The maximum number of characters in a version's summary, and in its author's name.
     private static let charactersMax = SettingsVersion.textBytesMax / 4
 
-    func plan(_ change: ConfigChange, _ options: ConfigChangeOptions) async throws
-        -> ConfigPlan
+    /// - Parameter keyID: that of a command's caller, which may be empty; nil for a node's files.
+    func plan(_ change: ConfigChange, _ options: ConfigChangeOptions, by keyID: String? = nil)
+        async throws -> ConfigPlan
     {
         try await self.node.awaitCurrentState()
         var plan = ConfigPlan()
+        plan.keyID = keyID
         plan.earlier = try await self.versions()
         let newest = plan.earlier.last
         (plan.document.base, plan.document.version) = (newest?.number ?? 0, newest?.number ?? 0)
@@ -145,7 +149,7 @@ extension ConfigService {
         let known = Set(settings.warnings.map(\.what))
         plan.document.warnings += (own?.warnings ?? []).filter { !known.contains($0.what) }
             .map { $0.text(in: self.reloader.path) }
-        if let own { try await self.noteConsequences(from: settings, to: own, &plan.document) }
+        if let own { try await self.noteConsequences(from: settings, to: own, &plan) }
         if !isForced, own?.cluster?.copies != settings.cluster?.copies {
             try Self.check(copies: own?.cluster?.copies ?? 0, nodes: plan.document.nodes.count)
         }
@@ -168,15 +172,15 @@ extension ConfigService {
     }
 
     private func noteConsequences(
-        from old: Settings, to new: Settings, _ document: inout ConfigChangeDocument
+        from old: Settings, to new: Settings, _ plan: inout ConfigPlan
     ) async throws {
         let stopped = IncomingTrial.stoppedDomains(from: old, to: new)
-        document.stoppedDomains = stopped.map(\.domain)
-        document.warnings += stopped.prefix(SettingsStatus.namesMax).map {
+        plan.document.stoppedDomains = stopped.map(\.domain)
+        plan.document.warnings += stopped.prefix(SettingsStatus.namesMax).map {
             "incoming mail for \($0.domain) would stop: \($0.reason)"
         }
-        document.warnings += Self.lockout(from: old, to: new)
-        document.warnings += try await self.node.checkAccounts(against: new, over: old)
+        plan.document.warnings += Self.lockout(from: old, to: new)
+        plan.document.warnings += try await self.declarations.check(new, over: old, by: plan.keyID)
     }
 
     /// Notes the difference in the plan.
@@ -239,6 +243,10 @@ extension ConfigService {
         var number = ByteWriter()
         number.varint(document.version)
         document.nodes = await self.node.verdicts(on: .awaitSettings, number.bytes)
+        if await !self.declarations.settle() {
+            document.warnings.append(
+                "the cluster is still storing declared objects; see posthouse cluster status")
+        }
         return document
     }
 

@@ -79,7 +79,7 @@ extension ConfigService {
         guard !call.rules.isDev else {
             throw APIError(.forbidden, "posthouse dev takes no settings, so that no mail can leave")
         }
-        let plan = try await self.plan(change, options)
+        let plan = try await self.plan(change, options, by: call.caller.keyID)
         guard options.dryRun != true, !plan.document.isUnchanged else {
             call.changedNothing()
             if options.dryRun != true, let files = change.submission {

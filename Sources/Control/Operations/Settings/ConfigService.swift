@@ -5,6 +5,7 @@
 
 package import API
 package import Cluster
+package import Directories
 import MailQueue
 import Primitives
 import QueueModel
@@ -14,6 +15,7 @@ import Synchronization
 
 package final class ConfigService: Sendable {
     let node: NodeAccess
+    let declarations: Declarations
     private let attached = Mutex<Attached?>(nil)
 
     private struct Attached {
@@ -22,7 +24,10 @@ package final class ConfigService: Sendable {
         let adoptables: [any AdoptableInput]  // `any`: one type for each feature
     }
 
-    package init(_ node: NodeAccess) { self.node = node }
+    package init(_ node: NodeAccess, declarations: Declarations) {
+        self.node = node
+        self.declarations = declarations
+    }
 
     /// Call once, before requests are served.
     package func attach(

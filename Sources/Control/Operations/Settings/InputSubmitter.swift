@@ -17,6 +17,7 @@
 
 import API
 import Cluster
+import Directories
 import Logging
 import Networking
 import NodeAPI

@@ -23,6 +23,7 @@
 // See       Docs/Internals/Secrets.md#versions; SettingsStatus (what the status says).
 
 package import Cluster
+import Directories
 import Logging
 import Networking
 import NodeAPI

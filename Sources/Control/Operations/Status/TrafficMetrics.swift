@@ -91,7 +91,7 @@ extension StatusService {
         let (wall, settings) = (SystemClock.wallTime(), self.throttle)
         let (managed, loads, reported) = try await self.node.read { queue, now in
             (
-                queue.records.tables.rows(ManagedAccount.self, at: now), queue.accountsWithMail,
+                queue.records.tables.rows(AccountRow.self, at: now), queue.accountsWithMail,
                 queue.existingReportedAccounts(settings, at: wall)
             )
         }

@@ -63,7 +63,7 @@ struct TrafficSample {
         return series
     }
 
-    mutating func add(managed: [ManagedAccount]) {
+    mutating func add(managed: [AccountRow]) {
         let living = managed.filter { $0.life == .active }
         let paused = living.count { $0.pause != nil }
         self.accounts[["active"]] = Double(living.count - paused)
@@ -78,7 +78,7 @@ struct TrafficSample {
     }
 
     mutating func add(
-        loads: [(account: ManagedAccount, used: AccountLoad)], queueLimit: AccountLoad
+        loads: [(account: AccountRow, used: AccountLoad)], queueLimit: AccountLoad
     ) {
         self.queued = Self.largest(loads.map { ($0.account.name, Double($0.used.messages)) })
         let ratios = loads.map { account, used in

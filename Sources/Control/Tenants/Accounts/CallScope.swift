@@ -7,7 +7,7 @@ package import QueueModel
 
 extension Call {
     /// A platform that has named one of its accounts gets the scope of that account.
-    package func scope(in accounts: ManagedAccounts) throws(APIError) -> AccountScope {
+    package func scope(in accounts: ClusterAccounts) throws(APIError) -> AccountScope {
         guard let owner = self.account else { return accounts.scope(of: .operators) }
         guard var scope = accounts.scope(ofOwner: owner) else {
             throw APIError(.unauthorized, "the key's account is deleted")
@@ -18,7 +18,7 @@ extension Call {
 }
 
 extension Person {
-    package func scoped(in accounts: ManagedAccounts) -> Person {
+    package func scoped(in accounts: ClusterAccounts) -> Person {
         var person = self
         let customer = ErasingCustomer(text: self.account ?? "")
         person.scope = customer.map { accounts.scope(of: $0.holder) }

@@ -15,7 +15,7 @@ extension NodeAccess {
         if Platform.name(ofOwner: owner) != nil {
             return try await self.platform(owning: owner) == nil ? nil : batch
         }
-        let found = try await self.tables.row(ManagedAccount.self, RowKey(owner))
+        let found = try await self.tables.row(AccountRow.self, RowKey(owner))
         guard let found, found.row.life == .active else { return nil }
         batch.require(found)
         return batch
@@ -28,7 +28,7 @@ extension NodeAccess {
     }
 }
 
-extension ManagedAccount {
+extension AccountRow {
     /// - Parameter platform: nil for an operator.
     package func isReached(by platform: String?) -> Bool {
         platform == nil || platform == self.platform

@@ -32,7 +32,7 @@ package final class ReportTokens: Sendable {
     private struct State {
         var settings: FeedbackOptions
         var key: FeedbackKey?
-        var managed: ResidentRows<ManagedAccount>?
+        var managed: ResidentRows<AccountRow>?
         /// Counts the changes of the three above.
         var generation = 1
     }
@@ -48,7 +48,7 @@ package final class ReportTokens: Sendable {
         _ = node.tables.watch(FeedbackSecret.self) { [weak self] rows, _ in
             self?.change { $0.key = FeedbackKey(rows) }
         }
-        _ = node.tables.watch(ManagedAccount.self) { [weak self] rows, _ in
+        _ = node.tables.watch(AccountRow.self) { [weak self] rows, _ in
             self?.change { $0.managed = rows }
         }
         self.use(settings)
@@ -151,7 +151,7 @@ package final class ReportTokens: Sendable {
         return self.index.withLock { index in
             if index.generation < state.generation {
                 let managed = (state.managed?.all() ?? []).filter { $0.life == .active }
-                let configured = state.settings.accounts.keys.sorted().map(AccountID.configured)
+                let configured = state.settings.accounts.keys.sorted().map(AccountID.own)
                 let all =
                     [AccountID.noAccount, AccountID.forwarding] + configured + managed.map(\.id)
                 index = (state.generation, Dictionary(all.map { (key.hash(of: $0), $0) }) { $1 })
@@ -163,7 +163,7 @@ package final class ReportTokens: Sendable {
     /// False if the account has declined bounces by mail, or if the cluster has deleted it.
     func forwardsBounces(to account: AccountID) -> Bool {
         self.state.withLock { state in
-            guard account.isManaged else {
+            guard account.isCustomer else {
                 let stated = state.settings.accounts[account.name]
                 return stated.map { $0.forwardsBounces && $0.reports == .mail } ?? true
             }

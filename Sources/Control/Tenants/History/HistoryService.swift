@@ -45,7 +45,7 @@ package final class HistoryService: Sendable {
     }
 
     let node: NodeAccess
-    let accounts: ManagedAccounts
+    let accounts: ClusterAccounts
     let keys: APIKeyDirectory
     let queue: any TenantQueue  // `any`: Operations is beside this target
     let searchLock = KeyedLock()
@@ -54,7 +54,7 @@ package final class HistoryService: Sendable {
     let localAddresses = Mutex<LocalAddresses?>(nil)
 
     package init(
-        _ node: NodeAccess, accounts: ManagedAccounts, keys: APIKeyDirectory, queue: any TenantQueue
+        _ node: NodeAccess, accounts: ClusterAccounts, keys: APIKeyDirectory, queue: any TenantQueue
     ) {
         self.node = node
         self.accounts = accounts

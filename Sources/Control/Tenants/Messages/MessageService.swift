@@ -15,7 +15,7 @@ package final class MessageService: MessageServing {
 
     let node: NodeAccess
     package let admission: AdmissionService
-    let accounts: ManagedAccounts
+    let accounts: ClusterAccounts
     let keys: APIKeyDirectory
     let history: HistoryService
     let tokens: ReportTokens
@@ -25,7 +25,7 @@ package final class MessageService: MessageServing {
 
     package init(
         _ node: NodeAccess, _ settings: Settings, admission: AdmissionService,
-        accounts: ManagedAccounts, keys: APIKeyDirectory, history: HistoryService,
+        accounts: ClusterAccounts, keys: APIKeyDirectory, history: HistoryService,
         tokens: ReportTokens
     ) {
         self.node = node

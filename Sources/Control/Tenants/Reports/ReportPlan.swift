@@ -48,9 +48,9 @@ struct ReportPlan: Equatable {
         // No account may learn where the operator's rules have sent its mail. A managed account
         // reads the event instead. The events of a static account have no roles, only the ORCPT.
         let isHidden =
-            copy.account.isManaged && copy.message.roles[copy.recipient] != .given
+            copy.account.isCustomer && copy.message.roles[copy.recipient] != .given
         guard isAtReturnPath, wantsMail, !isHidden else { return }
-        let isStatic = !copy.account.isManaged && !copy.account.name.isEmpty
+        let isStatic = !copy.account.isCustomer && !copy.account.name.isEmpty
         self.isReplaced = copy.message.isIncoming || isStatic && !copy.original.isEmpty
         // Other mail, such as an automatic reply, would reveal where a message was forwarded.
         if self.isReplaced, self.event == nil { return }

@@ -63,7 +63,7 @@ package final class ReportService: ReportIntake {
     private static let complaintsReader = DedicatedThreads(count: 1)
 
     let node: NodeAccess
-    let accounts: ManagedAccounts
+    let accounts: ClusterAccounts
     private let feedback: FeedbackService
     private let load = Mutex(Load())
     private let counters = Dictionary(
@@ -75,7 +75,7 @@ package final class ReportService: ReportIntake {
             )
         })
 
-    package init(_ node: NodeAccess, accounts: ManagedAccounts, feedback: FeedbackService) {
+    package init(_ node: NodeAccess, accounts: ClusterAccounts, feedback: FeedbackService) {
         self.node = node
         self.accounts = accounts
         self.feedback = feedback
@@ -228,7 +228,7 @@ package final class ReportService: ReportIntake {
             return .replace(ForwardingBounce(of: copy, verdict, facts: passed.facts))
         }
         var facts = passed.facts
-        if let name = copy.account.managedName { facts[text: .reportsOnAccount] = name }
+        if let name = copy.account.customerName { facts[text: .reportsOnAccount] = name }
         return .passOn(to: copy.sender, facts)
     }
 
@@ -249,7 +249,7 @@ package final class ReportService: ReportIntake {
                 of: token, fields: reading.returned(ReportToken.fieldName), addresses: named
             ).map { SentCopy(token, $0) }
         }
-        guard let copy, copy.account.isManaged else { return copy }
+        guard let copy, copy.account.isCustomer else { return copy }
         return self.accounts.row(copy.account.name)?.id == copy.account ? copy : nil
     }
 

@@ -18,7 +18,7 @@ import SMTP
 package final class SESService: Sendable {
 
     let node: NodeAccess
-    let accounts: ManagedAccounts
+    let accounts: ClusterAccounts
     let messages: MessageService
     let domains: any SESDomains  // `any`: Management is above this target
     let suppression: SuppressionService
@@ -26,7 +26,7 @@ package final class SESService: Sendable {
     let signingKeys = SigningKeyCache()
 
     package init(
-        _ node: NodeAccess, accounts: ManagedAccounts, messages: MessageService,
+        _ node: NodeAccess, accounts: ClusterAccounts, messages: MessageService,
         domains: any SESDomains, suppression: SuppressionService, stats: StatsService
     ) {
         self.node = node

@@ -29,7 +29,7 @@ struct StatsScope: Sendable {
     /// This is true if the request comes from the account itself.
     var isConfined = false
     var by: StatsRequest.Grouping?
-    var accounts: ResidentRows<ManagedAccount>
+    var accounts: ResidentRows<AccountRow>
     /// True selects incoming mail, false selects our own mail, and nil selects both.
     var isIncoming: Bool?
     /// This is set if a platform asks about all its accounts.

@@ -15,9 +15,9 @@ import Tables
 package final class StatsService: Sendable {
 
     let node: NodeAccess
-    let accounts: ManagedAccounts
+    let accounts: ClusterAccounts
 
-    package init(_ node: NodeAccess, accounts: ManagedAccounts) {
+    package init(_ node: NodeAccess, accounts: ClusterAccounts) {
         self.node = node
         self.accounts = accounts
     }
@@ -36,7 +36,7 @@ package final class StatsService: Sendable {
         let (view, accounts) = try await self.node.readLastKnown { queue, now in
             (
                 queue.statistics.view(in: queue.records),
-                queue.records.tables.rows(ManagedAccount.self, at: now)
+                queue.records.tables.rows(AccountRow.self, at: now)
             )
         }
         var scope = StatsScope(

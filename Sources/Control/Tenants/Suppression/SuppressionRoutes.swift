@@ -41,7 +41,7 @@ extension SuppressionService {
             guard cause == nil else { throw APIError.invalid("cause needs an account or a list") }
             return .global
         }
-        let row = try await self.node.tables.row(ManagedAccount.self, RowKey(name))?.row
+        let row = try await self.node.tables.row(AccountRow.self, RowKey(name))?.row
         // The entries of an `[[account]]` outlast it, and other mail may still inherit them.
         let isLeftOver = await self.node.peek { queue, _ in
             row == nil && !name.isEmpty

@@ -22,11 +22,11 @@ package final class SuppressionService: Sendable {
     private static let searchedAccountEntriesMax = 100_000
 
     let node: NodeAccess
-    let accounts: ManagedAccounts
+    let accounts: ClusterAccounts
     /// `foldOldNames` is running, or has nothing more to do.
     let skipsFolding = Atomic(false)
 
-    package init(_ node: NodeAccess, accounts: ManagedAccounts) {
+    package init(_ node: NodeAccess, accounts: ClusterAccounts) {
         self.node = node
         self.accounts = accounts
     }

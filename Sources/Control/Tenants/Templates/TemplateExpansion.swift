@@ -124,7 +124,7 @@ struct TemplateExpansion: Sendable {
 
     /// Reserves nothing: `apply` still decides about each message.
     private func checkQuota(for batch: [Injection]) async throws(APIError) {
-        guard self.identified.account?.isManaged == true else { return }
+        guard self.identified.account?.isCustomer == true else { return }
         var planned: [(facts: Facts<MessageFact>, bytes: Int)] = []
         var known: (template: MessageTemplate?, facts: Facts<MessageFact>) = (nil, .init())
         for mail in batch {

@@ -36,7 +36,7 @@ package final class WebhookService: Sendable {
     }
 
     let node: NodeAccess
-    let accounts: ManagedAccounts
+    let accounts: ClusterAccounts
     let history: HistoryService
     let detours: WebhookDetours
     private let client = Mutex<AccountWebhookClient?>(nil)
@@ -45,7 +45,7 @@ package final class WebhookService: Sendable {
     /// The accounts whose test is under way.
     private let testing = Mutex<Set<String>>([])
 
-    package init(_ node: NodeAccess, accounts: ManagedAccounts, history: HistoryService) {
+    package init(_ node: NodeAccess, accounts: ClusterAccounts, history: HistoryService) {
         self.node = node
         self.accounts = accounts
         self.history = history

@@ -105,7 +105,7 @@ package final class Account: Sendable {
     private let facts: Facts<MessageFact>
 
     init(_ settings: Settings.Account) {
-        self.id = .configured(settings.name)
+        self.id = .own(settings.name)
         self.from = settings.from
         self.stream = settings.stream.flatMap { StreamMark(label: $0.rawValue) }
         (self.domains, self.verified) = (DomainPatterns(settings.from), nil)
@@ -135,7 +135,7 @@ package final class Account: Sendable {
         managed id: AccountID, hasRate: Bool, options: AccountOptions = AccountOptions(),
         verified: @escaping @Sendable (Substring) -> Claim
     ) {
-        invariant(id.isManaged, "only a managed account has verified domains")
+        invariant(id.isCustomer, "only a managed account has verified domains")
         self.id = id
         self.hasRate = hasRate
         self.options = options
@@ -150,10 +150,10 @@ package final class Account: Sendable {
 
     package var name: String { self.id.name }
 
-    package var isManaged: Bool { self.id.isManaged }
+    package var isCustomer: Bool { self.id.isCustomer }
 
     /// Whether it may send from some domains only.
-    package var isRestricted: Bool { self.isManaged || !self.from.isEmpty }
+    package var isRestricted: Bool { self.isCustomer || !self.from.isEmpty }
 
     /// Makes a message the account's.
     package func annotate(_ envelope: inout Envelope) {
@@ -162,7 +162,7 @@ package final class Account: Sendable {
             return
         }
         for tag in [
-            MessageFact.account, .pool, .priority, .hasRate, .managedAccount, .accountOptions,
+            MessageFact.account, .pool, .priority, .hasRate, .customerIndex, .accountOptions,
         ] {
             envelope.facts[bytes: tag] = self.facts[bytes: tag]
         }
@@ -226,7 +226,7 @@ package final class Account: Sendable {
     }
 
     func refusal(_ what: String) -> Reply {
-        guard !self.isManaged else { return Reply(550, EnhancedCode(5, 7, 1), what) }
+        guard !self.isCustomer else { return Reply(550, EnhancedCode(5, 7, 1), what) }
         let named = self.from.prefix(Self.namedMax).map { $0.prefix(Self.shownMax) }
         let list = named.joined(separator: ", ") + (self.from.count > Self.namedMax ? ", ..." : "")
         return Reply(

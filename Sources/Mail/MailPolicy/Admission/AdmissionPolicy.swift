@@ -161,7 +161,7 @@ package final class AdmissionPolicy: Sendable {
         _ recipient: inout Recipient, from sender: String = "", of principal: Principal
     ) -> RecipientDecision {
         // A customer has no users on this machine, so a mistyped address would reach the operator.
-        if principal.account?.isManaged == true, !recipient.isPostmaster, !self.isDev,
+        if principal.account?.isCustomer == true, !recipient.isPostmaster, !self.isDev,
             self.routes.local.isLocal(recipient.domain)
         {
             return .refuse(.badAddress(recipient.address))
@@ -271,7 +271,7 @@ package final class AdmissionPolicy: Sendable {
 
     package func annotate(_ envelope: inout Envelope, for account: Account) {
         account.annotate(&envelope)
-        if account.isManaged { self.addQueueLimit(to: &envelope) }
+        if account.isCustomer { self.addQueueLimit(to: &envelope) }
     }
 
     /// Adds the queue's limit, from which `apply` derives a managed account's limits.

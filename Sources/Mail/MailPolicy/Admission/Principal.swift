@@ -112,8 +112,8 @@ package struct Principal: Sendable {
     /// The new message belongs where the original did, whoever asks for it.
     package mutating func resend(for account: AccountID, isTest: Bool) {
         self.resendsFor = account
-        self.isHiddenOperator = self.keyAccount == nil && account.isManaged
-        self.keyAccount = account.managedName
+        self.isHiddenOperator = self.keyAccount == nil && account.isCustomer
+        self.keyAccount = account.customerName
         self.isTest = isTest
         self.keyStream = nil
     }

@@ -107,7 +107,7 @@ extension MailTraits {
         self.init()
         self.sender = envelope.sender
         self.account = envelope.facts[text: .account]
-        self.isManaged = envelope.facts.has(.managedAccount)
+        self.isCustomer = envelope.facts.has(.customerIndex)
         self.user = envelope.user
         self.origin = receivedFrom
         self.bytes = bytes

@@ -43,9 +43,9 @@ package struct ContentPolicies: Sendable {
     /// The limits by which content is deleted. Nothing is kept of a deleted managed account.
     ///
     /// - Parameter row: the managed account that has this name now.
-    func policy(of account: AccountID, row: ManagedAccount?) -> ContentPolicy {
+    func policy(of account: AccountID, row: AccountRow?) -> ContentPolicy {
         let time = self.isCertain ? self.time(of: account) : Self.unlimited
-        guard account.isManaged else {
+        guard account.isCustomer else {
             let size = self.isCertain ? self.row.values[.contentSize(of: account.name)] : nil
             return ContentPolicy(time: time, bytes: size?.amount ?? .max)
         }
@@ -59,7 +59,7 @@ package struct ContentPolicies: Sendable {
 
     /// How long content can be read. Hiding can be undone, so a time applies even while deletion
     /// waits.
-    package func readableTime(of account: AccountID, row: ManagedAccount?) -> Duration {
+    package func readableTime(of account: AccountID, row: AccountRow?) -> Duration {
         let time = self.policy(of: account, row: row).time
         let own = self.time(of: account)
         return time == Self.unlimited && own > .zero ? own : time
@@ -67,7 +67,7 @@ package struct ContentPolicies: Sendable {
 
     /// The time that the settings give to the content that is kept already.
     private func time(of account: AccountID) -> Duration {
-        let own = account.isManaged ? nil : self.row.limit(.keepContent(of: account.name))
+        let own = account.isCustomer ? nil : self.row.limit(.keepContent(of: account.name))
         return .milliseconds(own ?? self.row.limit(.keepContent) ?? 0)
     }
 }

@@ -31,7 +31,7 @@ final class KeptSweeper {
         var memory: KeptMemory
         /// The bytes of queued mail. They are counted only while this disk is short of space.
         var mail: OwnerLedger
-        var accounts: ResidentRows<ManagedAccount>
+        var accounts: ResidentRows<AccountRow>
         var checkpoint: UInt64
         var applied: UInt64
         var now: QueueTime
@@ -84,7 +84,7 @@ final class KeptSweeper {
             mail: node.storage.keptSpace.hasRoom
                 ? OwnerLedger() : node.context.machine.queue.mailLedgers().bytes,
             accounts: node.context.machine.queue.records.tables.rows(
-                ManagedAccount.self, at: .zero),
+                AccountRow.self, at: .zero),
             checkpoint: node.checkpoints.index, applied: node.context.machine.applied.index,
             now: node.queueTime)
     }

@@ -49,7 +49,7 @@ final class NodeFeedback {
             tables.watch(FeedbackSecret.table) { [unowned self] view in
                 (self.key, self.rules) = (FeedbackKey(ResidentRows<FeedbackSecret>(view)), nil)
             }
-            for table in [ManagedAccount.table, SigningDomain.table] {
+            for table in [AccountRow.table, SigningDomain.table] {
                 tables.watch(table) { [unowned self] _ in self.rules = nil }
             }
         }
@@ -99,7 +99,7 @@ final class NodeFeedback {
             ?? FeedbackRules(
                 settings, key: key,
                 accounts: self.context.machine.queue.records.tables.rows(
-                    ManagedAccount.self, at: .zero),
+                    AccountRow.self, at: .zero),
                 domains: self.context.machine.queue.records.tables.rows(
                     SigningDomain.self, at: .zero))
         self.rules = rules

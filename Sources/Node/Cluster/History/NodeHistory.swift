@@ -87,14 +87,14 @@ final class NodeHistory: @unchecked Sendable {
             }
             self.context.node?.tables.watch(HistoryErasure.table) { [unowned self] view in
                 let accounts = self.context.machine.queue.records.tables.rows(
-                    ManagedAccount.self, at: .zero)
+                    AccountRow.self, at: .zero)
                 self.thread?.runForErasures { store in
                     let rows = ResidentRows<HistoryErasure>(view).all()
                     store.use(erasures: rows, accounts: { accounts[RowKey($0)] })
                 }
             }
-            self.context.node?.tables.watch(ManagedAccount.table) { [unowned self] view in
-                let accounts = ResidentRows<ManagedAccount>(view)
+            self.context.node?.tables.watch(AccountRow.table) { [unowned self] view in
+                let accounts = ResidentRows<AccountRow>(view)
                 self.thread?.run { $0.platformOfAccount = { accounts[RowKey($0)]?.platform ?? "" } }
             }
             self.context.node?.tables.watch(ErasureRequest.table) { [unowned self] view in

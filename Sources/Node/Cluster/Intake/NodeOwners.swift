@@ -159,7 +159,7 @@ final class NodeOwners {
             return .full
         }
         // An account that has nothing queued is refused because others have filled the queue.
-        let isCause = envelope.facts.has(.managedAccount) && self.shares.isHeld(resource, by: owner)
+        let isCause = envelope.facts.has(.customerIndex) && self.shares.isHeld(resource, by: owner)
         return isCause ? .accountQuota : .overQuota
     }
 

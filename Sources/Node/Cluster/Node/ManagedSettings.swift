@@ -57,6 +57,8 @@ struct ManagedSettings {
     /// The number is 0 if there is no such version.
     var appliedNumber: UInt64 { self.applied?.number ?? 0 }
 
+    var currentNumber: UInt64? { self.isCurrent && !self.isPending ? self.appliedNumber : nil }
+
     /// The node runs with some version, or the cluster keeps none.
     var hasSettings: Bool { !self.isPending && (self.isCurrent || self.applied != nil) }
 }

@@ -22,7 +22,7 @@ final class NodeSigningKeys {
         let digests = (
             domains: self.context.machine.queue.records.tables.digest(of: SigningDomain.table),
             origins: self.context.machine.queue.records.tables.digest(of: AdoptedObject.table),
-            accounts: self.context.machine.queue.records.tables.digest(of: ManagedAccount.table)
+            accounts: self.context.machine.queue.records.tables.digest(of: AccountRow.table)
         )
         // The rows come first, since a list loses the keys that have been stored.
         if digests != self.toldDigests {

@@ -35,7 +35,7 @@ extension TableService {
             var guarded = TableBatch()
             guarded.require(try await self.activeKey(keyID))
             if let grant = PlatformGrant.current {
-                let found = try await self.row(ManagedAccount.self, RowKey(grant.account.name))
+                let found = try await self.row(AccountRow.self, RowKey(grant.account.name))
                 guard let found, grant.holds(for: found.row) else {
                     throw .noSuchAccount(grant.account.name)
                 }

@@ -44,10 +44,10 @@ final class NodeRows {
         // Strangers' mail adds no rows, and reports about our own mail must be accepted.
         if self.threatensMail, submission.envelope.isTrusted, !facts.has(.passedReport),
             self.shares.refusesMail(
-                of: facts.account.managedName ?? "", self.context.machine.queue,
+                of: facts.account.customerName ?? "", self.context.machine.queue,
                 budget: self.budget, now: SystemClock.bootTime())
         {
-            return facts.has(.managedAccount) ? .accountQuota : .overQuota
+            return facts.has(.customerIndex) ? .accountQuota : .overQuota
         }
         guard facts.has(.idempotencyKey) else { return nil }
         let shortage = self.shares.refusal(
@@ -55,7 +55,7 @@ final class NodeRows {
             self.context.machine.queue, budget: self.budget, now: SystemClock.bootTime())
         guard shortage == .memoryWithMail else { return shortage == nil ? nil : .tooManyKeys }
         // This shortage ends when queued mail leaves.
-        return facts.has(.managedAccount) ? .accountQuota : .overQuota
+        return facts.has(.customerIndex) ? .accountQuota : .overQuota
     }
 
     /// Only the leader removes rows.
@@ -111,7 +111,7 @@ final class NodeRows {
             default: steps.append("remove \(table.name) of \(owner.text)")
             }
             if !review.outlastsAccount,
-                self.context.machine.queue.records.managedAccount(named: account) != nil
+                self.context.machine.queue.records.activeAccount(named: account) != nil
             {
                 steps.append("free all its rows with `posthouse account delete \(account)`")
             }

@@ -15,14 +15,14 @@ package struct PlatformGrant: Sendable {
     private let platform: String
 
     /// Nil unless the account is active, and the platform's.
-    package init?(_ row: ManagedAccount?, to platform: String) {
+    package init?(_ row: AccountRow?, to platform: String) {
         guard let row, row.life == .active, row.platform == platform else { return nil }
         self.account = row.id
         self.platform = platform
     }
 
     /// - Parameter row: what has the account's name now.
-    package func holds(for row: ManagedAccount?) -> Bool {
+    package func holds(for row: AccountRow?) -> Bool {
         Self(row, to: self.platform)?.account == self.account
     }
 }

@@ -13,7 +13,7 @@ package enum MailOrigin: Equatable, Sendable {
     case stranger
 
     package init(_ envelope: Envelope) {
-        if envelope.facts.has(.managedAccount), let name = envelope.facts[text: .account] {
+        if envelope.facts.has(.customerIndex), let name = envelope.facts[text: .account] {
             self = .account(name)
         } else if envelope.isTrusted || envelope.user != nil {
             self = .trusted

@@ -1,7 +1,7 @@
 // AccountDirectory.swift - what admission needs of the managed accounts.
 //
 // Cost      no member depends on the number of accounts.
-// See       Operations' ManagedAccounts; Docs/Internals/Access.md#accounts.
+// See       Operations' ClusterAccounts; Docs/Internals/Access.md#accounts.
 
 package import MailPolicy
 package import NIOCore

@@ -13,7 +13,7 @@ extension ProblemKind {
         .clientRefused,
         .nodeFailing,
         .dropStuck,
-        .accountClash,
+        .declarationFailed,
         .accountReported,
         .keySurge,
         .reportsHeld,
@@ -82,14 +82,14 @@ extension ProblemKind {
         meaning: "A node cannot process the mail in its drop folder. See [Mail flow](MailFlow.md).",
         remedy: "check the log of NODE, and run mailq there")
 
-    package static let accountClash = ProblemKind(
-        "account_clash", .warning, about: .account, traits: [.needsAttention],
+    package static let declarationFailed = ProblemKind(
+        "declaration_failed", .warning, about: .cluster, traits: [.needsAttention],
         settings: ["account"],
         meaning: """
-            An `[[account]]` in the settings has the same name as a managed account, so \
-            Posthouse rejects the account's clients.
+            The settings declare an account, an API key, a webhook or a domain that the cluster \
+            cannot store as it is declared. The leader keeps trying.
             """,
-        remedy: "rename the [[account]]")
+        remedy: "correct the declaration that the problem names")
 
     package static let accountReported = ProblemKind(
         "account_reported", .warning, about: .account,

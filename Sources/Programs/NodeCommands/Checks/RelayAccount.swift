@@ -62,7 +62,7 @@ struct RelayAccount {
     /// As admission knows it. The API does not tell the index, and a trial needs none, since it
     /// queues nothing. No stored account has the index 0.
     var account: Account {
-        Account(managed: .managed(self.document.name, createdIndex: 0), hasRate: false) { domain in
+        Account(managed: .customer(self.document.name, createdIndex: 0), hasRate: false) { domain in
             guard let found = self.claim(of: domain) else { return .unclaimed }
             if found.account == self.document.name {
                 return found.isVerified ? .verified : .unverified(found.domain)

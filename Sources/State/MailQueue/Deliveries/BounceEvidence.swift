@@ -71,7 +71,7 @@ extension BounceSuppression {
         _ event: LateEvent, in records: inout ClusterRecords, _ throttle: ThrottleTable
     ) {
         let copy = event.copy
-        let account = copy.account.managedName
+        let account = copy.account.customerName
         // Whatever its cause, the bounce shows that the delivery proved nothing.
         Self.restoreFirstRefusal(of: copy.address, for: account, by: copy.id, in: &records)
         let provider =

@@ -303,6 +303,6 @@ extension MailQueue {
     func listOwner(of row: DeliveryRow) -> String? {
         guard self.entryLevel >= FeatureLevel.accountSuppression else { return nil }
         let sender = self.core.sender(ofLane: row.lane)
-        return sender.isManaged ? sender.name : nil
+        return sender.isCustomer ? sender.name : nil
     }
 }

@@ -67,7 +67,7 @@ enum PostmasterShares {
             core.messages[message].flags.contains(.isReport),
             let name = core.messages[message].head.envelope.facts[text: .reportsOnAccount]
         else { return nil }
-        let platform = records.managedAccount(named: name)?.platform ?? ""
+        let platform = records.activeAccount(named: name)?.platform ?? ""
         return platform.isEmpty ? "account:\(name)" : "platform:\(platform)"
     }
 

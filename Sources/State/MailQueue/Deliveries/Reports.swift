@@ -63,7 +63,7 @@ extension MailQueue {
         if self.records.accountOptions(of: facts).reportsAsEvents, !notify.contains(.explicit) {
             return false
         }
-        return !facts.has(.managedAccount) || self.hasRoomForReport(on: facts.account.name, facts)
+        return !facts.has(.customerIndex) || self.hasRoomForReport(on: facts.account.name, facts)
     }
 
     /// Records a pending report for `lines`. Leases it to `session` if possible, unless it waits

@@ -112,7 +112,7 @@ extension MailQueue {
 
     /// At earlier levels, the operator's list applies to other mail only at admission.
     private func obeysOperator(_ has: (MessageFact) -> Bool, isReport: Bool) -> Bool {
-        has(.managedAccount) || has(.sendAt) || self.records.usesWishRules && !isReport
+        has(.customerIndex) || has(.sendAt) || self.records.usesWishRules && !isReport
     }
 
     /// - Parameter skipped: what admission has found.

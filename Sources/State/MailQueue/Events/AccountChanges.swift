@@ -50,8 +50,8 @@ extension EventRecorder {
             if change.table == SigningDomain.table.id {
                 let row = records.row(SigningDomain.self, change.key)
                 states.append((change.key, ReportedState(domain: row)))
-            } else if change.table == ManagedAccount.table.id {
-                let row = records.row(ManagedAccount.self, change.key)
+            } else if change.table == AccountRow.table.id {
+                let row = records.row(AccountRow.self, change.key)
                 states.append((change.key, row?.pause == nil ? .running : .paused))
             }
         }
@@ -64,7 +64,7 @@ extension EventRecorder {
             switch old {
             case .paused: continue
             case .running:
-                guard let account = records.row(ManagedAccount.self, key),
+                guard let account = records.row(AccountRow.self, key),
                     let pause = account.pause
                 else { continue }
                 self.add(
@@ -80,8 +80,8 @@ extension EventRecorder {
     }
 
     private mutating func recordState(of domain: SigningDomain, in records: ClusterRecords) {
-        var owner = records.managedAccount(named: domain.account)?.id ?? .noAccount
-        if Platform.name(ofOwner: domain.account) != nil { owner = .configured(domain.account) }
+        var owner = records.activeAccount(named: domain.account)?.id ?? .noAccount
+        if Platform.name(ofOwner: domain.account) != nil { owner = .own(domain.account) }
         var subject = SentCopy(about: owner, sender: "@" + domain.name)
         var details = EventDetails(reason: domain.isVerified ? "" : "unverified")
         if let end = domain.endOfGrace {

@@ -184,7 +184,7 @@ private struct ShownFacts {
     var senderAfterErasure: Range<Int>?
     /// The size of the fields for which `closesRecord` is true.
     var closingBytes = 0
-    private var isManaged = false
+    private var isCustomer = false
 
     init(_ row: borrowing MessageRow, _ range: Range<Int>) {
         let shownTags = Self.shownTags
@@ -196,16 +196,16 @@ private struct ShownFacts {
             case .pool: self.pool = span
             case .meta: self.meta = span
             case .senderAfterErasure: self.senderAfterErasure = span
-            case .managedAccount: self.isManaged = true
+            case .customerIndex: self.isCustomer = true
             case .recipientRoles: rolesBytes += field.count
             case _: break
             }
             if shownTags[Int(tag)] { self.closingBytes += field.count }
         }
-        if self.isManaged { self.closingBytes += rolesBytes }
+        if self.isCustomer { self.closingBytes += rolesBytes }
     }
 
     func closesRecord(_ tag: UInt8) -> Bool {
-        Self.shownTags[Int(tag)] || self.isManaged && tag == MessageFact.recipientRoles.rawValue
+        Self.shownTags[Int(tag)] || self.isCustomer && tag == MessageFact.recipientRoles.rawValue
     }
 }

@@ -36,8 +36,8 @@ struct RowLedgers {
 
 extension ClusterRecords {
     private static let tablesWithHolders =
-        ManagedAccount.ownedTables + [
-            ManagedAccount.table, APIKey.table, IdempotencyKeyCount.table, ErasureRequest.table,
+        AccountRow.ownedTables + [
+            AccountRow.table, APIKey.table, IdempotencyKeyCount.table, ErasureRequest.table,
             BulkSenders.table,
         ]
     /// All rows of these tables belong to the operator.
@@ -49,7 +49,7 @@ extension ClusterRecords {
     package func owner(ofRowsOf account: String, _ stream: MailStream = .transactional)
         -> ResourceOwner
     {
-        let row = self.row(ManagedAccount.self, RowKey(account))
+        let row = self.row(AccountRow.self, RowKey(account))
         let platform = row?.platform ?? Platform.name(ofOwner: account) ?? ""
         return ResourceOwner(account: account, platform: platform, stream: stream)
     }

@@ -3,7 +3,7 @@
 // Rule      each stream of an account has one `SenderRow`, which counts it and copies the
 //           account's row. So a pause or a new limit changes three rows, and no message.
 // State     the counts and the copy follow from the replicated state, so `apply` may read them.
-// See       Tables/ManagedAccount; Docs/Internals/Access.md#accounts.
+// See       Tables/AccountRow; Docs/Internals/Access.md#accounts.
 
 import Primitives
 package import QueueModel
@@ -13,10 +13,10 @@ import Tables
 extension MailQueue {
     /// `report`, counted for the managed account of the message that it is about.
     func counted(_ report: Enqueue, about message: UInt32) -> Enqueue {
-        guard self.entryLevel >= FeatureLevel.managedAccounts,
-            self.records.tables.count(of: ManagedAccount.table) > 0,
+        guard self.entryLevel >= FeatureLevel.accounts,
+            self.records.tables.count(of: AccountRow.table) > 0,
             case let facts = self.core.messages[message].head.envelope.facts,
-            facts.has(.managedAccount)
+            facts.has(.customerIndex)
         else { return report }
         var report = report
         report.envelope.facts[bytes: .reportsOnAccount] = facts[bytes: .account]
@@ -31,13 +31,13 @@ extension MailQueue {
     }
 
     /// The managed accounts that use some of their quota, by name.
-    package var accountsWithMail: [(account: ManagedAccount, used: AccountLoad)] {
-        guard self.records.tables.count(of: ManagedAccount.table) > 0 else { return [] }
+    package var accountsWithMail: [(account: AccountRow, used: AccountLoad)] {
+        guard self.records.tables.count(of: AccountRow.table) > 0 else { return [] }
         let names = Set(
             self.core.turns.senders.unordered.map { self.core.turns.senders[$0].sender.name })
-        var found: [(account: ManagedAccount, used: AccountLoad)] = []
+        var found: [(account: AccountRow, used: AccountLoad)] = []
         for name in names.sorted() {
-            guard let account = self.records.managedAccount(named: name) else { continue }
+            guard let account = self.records.activeAccount(named: name) else { continue }
             let used = self.usedQuota(ofAccount: name)
             if used.messages > 0 { found.append((account, used)) }
         }
@@ -46,16 +46,16 @@ extension MailQueue {
 
     /// The pools that managed accounts with queued mail name.
     package var poolsOfManagedAccounts: Set<String> {
-        guard self.records.tables.count(of: ManagedAccount.table) > 0 else { return [] }
+        guard self.records.tables.count(of: AccountRow.table) > 0 else { return [] }
         let senders = self.core.turns.senders.unordered.map { self.core.turns.senders[$0].sender }
-        return Set(senders.filter { $0.isManaged && !$0.pool.isEmpty }.map(\.pool))
+        return Set(senders.filter { $0.isCustomer && !$0.pool.isEmpty }.map(\.pool))
     }
 
     /// The pool that a new message will get. Empty: the default pool.
     func pool(of envelope: Envelope) -> String {
         guard self.roster.nodes.contains(where: { !$0.sources.pools.isEmpty }) else { return "" }
         let sender = Sender(envelope, receivedFrom: "")
-        return sender.isManaged ? self.records.accountRow(sender.name)?.pool ?? "" : sender.pool
+        return sender.isCustomer ? self.records.accountRow(sender.name)?.pool ?? "" : sender.pool
     }
 
     // MARK: Changes of accounts.
@@ -67,8 +67,8 @@ extension MailQueue {
         }
         var (senders, resumed) = ([UInt32](), [AccountID]())
         for (index, change) in batch.changes.enumerated()
-        where change.table == ManagedAccount.table.id {
-            let old = self.records.row(ManagedAccount.self, change.key)
+        where change.table == AccountRow.table.id {
+            let old = self.records.row(AccountRow.self, change.key)
             if let old, old.pause?.isByPlatform == false,
                 self.records.account(in: change)?.pause == nil
             {
@@ -130,11 +130,11 @@ extension MailQueue {
     }
 
     /// The paused accounts that have mail, the fullest first.
-    package var pausedAccounts: [(account: ManagedAccount, load: AccountLoad)] {
+    package var pausedAccounts: [(account: AccountRow, load: AccountLoad)] {
         guard self.core.turns.pausedSenders > 0 else { return [] }
         let rows = self.core.turns.senders.unordered.map { self.core.turns.senders[$0] }.filter(
             \.isPaused)
-        return Set(rows.map(\.sender.name)).compactMap { self.records.managedAccount(named: $0) }
+        return Set(rows.map(\.sender.name)).compactMap { self.records.activeAccount(named: $0) }
             .map { ($0, self.load(ofAccount: $0.name)) }
             .sorted { ($1.1.messages, $0.0.name) < ($0.1.messages, $1.0.name) }
     }
@@ -161,11 +161,11 @@ extension MailQueue {
     mutating func pauseByBrake(
         _ owner: AccountID, reason: String, at now: WallTime
     ) {
-        guard var account = self.records.managedAccount(owner), account.pause?.isByPlatform ?? true
+        guard var account = self.records.activeAccount(owner), account.pause?.isByPlatform ?? true
         else {
             return
         }
-        account.pause = ManagedAccount.Pause(reason: reason, by: Self.brakeName, at: now)
+        account.pause = AccountRow.Pause(reason: reason, by: Self.brakeName, at: now)
         guard case .applied = self.change(TableBatch(put: account)) else { return }
         self.statistics.brake.warn(of: owner, reason, hasPaused: true, in: &self.records)
         let audit = AuditRow(
@@ -182,7 +182,7 @@ extension MailQueue {
         self.statistics.brake.keys.due = []
         for surge in due {
             guard let key = self.records.row(APIKey.self, surge.key),
-                let account = self.records.managedAccount(named: key.account)
+                let account = self.records.activeAccount(named: key.account)
             else { continue }
             let reason = "the key \(key.id) has sent to \(surge.text)"
             self.pauseByBrake(account.id, reason: reason, at: surge.since)
@@ -200,7 +200,7 @@ extension QueueCore {
         let slot = self.turns.slot(of: Sender(envelope, receivedFrom: client))
         self.turns.senders[slot].hasAccount = envelope.facts.has(.account)
         guard self.turns.senders[slot].sender.isCounted else { return slot }
-        if self.turns.senders[slot].load.messages == 0, self.turns.senders[slot].sender.isManaged {
+        if self.turns.senders[slot].load.messages == 0, self.turns.senders[slot].sender.isCustomer {
             self.copyAccount(into: slot, in: records)
         }
         self.turns.senders[slot].load.messages += 1
@@ -239,7 +239,7 @@ extension QueueCore {
     /// After a restore, which reads messages and tables in any order.
     mutating func copyAllAccounts(in records: ClusterRecords) {
         for slot in self.turns.senders.unordered.sorted()
-        where self.turns.senders[slot].sender.isManaged {
+        where self.turns.senders[slot].sender.isCustomer {
             self.copyAccount(into: slot, in: records)
         }
     }

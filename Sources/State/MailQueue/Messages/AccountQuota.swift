@@ -42,8 +42,8 @@ extension MailQueue {
 
     /// Why a managed account may not queue another message. Nil for other mail.
     package func accountRefusal(of facts: Facts<MessageFact>) -> CommandResult.Refusal? {
-        guard facts[number: .managedAccount] != nil else { return nil }
-        guard let account = self.records.managedAccount(facts.account) else { return .accountGone }
+        guard facts[number: .customerIndex] != nil else { return nil }
+        guard let account = self.records.activeAccount(facts.account) else { return .accountGone }
         let limit = AccountLoad(queueLimitIn: facts)
         let quota = AccountQuota.of(account, inQueueOf: limit)
         let own = self.load(inStreamOf: facts)
@@ -63,8 +63,8 @@ extension MailQueue {
         var fit = AccountQuota.Fit.now
         var streams: [MailStream?: AccountLoad] = [:]
         var all = AccountLoad()
-        for (facts, bytes) in messages where facts.has(.managedAccount) {
-            guard let account = self.records.managedAccount(facts.account) else { continue }
+        for (facts, bytes) in messages where facts.has(.customerIndex) {
+            guard let account = self.records.activeAccount(facts.account) else { continue }
             let limit = AccountLoad(queueLimitIn: facts)
             let quota = AccountQuota.of(account, inQueueOf: limit)
             let stream = self.level >= FeatureLevel.streams ? facts.queuedStream : nil

@@ -66,7 +66,7 @@ extension MailQueue {
             !message.destinations.contains("")
         else { return .malformed }
         if let refusal = self.refusal(ofHolders: message.receipt.holders) { return refusal }
-        guard self.entryLevel >= FeatureLevel.managedAccounts else { return nil }
+        guard self.entryLevel >= FeatureLevel.accounts else { return nil }
         return self.accountRefusal(of: message.envelope.facts)
     }
 
@@ -144,7 +144,7 @@ extension MailQueue {
     ) -> CommandResult {
         if let result = self.enqueuePassed(message, queueID: queueID) { return result }
         // A managed account has its quota instead.
-        guard let user = message.envelope.user, !message.envelope.facts.has(.managedAccount) else {
+        guard let user = message.envelope.user, !message.envelope.facts.has(.customerIndex) else {
             return self.enqueueOnce(message, queueID: queueID)
         }
         if self.entryLevel >= FeatureLevel.userLimits,

@@ -62,7 +62,7 @@ extension MailQueue {
     package func owner(ofAccount name: String, _ stream: MailStream = .transactional)
         -> ResourceOwner
     {
-        let platform = name.isEmpty ? nil : self.records.managedAccount(named: name)?.platform
+        let platform = name.isEmpty ? nil : self.records.activeAccount(named: name)?.platform
         return ResourceOwner(account: name, platform: platform ?? "", stream: stream)
     }
 

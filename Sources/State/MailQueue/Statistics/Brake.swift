@@ -144,7 +144,7 @@ package struct BrakeState: Sendable {
             if self.records.count >= StatisticsBatch.keysMax {
                 self.saveBrakeRecords(in: &records)
             }
-            let owner = records.managedAccount(named: name)?.id ?? .configured(name)
+            let owner = records.activeAccount(named: name)?.id ?? .own(name)
             let place = self.brakePlace(of: owner, in: records)
             self.records[place].add(ruling)
             self.testBrakeRecord(place, self.cachedBrakePolicy(in: records), at: now, in: &records)

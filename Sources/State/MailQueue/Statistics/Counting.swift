@@ -39,7 +39,7 @@ private struct CountedHead {
                 self.simulation = Simulation(rawValue: try Self.number(blob, span))
             case .list: self.list = span
             case .stream: self.mark = StreamMark(rawValue: try Self.number(blob, span))
-            case .managedAccount: self.accountIndex = try Self.number(blob, span)
+            case .customerIndex: self.accountIndex = try Self.number(blob, span)
             case .sendAt:
                 let asked = Int64(clamping: try Self.number(blob, span))
                 self.start = max(self.start, WallTime(milliseconds: asked))

@@ -189,7 +189,7 @@ package struct FlowSurvey: Sendable {
             sample.state = .deferred
         } else if row.state != .leased,
             queue.isLimited(slot)
-                || queue.records.managedAccount(named: sample.account)?.rate != nil
+                || queue.records.activeAccount(named: sample.account)?.rate != nil
         {
             sample.state = .throttled
         }

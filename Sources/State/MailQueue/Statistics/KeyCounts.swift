@@ -87,7 +87,7 @@ struct KeyCounts: Sendable {
         ofAccountOf key: APIKey, on day: Int64, in records: ClusterRecords
     ) -> KeyVolume {
         // The index tells an account from an earlier account of the same name.
-        let index = records.managedAccount(named: key.account)?.id.storedIndex ?? 0
+        let index = records.activeAccount(named: key.account)?.id.storedIndex ?? 0
         var hash = StableHash()
         hash.add(key.account)
         hash.add(index)
@@ -113,7 +113,7 @@ extension BrakeState {
             guard let key = records.row(APIKey.self, surge.key),
                 key.state(at: now) == .active
             else { continue }
-            let account = records.managedAccount(named: key.account)
+            let account = records.activeAccount(named: key.account)
             let resumed = account.flatMap { self.brakeRecord(of: $0.id, in: records).resumedAt }
             if let resumed, resumed >= surge.since { continue }
             found.append((key, surge))

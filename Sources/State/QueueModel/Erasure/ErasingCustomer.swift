@@ -56,11 +56,11 @@ package struct ErasingCustomer: Equatable, Sendable {
     package var text: String { "\(self.platform)/\(self.account.name)/\(self.account.storedIndex)" }
 
     package var holder: AccountScope.Holder {
-        self.account.isManaged ? .account(self.account) : .platform(self.platform)
+        self.account.isCustomer ? .account(self.account) : .platform(self.platform)
     }
 
     /// The name to which the customer's rows are charged.
-    var owner: String { self.account.managedName ?? Platform.owner(self.platform) }
+    var owner: String { self.account.customerName ?? Platform.owner(self.platform) }
 
     /// Whether this customer has asked for the erasure that stores this text.
     package func hasAsked(for text: String?) -> Bool {

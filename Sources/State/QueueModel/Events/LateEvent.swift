@@ -131,10 +131,10 @@ extension ClusterRecords {
         guard !copy.address.isEmpty, copy.message.simulation?.result(for: copy.address) == nil
         else { return false }
         // An `[[account]]` that has become a managed one keeps its list.
-        if self.usesWishRules, !copy.account.isManaged || self.hasLeftList(copy.account) {
+        if self.usesWishRules, !copy.account.isCustomer || self.hasLeftList(copy.account) {
             return true
         }
-        return self.managedAccount(named: copy.account.name)?.createdIndex
+        return self.activeAccount(named: copy.account.name)?.createdIndex
             == copy.account.createdIndex
     }
 }

@@ -108,8 +108,8 @@ package struct MessageDetails: Hashable, Sendable {
 
     /// Takes the facts that end a record.
     package mutating func read(_ facts: Facts<MessageFact>) {
-        if let index = facts[number: .managedAccount] {
-            self.account = .managed(self.account.name, createdIndex: index)
+        if let index = facts[number: .customerIndex] {
+            self.account = .customer(self.account.name, createdIndex: index)
         }
         self.tags = MessageTags(text: facts[text: .tags] ?? "")
         self.author = facts[text: .author]
@@ -153,7 +153,7 @@ extension MessageDetails {
         if !self.roles.bytes.isEmpty { facts[bytes: .recipientRoles] = self.roles.bytes }
         facts.streamMark = self.streamMark
         self.carriedOptions.carry(in: &facts)
-        facts[number: .managedAccount] = self.account.createdIndex
+        facts[number: .customerIndex] = self.account.createdIndex
         facts[number: .simulation] = self.simulation.map { UInt64($0.rawValue) }
         if let timing {
             facts[number: .sendAt] = UInt64(clamping: timing.start.milliseconds)

@@ -59,7 +59,7 @@ extension FeatureLevel {
     /// Events name a recipient's original address.
     package static let originalRecipients: UInt8 = 4
     /// The cluster keeps accounts, with their quotas and pauses.
-    package static let managedAccounts: UInt8 = 4
+    package static let accounts: UInt8 = 4
     /// The cluster keeps the webhooks of accounts, and their progress.
     package static let accountWebhooks: UInt8 = 4
     /// The cluster keeps the secret of tokens and unsubscribe links.

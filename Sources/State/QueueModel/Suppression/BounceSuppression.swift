@@ -59,7 +59,7 @@ package enum BounceSuppression {
         interval: Duration, since: QueueTime
     )? {
         if let account {
-            let isOn = records.managedAccount(named: account)?.suppressesBadMailboxes == true
+            let isOn = records.activeAccount(named: account)?.suppressesBadMailboxes == true
             return isOn ? (records.accountsInterval, .zero) : nil
         }
         guard let settings = records.suppressionSettings,

@@ -39,7 +39,7 @@ package enum ComplaintSuppression {
             return .discussion(id)
         }
         if records.usesWishRules, !message.isBulk, event.returned?.looksLikeBulk != true {
-            let options = records.managedAccount(named: owner.name)?.options
+            let options = records.activeAccount(named: owner.name)?.options
             if (options ?? message.carriedOptions).complaintsStopAll { return .unmarked }
         }
         // Without the From address, a narrow entry could not recognize the newsletter's next issue.

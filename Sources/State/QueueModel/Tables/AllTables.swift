@@ -30,7 +30,7 @@ extension ClusterRecords {
         MemberPass.self,  // 26
         MemberZone.self,  // 27
         RefreshGrant.self,  // 33
-        ManagedAccount.self,  // 35
+        AccountRow.self,  // 35
         AccountWebhook.self,  // 40
         WebhookProgress.self,  // 41
         WebhookWatermark.self,  // 42

@@ -3,7 +3,7 @@
 // Most of what a cluster stores is not mail: accounts, keys, rules and suppressed addresses.
 // Reading such a row needs the queue time, because rows expire, and the feature level, because
 // early levels keep some lists outside the tables. This type has those values, and no mail. Each
-// table's file adds its own accessors. For example, `records.managedAccount(named: "shop")` returns
+// table's file adds its own accessors. For example, `records.activeAccount(named: "shop")` returns
 // the account only while it is active.
 
 package import Primitives

@@ -15,7 +15,7 @@ extension AccountKeyedRow {
     { RowHolder(key: key) }
 }
 
-extension ManagedAccount: AccountKeyedRow {}
+extension AccountRow: AccountKeyedRow {}
 extension SigningDomain: AccountKeyedRow {}
 extension AccountWebhook: AccountKeyedRow {}
 extension LiftedEntry: AccountKeyedRow {}

@@ -13,7 +13,7 @@ package struct Sender: Hashable, Sendable {
     package var hasRate = false
     /// `name` is a managed account. Pool, priority and rate then follow its row. The name is
     /// enough here, because it is used again only after its mail has left.
-    package var isManaged = false
+    package var isCustomer = false
     /// These are the reports about the mail of the managed account `name`.
     package var isReports = false
     /// This is incoming mail, with the reports about it. `name` is then the client's network.
@@ -26,16 +26,16 @@ package struct Sender: Hashable, Sendable {
     package init(managed name: String, _ stream: MailStream) {
         self.stream = stream
         self.name = name
-        self.isManaged = true
+        self.isCustomer = true
     }
 
     package init(reportsOn name: String) { (self.name, self.isReports) = (name, true) }
 
     /// Whether its mail counts towards a quota.
-    package var isCounted: Bool { self.isManaged || self.isReports }
+    package var isCounted: Bool { self.isCustomer || self.isReports }
 
     /// The key finds the sender's row, and never changes.
-    package var key: Sender { self.isManaged ? Sender(managed: self.name, self.stream) : self }
+    package var key: Sender { self.isCustomer ? Sender(managed: self.name, self.stream) : self }
 
     package init(_ envelope: borrowing Envelope, receivedFrom: String) {
         self.name = envelope.user ?? receivedFrom
@@ -48,8 +48,8 @@ package struct Sender: Hashable, Sendable {
             return
         }
         self.name = account
-        self.isManaged = envelope.facts.has(.managedAccount)
-        if self.isManaged { return }
+        self.isCustomer = envelope.facts.has(.customerIndex)
+        if self.isCustomer { return }
         self.pool = envelope.facts[text: .pool] ?? ""
         let priority = envelope.facts[number: .priority] ?? 0
         self.priority = Priority(rawValue: UInt8(clamping: priority)) ?? .normal

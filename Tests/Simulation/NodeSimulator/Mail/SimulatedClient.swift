@@ -89,7 +89,7 @@ final class SimulatedClient {
 
     private func addAccount(to envelope: inout Envelope) {
         let accounts = Truth.accountNames.compactMap {
-            self.truth.queue.records.managedAccount(named: $0)
+            self.truth.queue.records.activeAccount(named: $0)
         }
         guard !accounts.isEmpty, self.world.chance(300) else { return }
         let account = self.world.pick(accounts)

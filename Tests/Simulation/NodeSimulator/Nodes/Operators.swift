@@ -84,7 +84,7 @@ final class Operators {
 
     private func change(accountOn node: Node) {
         let time = WallTime(milliseconds: 1)
-        var account = ManagedAccount(name: self.world.pick(Truth.accountNames), createdAt: time)
+        var account = AccountRow(name: self.world.pick(Truth.accountNames), createdAt: time)
         if self.world.chance(300) { account.pause = .init(reason: "", by: "", at: time) }
         if self.world.chance(300) { account.rate = AccountRate(count: 50, per: .seconds(1)) }
         account.messagesMax = self.world.pick([nil, 2, 20])
@@ -92,7 +92,7 @@ final class Operators {
         self.put(account, on: node)
     }
 
-    private func put(_ account: ManagedAccount, on node: Node) {
+    private func put(_ account: AccountRow, on node: Node) {
         let batch = TableBatch(put: account)
         self.truth.tables.proposed.insert(batch)
         node.propose(.change(batch))
@@ -100,7 +100,7 @@ final class Operators {
 
     private func freeAccounts(on node: Node) {
         for name in Truth.accountNames {
-            guard var account = node.look({ $0.queue.records.managedAccount(named: name) }),
+            guard var account = node.look({ $0.queue.records.activeAccount(named: name) }),
                 account.pause != nil || account.messagesMax != nil
             else { continue }
             (account.pause, account.messagesMax) = (nil, nil)

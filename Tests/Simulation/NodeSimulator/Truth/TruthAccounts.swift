@@ -15,13 +15,13 @@ extension Truth {
                 continue
             }
             self.check(
-                16, self.queue.records.managedAccount(named: name)?.pause == nil,
+                16, self.queue.records.activeAccount(named: name)?.pause == nil,
                 "\(id.message.text) is leased while \(name) is paused")
         }
         guard case .enqueue(let message) = command.action,
             let name = message.envelope.facts[text: .account],
-            let account = self.queue.records.managedAccount(named: name),
-            command.level >= FeatureLevel.managedAccounts
+            let account = self.queue.records.activeAccount(named: name),
+            command.level >= FeatureLevel.accounts
         else { return }
         let (load, most) = (self.countMail(of: name), account.messagesMax ?? .max)
         let counted = self.queue.load(ofAccount: name)

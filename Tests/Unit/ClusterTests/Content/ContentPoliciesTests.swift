@@ -10,7 +10,7 @@ import Testing
 @testable import Cluster
 
 @Suite("Limits of kept content") struct ContentPoliciesTests {
-    private static let shop = AccountID.configured("shop")
+    private static let shop = AccountID.own("shop")
 
     /// Returns a row as it is stored. A time that is nil is not stated.
     private func row(

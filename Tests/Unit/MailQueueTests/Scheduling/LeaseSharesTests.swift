@@ -13,13 +13,13 @@ import Testing
         let rig = Rig()
         let session = rig.open("a", credit: 100)
         func send(as name: String, platform: String) {
-            var account = ManagedAccount(name: name, createdAt: WallTime(milliseconds: 1))
+            var account = AccountRow(name: name, createdAt: WallTime(milliseconds: 1))
             account.platform = platform
             rig.apply(Command(.change(TableBatch(put: account))))
             var message = Rig.message("a@here.example", ["b@\(name).example"])
             message.envelope.facts[text: .account] = name
-            message.envelope.facts[number: .managedAccount] =
-                rig.queue.records.managedAccount(named: name)?.createdIndex
+            message.envelope.facts[number: .customerIndex] =
+                rig.queue.records.activeAccount(named: name)?.createdIndex
             message.envelope.facts[number: .queueMessagesMax] = 1_000_000
             message.envelope.facts[number: .queueBytesMax] = 1 << 40
             #expect(rig.send(session, .enqueue(message)) == .enqueued(recipients: 1))

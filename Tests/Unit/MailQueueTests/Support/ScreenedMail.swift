@@ -20,7 +20,7 @@ final class ScreenedMail {
         self.rig.queue.events.isOn = true
         guard level >= FeatureLevel.accountSuppression else { return }
         for name in ["shop", "club"] {
-            self.change(ManagedAccount(name: name, createdAt: WallTime(milliseconds: 0)))
+            self.change(AccountRow(name: name, createdAt: WallTime(milliseconds: 0)))
         }
     }
 
@@ -50,8 +50,8 @@ final class ScreenedMail {
         message.envelope.isTrusted = true
         message.envelope.facts[text: .account] = account
         message.envelope.facts[text: .list] = list
-        message.envelope.facts[number: .managedAccount] = account.flatMap {
-            self.rig.queue.records.managedAccount(named: $0)?.createdIndex
+        message.envelope.facts[number: .customerIndex] = account.flatMap {
+            self.rig.queue.records.activeAccount(named: $0)?.createdIndex
         }
         edit(&message)
         let origin = self.rig.origin(self.session)

@@ -31,9 +31,9 @@ final class StatisticsRig {
         #expect(self.rig.apply(Command(.change(TableBatch(put: row)))).isDone)
     }
 
-    func account(_ name: String) -> ManagedAccount {
-        if let known = self.rig.queue.records.managedAccount(named: name) { return known }
-        self.store(ManagedAccount(name: name, createdAt: self.now))
+    func account(_ name: String) -> AccountRow {
+        if let known = self.rig.queue.records.activeAccount(named: name) { return known }
+        self.store(AccountRow(name: name, createdAt: self.now))
         return self.account(name)
     }
 

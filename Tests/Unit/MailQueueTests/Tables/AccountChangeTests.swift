@@ -25,9 +25,9 @@ import Testing
             domain.keys[0].hasFitted = hasFitted
             mail.change(domain)
         }
-        var account = ManagedAccount(name: "shop", createdAt: time)
+        var account = AccountRow(name: "shop", createdAt: time)
         for reason in ["first", "second"] {
-            account.pause = ManagedAccount.Pause(reason: reason, by: "root", at: time)
+            account.pause = AccountRow.Pause(reason: reason, by: "root", at: time)
             mail.change(account)
         }
         let all = [

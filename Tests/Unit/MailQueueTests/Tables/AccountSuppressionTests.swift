@@ -122,7 +122,7 @@ import Testing
 
     @Test func `an outage suppresses nobody, nor does an account that has declined`() throws {
         let mail = ScreenedMail()
-        let found = mail.rig.queue.records.managedAccount(named: "club")
+        let found = mail.rig.queue.records.activeAccount(named: "club")
         var club = try #require(found)
         club.suppressesBadMailboxes = false
         mail.change(club)

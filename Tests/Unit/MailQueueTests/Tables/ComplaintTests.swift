@@ -50,7 +50,7 @@ extension ScreenedMail {
         )
         copy.address = jo
         copy.message.account =
-            self.rig.queue.records.managedAccount(named: "shop")?.id ?? .noAccount
+            self.rig.queue.records.activeAccount(named: "shop")?.id ?? .noAccount
         copy.message.author = author
         copy.message.streamMark = .bulk
         var facts = Facts<MessageFact>()

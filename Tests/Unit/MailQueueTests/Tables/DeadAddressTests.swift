@@ -44,7 +44,7 @@ import Testing
             #expect(self.mail.rig.send(self.mail.session, .outcome(outcome)) == .done)
             var copy = SentCopy(id: queueID, recipient: 0, reference: queueID.sequence)
             copy.address = reader
-            copy.message.account = self.mail.rig.queue.records.managedAccount(named: "shop")!.id
+            copy.message.account = self.mail.rig.queue.records.activeAccount(named: "shop")!.id
             copy.deliveredAt = self.mail.rig.wall!
             return copy
         }

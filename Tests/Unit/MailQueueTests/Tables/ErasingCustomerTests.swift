@@ -7,7 +7,7 @@ import Testing
 
 @Suite struct ErasingCustomerTests {
     private let mall = ErasingCustomer(platform: "mall", .platform("mall"))
-    private let shop = AccountScope.Holder.account(.managed("shop", createdIndex: 7))
+    private let shop = AccountScope.Holder.account(.customer("shop", createdIndex: 7))
 
     /// Whether `customer` is refused after the platform has erased addresses in its shop.
     private func isRefused(_ customer: ErasingCustomer, requests: Int, of size: Int) -> Bool {

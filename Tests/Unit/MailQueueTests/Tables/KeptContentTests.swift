@@ -177,7 +177,7 @@ extension Rig {
     @Test func `a short disk takes the largest platform first, and then the next owner`() {
         let groups = [("a", 400), ("b", 400), ("bank", 500)].enumerated().map { number, one in
             let group = KeptGroup(
-                account: .configured(one.0), stream: .transactional, isIncoming: false)
+                account: .own(one.0), stream: .transactional, isIncoming: false)
             let usage = KeptUsage(messages: 1, bytes: one.1)
             return (number: UInt64(number), group: group, usage: usage)
         }

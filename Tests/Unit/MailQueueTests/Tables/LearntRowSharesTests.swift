@@ -27,7 +27,7 @@ import Testing
     @Test func `the accounts of a platform leave first refusals to another account`() {
         let rig = Rig()
         func fill(_ name: String, platform: String) -> Int {
-            var account = ManagedAccount(name: name, createdAt: WallTime(milliseconds: 1))
+            var account = AccountRow(name: name, createdAt: WallTime(milliseconds: 1))
             account.platform = platform
             rig.apply(Command(.change(TableBatch(put: account))))
             let table = AccountFirstBounce.table

@@ -52,7 +52,7 @@ package enum AccountQuota {
     /// One of this many parts of a quota is kept for transactional mail.
     static let transactionalParts: UInt64 = 10
 
-    package static func of(_ account: ManagedAccount, inQueueOf limit: AccountLoad) -> AccountLoad {
+    package static func of(_ account: AccountRow, inQueueOf limit: AccountLoad) -> AccountLoad {
         let usual = limit.part(Self.usualParts)
         return AccountLoad(
             messages: account.messagesMax ?? usual.messages, bytes: account.bytesMax ?? usual.bytes)

@@ -22,10 +22,10 @@ package struct AccountScope: Hashable, Sendable {
     package let holder: Holder
     /// A test key asks, so the scope has only the mail of test keys.
     package var isTestOnly = false
-    private let row: @Sendable (String) -> ManagedAccount?
+    private let row: @Sendable (String) -> AccountRow?
 
     /// - Parameter row: returns the row that has a name now, even if its account is deleted.
-    package init(_ holder: Holder, row: @escaping @Sendable (String) -> ManagedAccount?) {
+    package init(_ holder: Holder, row: @escaping @Sendable (String) -> AccountRow?) {
         self.holder = holder
         self.row = row
     }
@@ -36,13 +36,13 @@ package struct AccountScope: Hashable, Sendable {
         case .account(let own): return id == own
         case .platform(let name):
             // The events of a platform's own domains have the platform in place of an account.
-            guard id.isManaged else { return Platform.name(ofOwner: id.name) == name }
+            guard id.isCustomer else { return Platform.name(ofOwner: id.name) == name }
             return self.row(id.name).map { $0.platform == name && $0.id == id } ?? false
         }
     }
 
     /// Returns the row that has this name now, if the scope includes its account.
-    package func includedRow(named name: String) -> ManagedAccount? {
+    package func includedRow(named name: String) -> AccountRow? {
         self.row(name).flatMap { self.includes($0.id) ? $0 : nil }
     }
 

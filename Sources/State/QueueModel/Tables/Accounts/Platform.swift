@@ -28,7 +28,7 @@ package struct Platform: Equatable, Sendable {
     package init(name: String) { self.name = name }
 
     /// The account with all that exceeds the platform's limits cut down to them.
-    package func fitted(_ given: ManagedAccount, inQueueOf limit: AccountLoad) -> ManagedAccount {
+    package func fitted(_ given: AccountRow, inQueueOf limit: AccountLoad) -> AccountRow {
         var (account, largest) = (given, given)
         if !self.pools.contains(account.pool) { account.pool = self.pools.first ?? "" }
         if account.priority.rawValue > self.priority.rawValue { account.priority = self.priority }

@@ -141,14 +141,14 @@ extension SigningDomain: SealedRow {
 /// The domains and the adoption records as of one entry. Any thread may read it.
 package struct StoredKeys: Sendable {
     package let domains: ResidentRows<SigningDomain>
-    private let accounts: ResidentRows<ManagedAccount>
+    private let accounts: ResidentRows<AccountRow>
     /// The operator has no domain.
     package let isEmpty: Bool
     private let adoptions: ResidentRows<AdoptedObject>
 
     package init(_ tables: borrowing TableSet) {
         self.domains = tables.rows(SigningDomain.self, at: .zero)
-        self.accounts = tables.rows(ManagedAccount.self, at: .zero)
+        self.accounts = tables.rows(AccountRow.self, at: .zero)
         self.isEmpty = self.domains.first(1).first?.account != ""
         self.adoptions = tables.rows(AdoptedObject.self, at: .zero)
     }
@@ -158,7 +158,7 @@ package struct StoredKeys: Sendable {
         self.domains[SigningDomain.key(domain, account: account)]
     }
 
-    package func account(named name: String) -> ManagedAccount? { self.accounts[RowKey(name)] }
+    package func account(named name: String) -> AccountRow? { self.accounts[RowKey(name)] }
 
     /// See DKIM/KeyOrigin.swift.
     package func record(named name: String) -> AdoptedObject? {

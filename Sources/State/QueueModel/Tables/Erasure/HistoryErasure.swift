@@ -10,7 +10,7 @@ package import Primitives
 package import Tables
 
 package struct HistoryErasure: Hashable, Sendable {
-    package typealias AccountLookup = @Sendable (String) -> ManagedAccount?
+    package typealias AccountLookup = @Sendable (String) -> AccountRow?
 
     package static let messagesMax = 1000
 

@@ -156,7 +156,7 @@ extension ClusterRecords {
 
     /// The tables from which the deletion of an account removes the account's rows.
     package var tablesOfAccounts: [Table] {
-        ManagedAccount.ownedTables + (self.ownsKeys ? [IdempotencyKeyCount.table] : [])
+        AccountRow.ownedTables + (self.ownsKeys ? [IdempotencyKeyCount.table] : [])
     }
 
     /// Estimates an account's keys of both lifetimes, whichever table has them.

@@ -55,8 +55,8 @@ extension ClusterRecords {
         let known = self.row(BulkSenders.self, RowKey(domain))
         // Managed accounts leave half of the table to the operator's own senders.
         let isCrowded = self.tables.count(of: BulkSenders.table) >= BulkSenders.table.rowsMax / 2
-        guard known != nil || hasWishes && !(account.isManaged && isCrowded) else { return }
-        if known == nil, account.isManaged {
+        guard known != nil || hasWishes && !(account.isCustomer && isCrowded) else { return }
+        if known == nil, account.isCustomer {
             let half = BulkSenders.table.rowsMax / 2
             guard self.admitsRow(of: account.name, to: BulkSenders.table, capacity: half) else {
                 return
@@ -67,7 +67,7 @@ extension ClusterRecords {
             return
         }
         // A customer that borrows a domain must not suppress the operator's mail from that domain.
-        if let managed = self.row(ManagedAccount.self, RowKey(account.name)),
+        if let managed = self.row(AccountRow.self, RowKey(account.name)),
             managed.hasHadSenders, managed.id == account
         {
             let domains = VerifiedDomains(self.rows(SigningDomain.self))
@@ -85,7 +85,7 @@ extension ClusterRecords {
     package func formerAccounts(of name: String, sender: String?) -> [String] {
         guard self.usesWishRules else { return [] }
         let account = self.currentAccount(named: name)
-        var others: [AccountID] = account.isManaged ? [] : [.noAccount]
+        var others: [AccountID] = account.isCustomer ? [] : [.noAccount]
         if let sender {
             let key = RowKey(Suppression.lowercaseDomain(of: sender))
             others += self.row(BulkSenders.self, key)?.accounts ?? []
@@ -99,13 +99,14 @@ extension ClusterRecords {
         for other in others where other.name != name && !names.contains(other.name) {
             if self.hasLostName(other) { continue }
             let now = self.hasLeftList(other) ? other : self.currentAccount(named: other.name)
-            let isOtherKind = now.isManaged != account.isManaged || now.name.isEmpty != name.isEmpty
-            if isOtherKind, now == other || !other.isManaged { names.append(other.name) }
+            let isOtherKind =
+                now.isCustomer != account.isCustomer || now.name.isEmpty != name.isEmpty
+            if isOtherKind, now == other || !other.isCustomer { names.append(other.name) }
         }
         return names
     }
 
     private func currentAccount(named name: String) -> AccountID {
-        AccountID(name: name, createdIndex: self.managedAccount(named: name)?.createdIndex)
+        AccountID(name: name, createdIndex: self.activeAccount(named: name)?.createdIndex)
     }
 }

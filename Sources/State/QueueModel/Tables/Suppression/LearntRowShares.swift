@@ -24,7 +24,7 @@ extension ClusterRecords {
             ? self.tables.count(of: table, holder: RowHolder(account))
             : self.tables.count(of: table, owner: account)
         if own < (table.share?.assuredRows ?? 0) { return true }
-        let platform = self.managedAccount(named: account)?.platform ?? ""
+        let platform = self.activeAccount(named: account)?.platform ?? ""
         let party = platform.isEmpty ? own : share.used
         return share.admits(1, to: FairShare.Holding(party: party, member: own))
     }

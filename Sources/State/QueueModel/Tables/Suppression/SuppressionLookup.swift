@@ -60,7 +60,7 @@ extension ClusterRecords {
     package func suppression(of address: String, for mail: SuppressibleMail) -> SuppressionCause? {
         if let cause = self.accountSuppression(of: address, for: mail) { return cause }
         guard let entry = self.refusal(of: address) else { return nil }
-        return entry.isAutomatic ? (mail.account.isManaged ? nil : .bounce) : .operatorEntry
+        return entry.isAutomatic ? (mail.account.isCustomer ? nil : .bounce) : .operatorEntry
     }
 
     /// Without the operator's list.

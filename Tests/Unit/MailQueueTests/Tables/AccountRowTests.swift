@@ -1,4 +1,4 @@
-// ManagedAccountTests.swift - the quota, the pause and the deletion of managed accounts.
+// AccountRowTests.swift - the quota, the pause and the deletion of managed accounts.
 
 import Primitives
 import SMTP
@@ -12,12 +12,12 @@ import Testing
 extension Rig {
     /// Creates the account, or changes it.
     @discardableResult
-    fileprivate func edit(_ name: String, _ change: (inout ManagedAccount) -> Void = { _ in })
+    fileprivate func edit(_ name: String, _ change: (inout AccountRow) -> Void = { _ in })
         -> CommandResult
     {
         var account =
-            self.queue.records.managedAccount(named: name)
-            ?? ManagedAccount(name: name, createdAt: WallTime(milliseconds: 1))
+            self.queue.records.activeAccount(named: name)
+            ?? AccountRow(name: name, createdAt: WallTime(milliseconds: 1))
         change(&account)
         return self.apply(Command(.change(TableBatch(put: account))))
     }
@@ -29,8 +29,8 @@ extension Rig {
     fileprivate func mail(of name: String, queueLimit: UInt64 = 1_000_000) -> Enqueue {
         var message = Rig.message()
         message.envelope.facts[text: .account] = name
-        message.envelope.facts[number: .managedAccount] =
-            self.queue.records.managedAccount(named: name)?.createdIndex
+        message.envelope.facts[number: .customerIndex] =
+            self.queue.records.activeAccount(named: name)?.createdIndex
         message.envelope.facts[number: .queueMessagesMax] = queueLimit
         return message
     }
@@ -45,7 +45,7 @@ extension Rig {
     fileprivate var fault: String? { self.queue.audit() }
 }
 
-@Suite("Managed accounts") struct ManagedAccountTests {
+@Suite("Managed accounts") struct AccountRowTests {
     @Test func `the quota holds over all nodes and a restart, until mail leaves`() throws {
         let rig = Rig()
         let (a, b) = (rig.open("a"), rig.open("b"))
@@ -254,8 +254,8 @@ extension Rig {
         _ = rig.queue(rig.mail(of: "shop"), session)
     }
 
-    @Test(arguments: [ManagedAccount.Life.dropping, .deleted])
-    func `no row is added for a deleted account`(_ life: ManagedAccount.Life) {
+    @Test(arguments: [AccountRow.Life.dropping, .deleted])
+    func `no row is added for a deleted account`(_ life: AccountRow.Life) {
         func batches(_ account: String) -> [TableBatch] {
             let entry = Suppression("a@x.example", since: .zero, isAutomatic: false, reason: "")
             return [
@@ -311,7 +311,7 @@ extension Rig {
         let hook = try #require(
             rig.queue.records.tables.row(AccountWebhook.self, made.key, at: .zero))
         func belongs() -> Bool? {
-            guard let account = rig.queue.records.managedAccount(named: "shop") else { return nil }
+            guard let account = rig.queue.records.activeAccount(named: "shop") else { return nil }
             return hook.belongs(to: AccountScope(.account(account.id), row: { _ in account }))
         }
         #expect(belongs() == true)

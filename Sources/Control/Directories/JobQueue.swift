@@ -2,10 +2,12 @@
 //
 // An actor alone does not do that, because it begins other jobs while one is suspended.
 
-actor JobQueue {
+package actor JobQueue {
     private var last: Task<Void, Never>?
 
-    func run<Value: Sendable>(_ job: @escaping @Sendable () async -> Value) async -> Value {
+    package init() {}
+
+    package func run<Value: Sendable>(_ job: @escaping @Sendable () async -> Value) async -> Value {
         let task = Task { [last] in
             await last?.value
             return await job()

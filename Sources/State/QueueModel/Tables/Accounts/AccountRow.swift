@@ -1,4 +1,4 @@
-// ManagedAccount.swift - the table of the managed accounts.
+// AccountRow.swift - the table of the managed accounts.
 //
 // Order     active, then `dropping` while its mail and rows are removed, then `deleted`. Only then
 //           may the name be used again, and the new account has another `createdIndex`.
@@ -8,7 +8,7 @@ package import Primitives
 package import SMTP
 package import Tables
 
-package struct ManagedAccount: Equatable, Sendable {
+package struct AccountRow: Equatable, Sendable {
     package static let textBytesMax = 1000
     /// The tables whose keys begin with the name of an account. A deletion empties them of it.
     package static let ownedTables: [Table] = [
@@ -93,12 +93,12 @@ package struct ManagedAccount: Equatable, Sendable {
     }
 
     /// Only a row that was read from the table has its index.
-    package var id: AccountID { .managed(self.name, createdIndex: self.createdIndex) }
+    package var id: AccountID { .customer(self.name, createdIndex: self.createdIndex) }
 }
 
-extension ManagedAccount: TableRow {
+extension AccountRow: TableRow {
     package static let table = Table(
-        id: 35, name: "accounts", level: FeatureLevel.managedAccounts, rowsMax: 100_000,
+        id: 35, name: "accounts", level: FeatureLevel.accounts, rowsMax: 100_000,
         kind: .resident(bytesMax: 64 << 20), expires: true, backup: .included)
 
     /// Tags are stored. A later member takes a new one, and older nodes could skip it.
@@ -210,24 +210,24 @@ extension ManagedAccount: TableRow {
 
 extension ClusterRecords {
     /// Nil unless it is active.
-    package func managedAccount(named name: String) -> ManagedAccount? {
+    package func activeAccount(named name: String) -> AccountRow? {
         self.accountRow(name).flatMap { $0.life == .active ? $0 : nil }
     }
 
     /// Returns whether this is one of several managed accounts.
     package func isOneOfSeveralCustomers(_ name: String) -> Bool {
-        self.tables.count(of: ManagedAccount.table) > 1 && self.accountRow(name) != nil
+        self.tables.count(of: AccountRow.table) > 1 && self.accountRow(name) != nil
     }
 
     /// Nil unless this very account is active. A later one of its name does not count.
-    package func managedAccount(_ id: AccountID) -> ManagedAccount? {
-        self.managedAccount(named: id.name).flatMap { $0.id == id ? $0 : nil }
+    package func activeAccount(_ id: AccountID) -> AccountRow? {
+        self.activeAccount(named: id.name).flatMap { $0.id == id ? $0 : nil }
     }
 
     /// A managed account's options are those of now. An `[[account]]`'s came with the message.
     package func accountOptions(of facts: Facts<MessageFact>) -> AccountOptions {
-        guard facts.has(.managedAccount) else { return AccountOptions(carriedIn: facts) }
-        return self.managedAccount(facts.account)?.options ?? AccountOptions()
+        guard facts.has(.customerIndex) else { return AccountOptions(carriedIn: facts) }
+        return self.activeAccount(facts.account)?.options ?? AccountOptions()
     }
 
     /// Whether this very account is deleted, and has left its suppression list.
@@ -237,21 +237,21 @@ extension ClusterRecords {
 
     /// Whether this is a former `[[account]]` whose name a platform has taken for a customer.
     package func hasLostName(_ id: AccountID) -> Bool {
-        !id.isManaged && self.managedAccount(named: id.name)?.isMadeByPlatform == true
+        !id.isCustomer && self.activeAccount(named: id.name)?.isMadeByPlatform == true
     }
 
-    package func accountRow(_ name: String) -> ManagedAccount? {
-        self.row(ManagedAccount.self, RowKey(name))
+    package func accountRow(_ name: String) -> AccountRow? {
+        self.row(AccountRow.self, RowKey(name))
     }
 
     /// The first change that would add a row for a deleted account. Otherwise: 1 A request is under
     /// way. 2 Its account is deleted, with all rows. 3 The row is stored. 4 A later account of the
     /// name has it.
     package func firstOrphan(in batch: TableBatch) -> Int? {
-        guard self.tables.count(of: ManagedAccount.table) > 0 else { return nil }
+        guard self.tables.count(of: AccountRow.table) > 0 else { return nil }
         return batch.changes.firstIndex { change in
             guard let (table, owner) = Self.owner(of: change),
-                let account = self.row(ManagedAccount.self, owner)
+                let account = self.row(AccountRow.self, owner)
             else { return false }
             return !account.mayHaveRows(in: table)
                 && self.info(in: table, change.key) == nil
@@ -262,7 +262,7 @@ extension ClusterRecords {
     private static func owner(of change: TableBatch.Change) -> (Table, account: RowKey)? {
         guard let value = change.value else { return nil }
         guard change.table == APIKey.table.id else {
-            let table = ManagedAccount.ownedTables.first { $0.id == change.table }
+            let table = AccountRow.ownedTables.first { $0.id == change.table }
             return table.map { ($0, change.key.owner) }
         }
         do {
@@ -272,10 +272,10 @@ extension ClusterRecords {
         }
     }
 
-    package func account(in change: TableBatch.Change) -> ManagedAccount? {
+    package func account(in change: TableBatch.Change) -> AccountRow? {
         guard let value = change.value else { return nil }
         do {
-            return try ManagedAccount(key: change.key, value: value)
+            return try AccountRow(key: change.key, value: value)
         } catch {
             return nil  // the tables refuse its batch as `invalid`
         }

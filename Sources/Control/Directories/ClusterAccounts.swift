@@ -1,4 +1,4 @@
-// ManagedAccounts.swift - this node's copy of the cluster's accounts, for lookups from any thread.
+// ClusterAccounts.swift - this node's copy of the cluster's accounts, for lookups from any thread.
 //
 // Cost      a lookup is one hash. A change rebuilds only the accounts that it names.
 // See       Docs/Internals/Access.md#accounts.
@@ -13,11 +13,11 @@ package import Settings
 import Synchronization
 import Tables
 
-package final class ManagedAccounts: AccountDirectory {
+package final class ClusterAccounts: AccountDirectory {
     private struct State {
         /// Never iterated.
-        var active: [String: (row: ManagedAccount, account: Account)] = [:]
-        var rows: ResidentRows<ManagedAccount>?
+        var active: [String: (row: AccountRow, account: Account)] = [:]
+        var rows: ResidentRows<AccountRow>?
         var dropping: Set<String> = []
     }
 
@@ -29,7 +29,7 @@ package final class ManagedAccounts: AccountDirectory {
         self.node = node
         self.use(settings)
         let domains = node.tables.watch(SigningDomain.self)
-        _ = node.tables.watch(ManagedAccount.self) { [weak self] rows, changed in
+        _ = node.tables.watch(AccountRow.self) { [weak self] rows, changed in
             self?.state.withLock { state in
                 for key in changed {
                     guard let name = (rows[key] ?? state.rows?[key])?.name else { continue }
@@ -72,7 +72,7 @@ package final class ManagedAccounts: AccountDirectory {
     }
 
     /// Nil unless the account is active.
-    package func row(_ name: String) -> ManagedAccount? {
+    package func row(_ name: String) -> AccountRow? {
         self.state.withLock { $0.active[name]?.row }
     }
 
@@ -112,7 +112,7 @@ package final class ManagedAccounts: AccountDirectory {
 }
 
 extension Account {
-    fileprivate convenience init(_ row: ManagedAccount, _ domains: TableWatch<SigningDomain>) {
+    fileprivate convenience init(_ row: AccountRow, _ domains: TableWatch<SigningDomain>) {
         self.init(managed: row.id, hasRate: row.rate != nil, options: row.options) {
             [name = row.name, platform = row.platform, senders = row.senders] domain in
             guard let known = domains.rows.map(VerifiedDomains.init) else { return .unclaimed }
