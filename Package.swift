@@ -187,11 +187,11 @@ let package = Package(
         library("State/Spool", ["Primitives"]),
         library("State/Raft", ["Primitives"]),
         library("State/Tables", ["Primitives"]),
-        library("State/QueueModel", ["Primitives", "SMTP", "Spool", "Tables", deque]),
+        library("State/QueueModel", ["Primitives", "Settings", "SMTP", "Spool", "Tables", deque]),
         library("State/Charges", ["Primitives", "SMTP", "Tables", "QueueModel"]),
         library(
             "State/MailQueue",
-            ["Primitives", "QueueModel", "Charges", "SMTP", "Spool", "Tables", deque]),
+            ["Primitives", "Settings", "QueueModel", "Charges", "SMTP", "Spool", "Tables", deque]),
         library(
             "State/Replication",
             ["Primitives", "Raft", "Spool", "QueueModel", "MailQueue", "Throttle", deque]),
@@ -240,7 +240,7 @@ let package = Package(
             ]),
 
         // Control: the HTTP API and the services behind it.
-        library("Control/API", ["Primitives"]),
+        library("Control/API", ["Primitives", "Settings"]),
         .target(
             name: "WebConsole", path: "Sources/Control/WebConsole", exclude: ["Files", "embed"],
             swiftSettings: strict,
@@ -383,7 +383,8 @@ let package = Package(
         tests(
             "Unit/MailQueueTests",
             [
-                "Primitives", "TableSamples", "SMTP", "Spool", "Tables", "QueueModel", "Charges",
+                "Primitives", "Settings", "TableSamples", "SMTP", "Spool", "Tables", "QueueModel",
+                "Charges",
                 "MailQueue",
             ],
             exclude: ["Frozen"]),
@@ -476,7 +477,8 @@ let package = Package(
             ["Primitives", "Raft", "SMTP", "Spool", "QueueModel", "MailQueue"]),
         support("Unit/TestSupport", []),
         support(
-            "Unit/TableSamples", ["Primitives", "Charges", "QueueModel", "SMTP", "Spool", "Tables"]),
+            "Unit/TableSamples",
+            ["Primitives", "Settings", "Charges", "QueueModel", "SMTP", "Spool", "Tables"]),
         support("Lint/TidyRules", []),
         tool("Lint/tidy", ["TidyRules"]),
         tool("Simulation/simulate", ["Primitives", "Raft", "RaftSimulator"]),

@@ -1,9 +1,8 @@
 // AccountID.swift - identifies the account that owns a message, an event or a statistic.
 //
-// An account is a customer or an application that sends mail. It is either configured in the
-// settings, or "managed": created through the API and stored in a replicated table. The name of a
-// deleted account may be reused while its events still exist, so a name alone is no identity. The
-// id of a managed account therefore includes the index of the Raft log entry that created it.
+// An account is a customer or one of the operator's own applications. The name of a deleted account
+// may be reused while its events still exist, so a name alone does not identify a customer. A
+// customer's id therefore includes the index of the Raft log entry that created the account.
 //
 // For example, `shop` is created at index 120, deleted, and created for another customer at index
 // 900. The two ids differ, so the new customer cannot read the old customer's events.
@@ -15,9 +14,9 @@
 
 package enum AccountID: Hashable, Sendable {
     case noAccount
-    /// An `[[account]]` of the settings. Its name is not empty.
+    /// One of the operator's own accounts. Its name is not empty.
     case own(String)
-    /// A row of the cluster's table, with the index of the log entry that has created it.
+    /// The index is that of the log entry that has created the account's row.
     case customer(String, createdIndex: UInt64)
 
     /// Rebuilds an id from its `name` and `createdIndex`.
@@ -42,7 +41,7 @@ package enum AccountID: Hashable, Sendable {
         }
     }
 
-    /// The index is nil unless the account is managed.
+    /// The index is nil unless the account is a customer.
     package var createdIndex: UInt64? {
         switch self {
         case .noAccount, .own: nil
@@ -55,7 +54,7 @@ package enum AccountID: Hashable, Sendable {
 
     package var isCustomer: Bool { self.createdIndex != nil }
 
-    /// This name is nil unless the account is managed. Other mail uses the operator's domains and
-    /// bounce list.
+    /// This name is nil unless the account is a customer. Other mail uses the operator's domains
+    /// and bounce list.
     package var customerName: String? { self.isCustomer ? self.name : nil }
 }

@@ -53,7 +53,7 @@ package struct Settings: Hashable, Sendable {
     package var isDev = false
     /// The values of its option `--host`, in lower case.
     package var devHosts: [String] = []
-    /// There, mail without an account's key belongs to this managed account.
+    /// There, mail without an account's key belongs to this account.
     package static let devAccount = "dev"
     /// Warnings about valid but risky settings, in line order.
     package var warnings: [SettingsFault] = []

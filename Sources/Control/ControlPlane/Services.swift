@@ -74,12 +74,11 @@ package final class Services: Sendable {
         self.stats = StatsService(node, accounts: accounts)
         self.webhooks = WebhookService(node, accounts: accounts, history: self.history)
         self.accounts = AccountService(
-            node, settings, accounts: accounts, keys: keys, queue: self.queue,
-            webhooks: self.webhooks)
+            node, accounts: accounts, keys: keys, queue: self.queue, webhooks: self.webhooks)
         self.domains = DomainService(node, self.tokens)
         self.keys = KeyService(
             node, admission: admission, accounts: accounts, keys: keys, webhooks: self.webhooks)
-        self.declarations = Declarations(node, settings, kinds: [])
+        self.declarations = Declarations(node, settings, kinds: [self.accounts])
         self.suppression = SuppressionService(node, accounts: accounts)
         self.messages = MessageService(
             node, settings, admission: admission, accounts: accounts, keys: keys,
@@ -99,7 +98,7 @@ package final class Services: Sendable {
         self.providers = ProviderService(node, settings, accounts: accounts, statistics: statistics)
         self.status = StatusService(
             node, settings, providers: self.providers, statistics: statistics)
-        self.membership = MembershipService(node)
+        self.membership = MembershipService(node, declarations: self.declarations)
         self.config = ConfigService(node, declarations: self.declarations)
         self.recovery = RecoveryService(
             node, settings, queue: self.queue, formerEnds: self.history.formerEnds)
@@ -131,7 +130,6 @@ package final class Services: Sendable {
 
     package func reload(_ settings: Settings) {
         self.accountDirectory.use(settings)
-        self.accounts.use(settings)
         self.declarations.use(settings)
         self.queue.use(settings)
         self.history.use(settings)

@@ -108,6 +108,8 @@ package final class APIKeyDirectory: Sendable {
         }
     }
 
+    var hasAccountKeys: Bool { self.known.withLock { $0.owned.keys.contains { !$0.isEmpty } } }
+
     /// Returns the key with this id, even if the key is revoked or expired.
     package subscript(id: String) -> APIKey? {
         let key = RowKey(id)

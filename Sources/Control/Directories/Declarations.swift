@@ -31,16 +31,27 @@ package final class Declarations: Sendable {
     private static let commandWait = Duration.seconds(20)
     /// A problem, a refusal or an audit entry names at most this many declarations.
     private static let namedMax = 10
+    /// Commands do not change declared values, so changes of rows are reviewed only this often,
+    /// unless a declaration waits for one.
+    private static let reviewInterval = Duration.seconds(60)
+    /// A pass that fails this many times in a row raises a problem.
+    private static let failuresMax = 5
     private static let tables = [
-        SettingsVersion.table, AccountRow.table, APIKey.table, AccountWebhook.table,
-        SigningDomain.table,
+        AccountRow.table, APIKey.table, AccountWebhook.table, SigningDomain.table,
     ]
+
+    private struct Fingerprint: Equatable {
+        /// The versions of the settings, and the feature level.
+        let settings: [UInt64]
+        let rows: [UInt64]
+    }
 
     private struct State {
         var settings: Settings
-        /// The digests of `tables` and the level, when a pass last found nothing to do.
-        var matched: [UInt64] = []
+        /// What the last complete pass began with, and when.
+        var matched: (fingerprint: Fingerprint, time: Instant)?
         var conflicts: [String] = []
+        var failures = 0
         var waitingPasses = 0
     }
 
@@ -96,7 +107,7 @@ package final class Declarations: Sendable {
     /// - Returns: false if that takes too long. The leader then goes on with the work.
     package func settle() async -> Bool {
         let end = SystemClock.bootTime() + Self.commandWait
-        while await self.fingerprint() != self.state.withLock({ $0.matched }) {
+        while await self.fingerprint().settings != self.matched?.fingerprint.settings {
             self.review()
             guard SystemClock.bootTime() < end, await Periodic.wait(.milliseconds(20)) else {
                 return false
@@ -113,7 +124,10 @@ package final class Declarations: Sendable {
                 do {
                     try await self.pass()
                 } catch {
-                    self.state.withLock { $0.conflicts = ["\(error)"] }
+                    self.state.withLock { state in
+                        state.failures += 1
+                        if state.failures >= Self.failuresMax { state.conflicts = ["\(error)"] }
+                    }
                     _ = await Periodic.wait(.seconds(1))
                 }
                 self.report(self.state.withLock { $0.conflicts })
@@ -122,15 +136,27 @@ package final class Declarations: Sendable {
         }
     }
 
-    private func fingerprint() async -> [UInt64] {
+    private var matched: (fingerprint: Fingerprint, time: Instant)? {
+        self.state.withLock { $0.matched }
+    }
+
+    private func fingerprint() async -> Fingerprint {
         await self.node.peek { queue, _ in
-            Self.tables.map(queue.records.tables.digest) + [UInt64(queue.level)]
+            let digest = queue.records.tables.digest
+            return Fingerprint(
+                settings: [digest(SettingsVersion.table), UInt64(queue.level)],
+                rows: Self.tables.map(digest))
         }
     }
 
     private func pass() async throws {
-        let fingerprint = await self.fingerprint()
-        guard fingerprint != self.state.withLock({ $0.matched }) else { return }
+        let (fingerprint, now) = (await self.fingerprint(), SystemClock.bootTime())
+        if let matched, matched.fingerprint.settings == fingerprint.settings {
+            let waits = self.state.withLock { !$0.conflicts.isEmpty }
+            let isDue =
+                matched.fingerprint != fingerprint && now - matched.time >= Self.reviewInterval
+            guard waits || isDue else { return }
+        }
         // The version is read first, so the settings are at least as new.
         guard let version = await self.node.state().currentSettings else { return }
         let settings = self.state.withLock { $0.settings }
@@ -139,9 +165,9 @@ package final class Declarations: Sendable {
             guard let found = try await self.match(kind, settings, version: version) else { return }
             conflicts += found
         }
-        // If rows have changed, the next pass confirms them.
         self.state.withLock { state in
-            state.matched = fingerprint
+            state.matched = (fingerprint, now)
+            state.failures = 0
             state.conflicts = conflicts
         }
     }
@@ -151,7 +177,7 @@ package final class Declarations: Sendable {
         async throws -> [String]?
     {
         let mayWrite = await self.node.peekLevel() >= FeatureLevel.declarations
-        var failures = 0
+        var (failures, left) = (0, Int.max)
         while failures < Self.attemptsMax {
             var plan = DeclarationPlan()
             try await kind.plan(settings, into: &plan)
@@ -162,9 +188,11 @@ package final class Declarations: Sendable {
                 let changes = rest.prefix(Self.changesPerBatch)
                 guard try await self.commit(changes, version: version) else { break }
                 rest = rest.dropFirst(changes.count)
-                failures = 0
             }
-            if rest.isEmpty { return plan.conflicts }
+            if plan.changes.isEmpty { return plan.conflicts }
+            if plan.changes.count < left { failures = 0 }
+            left = plan.changes.count
+            // A change may be only the first step for its row, so the kind is planned again.
             failures += 1
             try await self.node.awaitCurrentState()
         }

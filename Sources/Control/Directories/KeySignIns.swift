@@ -28,7 +28,7 @@ final class KeySignIns: Sendable {
         (self.node, self.keys, self.accounts) = (node, keys, accounts)
     }
 
-    var mayExist: Bool { !self.accounts.isEmpty }
+    var mayExist: Bool { self.accounts.hasCustomers || self.keys.hasAccountKeys }
 
     func key(_ id: String) -> SignInKey? {
         guard KeyToken.isID(id), let key = self.keys[id],

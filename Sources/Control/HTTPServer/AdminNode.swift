@@ -30,5 +30,5 @@ package protocol AdminNode: AnyObject, Sendable {
 }
 
 extension AdminNode {
-    func keeps(account name: String) -> Bool { self.account(name) != nil }
+    func keeps(account name: String) -> Bool { self.account(name)?.isDisabled == false }
 }

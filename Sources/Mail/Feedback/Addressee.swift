@@ -26,7 +26,7 @@ package struct Addressee: Hashable, Sendable {
     package var list = ""
     /// As it was queued.
     package var address: String
-    /// What the sender of a managed account wrote, if an alias has replaced it; else empty.
+    /// What the sender of a customer wrote, if an alias has replaced it; else empty.
     package var original = ""
     /// The envelope's sender before it was replaced.
     package var sender = ""

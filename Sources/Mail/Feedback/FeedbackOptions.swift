@@ -13,12 +13,12 @@ package struct FeedbackOptions: Hashable, Sendable {
     /// Nil: there is no `api.url`, so mail gets no links.
     package let linkStart: String?
     /// The `[[account]]` tables, by name.
-    package let accounts: [String: Settings.Account]
+    package let accounts: [String: AccountOptions]
 
     package init(_ settings: Settings) {
         self.feedback = settings.feedback
         self.linkStart = settings.api.url.map { $0 + Self.linkPath }
-        self.accounts = Dictionary(settings.accounts.map { ($0.name, $0) }) { first, _ in first }
+        self.accounts = settings.accountOptions
     }
 
     package var isOn: Bool { self.feedback.isOn || self.linkStart != nil }

@@ -27,26 +27,23 @@ package final class FeedbackRules: Sendable {
     ///
     /// - Parameter author: the domain of From.
     package func returnDomain(of account: AccountID, author: String) -> String? {
-        let row = account.isCustomer ? self.accounts[RowKey(account.name)] : nil
-        let replaces =
-            account.isCustomer
-            ? row?.replacesSender
-            : self.settings.accounts[account.name]?.replacesSender
-        guard replaces ?? true else { return nil }
+        let options = self.accounts.options(of: account, declared: self.settings.accounts)
+        guard options?.replacesSender ?? true else { return nil }
         let organization = PublicSuffixes.organization(of: author) ?? author
-        let owner = account.customerName ?? ""
+        let senders = AllowedSenders(options?.senders ?? [])
         // The author's domain, then its parents up to the organization's.
         var name = author[...]
         while name.utf8.count >= organization.utf8.count {
-            if self.domains[SigningDomain.key(String(name), account: owner)]?.returnRecord == .fits
+            var owners = account == .noAccount || account.isCustomer ? [] : [""]
+            owners.append(account.name)
+            if let options, senders.uses(String(name)) {
+                owners.append(Platform.owner(options.platform))
+            }
+            for owner in owners
+            where self.domains[SigningDomain.key(String(name), account: owner)]?.returnRecord
+                == .fits
             {
                 return FeedbackOptions.ownDomainPrefix + name
-            }
-            if let row, !row.senders.entries.isEmpty, row.senders.uses(String(name)) {
-                let key = SigningDomain.key(String(name), account: Platform.owner(row.platform))
-                if self.domains[key]?.returnRecord == .fits {
-                    return FeedbackOptions.ownDomainPrefix + name
-                }
             }
             name = name.drop { $0 != "." }.dropFirst()
         }

@@ -33,8 +33,8 @@ package enum IntakeRefusal: Error, Equatable, Sendable {
     case tooManyKeys
     /// The account of the client's key was deleted: 550 5.7.1.
     case accountGone
-    /// The client's `[[account]]` has the name of a managed account: 451 4.3.5.
-    case accountClash
+    /// The client's `[[account]]` has no row yet, or conflicts with its row: 451 4.3.5.
+    case accountNotStored
     /// Another session has just passed this report on. Admission answers 250 instead.
     case repeated
 
@@ -49,9 +49,8 @@ package enum IntakeRefusal: Error, Equatable, Sendable {
         case .accountQuota, .tooManyKeys:
             Reply(452, EnhancedCode(4, 3, 1), "This account's quota is used up, try again later")
         case .accountGone: Reply(550, EnhancedCode(5, 7, 1), "This account was deleted")
-        case .accountClash:
-            Reply(
-                451, EnhancedCode(4, 3, 5), "The name of this [[account]] is taken by the cluster")
+        case .accountNotStored:
+            Reply(451, EnhancedCode(4, 3, 5), "This account is not set up yet, try again later")
         case .userLimit:
             Reply(
                 450, EnhancedCode(4, 7, 1),
@@ -72,7 +71,7 @@ package enum IntakeRefusal: Error, Equatable, Sendable {
         case .accountQuota, .tooManyKeys: "account_quota"
         case .accountGone: "account_gone"
         case .repeated: "repeated"
-        case .accountClash: "account_clash"
+        case .accountNotStored: "account_clash"
         }
     }
 }

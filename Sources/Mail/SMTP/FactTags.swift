@@ -28,12 +28,6 @@ extension Facts<MessageFact> {
     }
 }
 
-package enum Priority: UInt8, Sendable, CaseIterable {
-    case low = 1
-    case normal = 2
-    case high = 3
-}
-
 package enum VerdictFact: UInt8, Sendable {
     /// Number: a `ReplyClass`.
     case replyClass = 1

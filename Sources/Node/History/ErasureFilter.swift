@@ -204,7 +204,7 @@ struct ErasureFilter {
         return (new, loss)
     }
 
-    /// Only the events of a managed account say so themselves.
+    /// Only the events of a customer always say so themselves.
     private func isCopy(_ record: Record, _ details: MessageDetails) -> Bool {
         if details.account.isCustomer {
             return details.roles[record.event?.recipient ?? 0] == .copy

@@ -20,8 +20,7 @@ extension Event {
     package func shown(to account: AccountID) -> Event? {
         let (roles, index) = (self.message.roles, self.details.recipient)
         let original = self.original.isEmpty ? nil : self.original
-        guard account.isCustomer || Platform.name(ofOwner: account.name) != nil,
-            self.message.account == account,
+        guard account != .noAccount, self.message.account == account,
             let address = roles.address(at: index, queued: self.address, original: original)
         else { return nil }
         var shown = self
@@ -68,6 +67,6 @@ extension Event {
 
 extension AccountID {
     /// A key that all its events have. The indexes of earlier releases name no account, so only a
-    /// managed account is looked up there.
+    /// customer is looked up there.
     var searchKey: UInt64? { self.customerName.map { SearchKey.ofAccount($0) } }
 }

@@ -204,9 +204,12 @@ actor DropPickup {
                 return
             }
             let written = WallTime(milliseconds: file.writtenAtMilliseconds)
+            let policy = self.messages.admission.rules.policy
+            var identified = principal
+            policy.identify(&identified, among: self.messages.admission.accounts)
             let report = verdict.report(
-                on: message, of: principal, file: (id, written),
-                self.messages.admission.rules.policy, at: SystemClock.wallTime())
+                on: message, of: identified, file: (id, written), policy, at: SystemClock.wallTime()
+            )
             if let report, verdict.refusal == nil {
                 self.pendingReport = (report, principal.reporting)
             } else if let report {

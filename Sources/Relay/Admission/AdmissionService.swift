@@ -75,7 +75,7 @@ package final class AdmissionService: Sendable {
     package var rules: AdmissionRules { self.current.withLock { $0 } }
 
     /// Nil until it is attached.
-    var accounts: (any AccountDirectory)? { self.directory.withLock { $0 } }
+    package var accounts: (any AccountDirectory)? { self.directory.withLock { $0 } }
 
     package func attach(_ accounts: any AccountDirectory) {
         self.directory.withLock { $0 = accounts }

@@ -139,8 +139,7 @@ package final class AdmissionSession {
         if !self.tally.counted.isEmpty { self.tally = TargetTally() }
         var principal = given
         self.policy.confineToTests(&principal)
-        let managed = principal.keyAccount.flatMap { self.service.accounts?.account(named: $0) }
-        self.policy.identify(&principal, managed: managed)
+        self.policy.identify(&principal, among: self.service.accounts)
         self.principal = principal
         self.userLimit = self.policy.userLimit(of: principal)
         self.resetSkipping()
@@ -149,8 +148,8 @@ package final class AdmissionSession {
         switch self.decideSender(address, of: principal) {
         case .failure(let refusal): self.client?.answerSender(.failure(refusal))
         case .success(let sender):
-            if let managed {
-                self.checkQuota(of: managed, sender)
+            if let account = principal.account, account.hasQuota {
+                self.checkQuota(of: account, sender)
             } else if self.asksForShare, principal.mayRelay {
                 self.checkShare { refusal in
                     guard let refusal else { return self.checkUserLimit(sender) }
@@ -167,24 +166,18 @@ package final class AdmissionSession {
     ) -> Result<String, AdmissionRefusal> {
         if let obstacle = self.service.intake.obstacle { return .failure(.queue(obstacle)) }
         guard self.hasMemoryForMessage else { return .failure(.memory) }
-        // If two accounts shared a name, one's mail and events would be shown to the other's keys.
-        if let account = principal.account, !account.isCustomer,
-            self.service.accounts?.account(named: account.name) != nil
-        {
-            return .failure(.queue(.accountClash))
-        }
         return self.policy.sender(address, of: principal)
     }
 
     /// Checks the quota early, so that no content is sent in vain. `apply` checks again, because it
     /// sees all nodes' messages, and only then is it known whether the message is bulk.
     private func checkQuota(of account: Account, _ sender: String) {
-        guard let accounts = self.service.accounts else { return self.allow(sender) }
+        guard let accounts = self.service.accounts else { return self.checkUserLimit(sender) }
         var envelope = Envelope(sender: sender, recipients: [])
         self.policy.annotate(&envelope, for: account)
         self.markSimulation(in: &envelope)
         accounts.checkQuota(envelope.facts, on: self.loop) { refusal in
-            guard let refusal else { return self.allow(sender) }
+            guard let refusal else { return self.checkUserLimit(sender) }
             self.client?.answerSender(.failure(.queue(refusal)))
         }
     }

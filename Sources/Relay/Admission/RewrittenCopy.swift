@@ -38,8 +38,7 @@ package struct RewrittenCopy: Sendable {
         self.service = service
 
         principal.resend(for: old.facts.account, isTest: false)
-        policy.identify(
-            &principal, managed: service.accounts?.account(named: old.facts.account.name))
+        policy.identify(&principal, among: service.accounts)
         self.envelope.sender = try policy.sender(sender, of: principal).get()
         var authors = principal.account.flatMap { AuthorCheck($0) }
         authors?.scan(edited)

@@ -17,14 +17,11 @@ extension AdmissionSession {
             return ResourceOwner(party: .incoming, member: network.description)
         }
         let stream: MailStream = client.isTest ? .test : .transactional
-        if let name = client.keyAccount {
+        var identified = client
+        self.policy.identify(&identified, among: self.service.accounts)
+        if let name = client.keyAccount ?? identified.account?.name {
             let platform = self.service.accounts?.platform(ofAccount: name) ?? ""
             return ResourceOwner(account: name, platform: platform, stream: stream)
-        }
-        var identified = client
-        self.policy.identify(&identified, managed: nil)
-        if let account = identified.account {
-            return ResourceOwner(account: account.name, stream: stream)
         }
         let member = client.user ?? client.address?.description ?? ""
         return ResourceOwner(party: .noAccount, member: member, stream: stream)

@@ -8,6 +8,7 @@ import NIOCore
 import NodeAPI
 import Primitives
 import SMTP
+import Settings
 
 /// For a message whose suppressed recipients are skipped instead of refused.
 struct Skipping {
@@ -47,26 +48,26 @@ extension Skipping {
 }
 
 extension AdmissionSession {
-    private var managedAccount: AccountID? {
+    private var customer: AccountID? {
         self.principal.account.flatMap { $0.isCustomer ? $0.id : nil }
     }
 
     /// Call for each message, once its account is known.
     func resetSkipping() {
         guard self.skipping?.isByAccount != false else { return }
-        let skips = self.principal.account?.options.skipsSuppressed == true
+        let skips = self.principal.account?.options.suppressed == .skip
         self.skipping = skips ? Skipping(isByAccount: true) : nil
     }
 
     var looksUpSuppression: Bool {
-        (self.managedAccount != nil || self.service.intake.suppresses)
+        (self.customer != nil || self.service.intake.suppresses)
             && self.policy.appliesSuppression(to: self.principal)
     }
 
     /// - Parameter answer: gets the refusal. A recipient that is skipped has none, and is noted.
     func findSuppression(of address: String, answer: @escaping (Reply?) -> Void) {
         let intake = self.service.intake
-        guard let account = self.managedAccount else {
+        guard let account = self.customer else {
             return intake.findSuppression(of: address, on: self.loop) { reply in
                 guard let reply, self.skipping?.isByAccount == true,
                     max(self.counted.recipients, self.tally.counted.count) < Envelope.skippedMax
@@ -97,7 +98,7 @@ extension AdmissionSession {
 
     /// No alias, route or next host has a say about such an address.
     func isSimulator(_ address: String) -> Bool {
-        self.managedAccount != nil && SimulatedResult(address: address) != nil
+        self.customer != nil && SimulatedResult(address: address) != nil
     }
 
     /// Call after the filters and before the aliases.

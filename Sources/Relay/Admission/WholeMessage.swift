@@ -18,7 +18,7 @@ package struct WholeMessage: Sendable {
     package var contentBytes: Int
     /// A recipient that is refused for good costs only itself. Otherwise nothing is queued.
     package var skipsRefusedRecipients = false
-    /// For a managed account, a suppressed recipient is accepted. The queue then ends it with the
+    /// For a customer, a suppressed recipient is accepted. The queue then ends it with the
     /// event `suppressed`.
     package var skipsSuppressed = false
     /// Its name in the drop folder. All refusals of a file are logged, since no client hears them.

@@ -197,7 +197,7 @@ final class SessionHandler: ChannelDuplexHandler, RegisteredSession {
             case .stopping: IntakeRefusal.stopping.reply
             case .unavailable, .noCopies, .withheld:
                 Reply(421, EnhancedCode(4, 3, 2), "Queue not available, try again later")
-            case .accountQuota, .tooManyKeys, .accountGone, .accountClash, .repeated: nil
+            case .accountQuota, .tooManyKeys, .accountGone, .accountNotStored, .repeated: nil
             case .full, .overQuota, .timedOut, .userLimit, nil: nil
             }
         if let refusal { self.logConnectionRefusal(refusal.summary, reason: "queue", context) }

@@ -199,7 +199,7 @@ final class FakeNode: AdminNode, StatusServing, MessageServing, QueueServing, Pr
 
     func account(_ name: String) -> AccountRow? {
         var account = AccountRow(name: name, createdAt: WallTime(milliseconds: 1))
-        account.platform = name == "shop" ? "anna" : ""
+        account.options.platform = name == "shop" ? "anna" : ""
         return name == "deleted" ? nil : account
     }
     func waitForListeners() {}

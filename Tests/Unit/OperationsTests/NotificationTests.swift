@@ -109,9 +109,9 @@ struct NotificationTests {
     @Test func `exactly these warnings are grave, and no note is`() {
         let grave = ProblemKind.all.filter { $0.weight != .reason && StatusReason($0, "").isGrave }
         let expected = """
-            account_clash acme_failing auth_failing certificate_expired certificate_expiring \
-            comes_back copies_held crash_loop dkim_record_lost drop_stuck host_not_found \
-            host_unusable key_expiring key_surge links_flapping mail_failing mail_held \
+            acme_failing auth_failing certificate_expired certificate_expiring \
+            comes_back copies_held crash_loop declaration_failed dkim_record_lost drop_stuck \
+            host_not_found host_unusable key_expiring key_surge links_flapping mail_failing mail_held \
             mail_refused mail_stuck memory_low oauth_failing pool_missing proxy_failing \
             reload_refused reports_dropped source_blocked table_file table_missing
             """

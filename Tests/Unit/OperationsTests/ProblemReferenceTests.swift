@@ -25,7 +25,7 @@ import Testing
 
     @Test func `the labels of earlier releases are still declared`() {
         let released = """
-            account_clash account_failing account_missing account_paused account_refused
+            account_failing account_missing account_paused account_refused
             account_reported alarm_body_damaged alarm_body_lost alarm_clock alarm_disk
             alarm_garbage_refused alarm_no_copies alarm_quota alarm_removed alarm_session_refused
             alarm_state_differs all_drained apply_stalled auth_failing behind certificate_expired

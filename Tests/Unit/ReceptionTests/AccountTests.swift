@@ -15,8 +15,8 @@ import Testing
         _ name: String, users: [String] = [], networks: [String] = [], from: [String] = []
     ) -> Settings.Account {
         var account = Settings.Account()
-        (account.name, account.users, account.from) = (name, users, from)
-        account.networks = networks.compactMap { AddressRange($0) }
+        (account.name, account.options.users, account.options.from) = (name, users, from)
+        account.options.networks = networks.compactMap { AddressRange($0) }
         return account
     }
 
@@ -43,7 +43,7 @@ import Testing
     }
 
     @Test func `the first account that names the user or the address counts`() {
-        let accounts = Accounts(
+        let policy = AdmissionPolicy(
             SessionBench.settings {
                 $0.accounts = [
                     Self.account("one", users: ["Ann"]),
@@ -60,7 +60,7 @@ import Testing
                 IPAddress(one.client).map { Caller($0) }
                 ?? Caller(anonymousBy: Principal.localAddress, isLocal: false)
             let principal = Principal(smtp: caller, user: one.user, isTrusted: true)
-            #expect(accounts.account(of: principal)?.name == one.account)
+            #expect(policy.identified(principal).account?.name == one.account)
         }
     }
 
@@ -124,7 +124,7 @@ import Testing
         stated: Int?, hasRate: Bool, limit: UInt64?
     ) throws {
         var account = Self.account("app", users: ["app"])
-        if hasRate { account.rate = Settings.Rate(count: 50_000, per: .seconds(3600)) }
+        if hasRate { account.options.rate = AccountRate(count: 50_000, per: .seconds(3600)) }
         let bench = try SessionBench(
             SessionBench.settings {
                 $0.accounts = [account]
@@ -138,10 +138,10 @@ import Testing
     }
 
     @Test(arguments: [0, 1]) func `From is bounded, in pieces of any size`(beyond: Int) throws {
-        let accounts = Accounts(SessionBench.settings { $0.accounts = [Self.shop] })
+        let policy = AdmissionPolicy(SessionBench.settings { $0.accounts = [Self.shop] })
         let caller = Caller(try #require(IPAddress("192.0.2.1")))
         let account = try #require(
-            accounts.account(of: Principal(smtp: caller, user: nil, isTrusted: true)))
+            policy.identified(Principal(smtp: caller, user: nil, isTrusted: true)).account)
         var check = try #require(AuthorCheck(account))
         let value = "a@shop.example\r\n"
         let blanks = String(repeating: " ", count: AuthorCheck.bytesMax - value.utf8.count + beyond)
@@ -162,8 +162,8 @@ import Testing
     func `the envelope has only the facts that differ from the usual`(isSpecial: Bool) throws {
         var account = Self.shop
         if isSpecial {
-            (account.pool, account.priority) = ("bulk", .low)
-            account.rate = Settings.Rate(count: 5, per: .seconds(1))
+            (account.options.pool, account.options.priority) = ("bulk", .low)
+            account.options.rate = AccountRate(count: 5, per: .seconds(1))
         }
         let bench = try self.bench(account)
         _ = try self.send("Subject: x", on: bench)
@@ -171,5 +171,13 @@ import Testing
         #expect(facts[text: .account] == "shop" && facts[text: .pool] == (isSpecial ? "bulk" : nil))
         #expect(facts[number: .priority] == (isSpecial ? UInt64(Priority.low.rawValue) : nil))
         #expect(facts[number: .hasRate] == (isSpecial ? 1 : nil))
+    }
+}
+
+extension AdmissionPolicy {
+    func identified(_ given: Principal) -> Principal {
+        var principal = given
+        self.identify(&principal, among: nil)
+        return principal
     }
 }

@@ -15,11 +15,13 @@ private struct Judge {
 
     init() throws {
         var shop = Settings.Account()
-        (shop.name, shop.users, shop.from) = ("shop", ["u"], ["shop.example", "*.shop.example"])
+        (shop.name, shop.options.users, shop.options.from) = (
+            "shop", ["u"], ["shop.example", "*.shop.example"]
+        )
         var settings = Settings()
         settings.accounts = [shop]
         let user = Principal(smtp: Caller(Principal.localAddress), user: "u", isTrusted: false)
-        self.account = try #require(Accounts(settings).account(of: user))
+        self.account = try #require(AdmissionPolicy(settings).identified(user).account)
     }
 
     func refusal(_ header: String, pieceBytes: Int = .max) throws -> String? {

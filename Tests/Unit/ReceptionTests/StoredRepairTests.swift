@@ -20,10 +20,10 @@ import Testing
     /// A session after DATA, of an account that may send only from shop.example.
     private func bench(_ memory: ContentMemory = ContentMemory()) throws -> SessionBench {
         var account = Settings.Account()
-        (account.name, account.from) = ("shop", ["shop.example"])
-        account.networks = [AddressRange("192.0.2.0/24")].compactMap { $0 }
+        (account.name, account.options.from) = ("shop", ["shop.example"])
+        account.options.networks = [AddressRange("192.0.2.0/24")].compactMap { $0 }
         let settings = SessionBench.settings {
-            $0.relay.allowed = account.networks.map { .range($0) }
+            $0.relay.allowed = account.options.networks.map { .range($0) }
             $0.accounts = [account]
         }
         let bench = try SessionBench(settings, memory: memory).hello()

@@ -75,15 +75,15 @@ import Testing
     private static func settings(waysIn: [SubmissionMethod] = SubmissionMethod.allCases) -> Settings
     {
         var shop = Settings.Account()
-        (shop.name, shop.from, shop.waysIn) = ("shop", ["shop.example"], waysIn)
-        (shop.pool, shop.priority) = ("bulk", .low)
-        shop.networks = [AddressRange("0.0.0.0/0")].compactMap { $0 }
+        (shop.name, shop.options.from, shop.options.waysIn) = ("shop", ["shop.example"], waysIn)
+        (shop.options.pool, shop.options.priority) = ("bulk", .low)
+        shop.options.networks = [AddressRange("0.0.0.0/0")].compactMap { $0 }
         var rule = Settings.Rewrite()
         (rule.from, rule.to) = ("*@*.corp.internal", "*@shop.example")
         return SessionBench.settings {
             $0.accounts = [shop]
             $0.rewrites = [rule]
-            $0.relay.allowed = shop.networks.map { .range($0) }
+            $0.relay.allowed = shop.options.networks.map { .range($0) }
             ($0.relay.maxMessageBytes, $0.relay.maxReceived) = (Self.messageBytes, 10)
         }
     }
@@ -171,24 +171,25 @@ import Testing
         waysIn: [SubmissionMethod], names: [String?]
     ) {
         var web = Settings.Account()
-        (web.name, web.localUsers, web.waysIn) = ("web", [Self.www.name], waysIn)
-        let accounts = Accounts(SessionBench.settings { $0.accounts = [web] })
+        (web.name, web.options.localUsers, web.options.waysIn) = ("web", [Self.www.name], waysIn)
+        let policy = AdmissionPolicy(SessionBench.settings { $0.accounts = [web] })
         let principals = [
             Principal(smtp: Caller(Principal.localAddress), user: Self.www.name, isTrusted: true),
             Principal(http: Principal.localAddress, localUser: Self.www, hasToken: false),
             Principal(sendmail: Self.www),
         ]
-        #expect(principals.map { accounts.account(of: $0)?.name } == names)
+        #expect(principals.map { policy.identified($0).account?.name } == names)
     }
 
     @Test(arguments: [[], ["www-data"]])
     func `an unknown local user is refused where accounts name local users`(users: [String]) {
         var web = Settings.Account()
-        (web.name, web.localUsers) = ("web", users)
+        (web.name, web.options.localUsers) = ("web", users)
         let policy = AdmissionPolicy(SessionBench.settings { $0.accounts = [web] })
         for hasToken in [true, false] {
             let caller = Principal(http: Principal.localAddress, localUser: nil, hasToken: hasToken)
-            let isAdmitted = policy.sender("a@b.example", of: caller) == .success("a@b.example")
+            let sender = policy.sender("a@b.example", of: policy.identified(caller))
+            let isAdmitted = sender == .success("a@b.example")
             #expect(isAdmitted == (hasToken || users.isEmpty))
         }
     }
@@ -200,7 +201,7 @@ import Testing
         throws
     {
         var web = Settings.Account()
-        (web.name, web.localUsers) = ("web", users)
+        (web.name, web.options.localUsers) = ("web", users)
         let bench = try self.bench(Self.cases[0], SessionBench.settings { $0.accounts = [web] })
         let user = LocalUser(id: Self.www.id, name: nil)
         let principal =
@@ -228,7 +229,7 @@ import Testing
         let bench = try self.bench()
         let (policy, user) = (bench.shared.admission.rules.policy, self.principal(.sendmail))
         let report = WholeMessage(
-            policy.envelope(ofReportTo: "a@shop.example", on: user),
+            policy.envelope(ofReportTo: "a@shop.example", on: policy.identified(user)),
             content: ByteBuffer(string: "From: MAILER-DAEMON@relay.example\r\n\r\nx\r\n"))
         _ = bench.admit(report, user.reporting)
         #expect(bench.intake.messages.map { $0.envelope.facts[text: .account] } == ["shop"])
@@ -282,7 +283,9 @@ import Testing
         let policy = bench.shared.admission.rules.policy
         let senders = ["a@shop.example", "a@bank.example", ""]
         #expect(
-            senders.map { policy.mayReport(to: $0, of: self.principal(.sendmail)) } == [
+            senders.map {
+                policy.mayReport(to: $0, of: policy.identified(self.principal(.sendmail)))
+            } == [
                 true, false, false,
             ])
     }

@@ -2,6 +2,7 @@
 
 package import Primitives
 import SMTP
+import Settings
 import Spool
 import Tables
 
@@ -25,7 +26,7 @@ extension SavedSourcePause: SampledRow {
 extension AccountRow: SampledRow {
     package static func sample(_ number: Int, _ generator: inout Generator) -> Self {
         var account = Self(name: "sample-\(number)", createdAt: WallTime(milliseconds: 1))
-        account.rate = AccountRate(count: 1 + Int(generator.below(100)), per: .seconds(60))
+        account.options.rate = AccountRate(count: 1 + Int(generator.below(100)), per: .seconds(60))
         if generator.chance(permille: 500) {
             account.pause = Pause(reason: "sample", by: "root", at: WallTime(milliseconds: 2))
         }

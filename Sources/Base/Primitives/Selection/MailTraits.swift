@@ -14,7 +14,7 @@ package struct MailTraits: Hashable, Sendable {
     /// `from` also matches these addresses. The queue's actions and rules leave this list empty.
     package var otherSenders: [String] = []
     package var account: String?
-    /// The account is a managed one, whose owner is not the operator.
+    /// The account is a customer's, and not one of the operator's own.
     package var isCustomer = false
     /// An SMTP user, or an API key in the form `NAME (key ID)`.
     package var user: String?

@@ -14,12 +14,12 @@ package enum MessageFact: UInt8, Sendable, CaseIterable {
     case hasRate = 4
     /// Number: the messages that the envelope's user may queue in an hour.
     case userLimit = 5
-    /// Number: the account is managed, and this is its `AccountRow.createdIndex`.
+    /// Number: the account is a customer's, and this is its `AccountRow.createdIndex`.
     case customerIndex = 40
-    /// Numbers: the queue's limits on the accepting node. Managed accounts' quotas follow them.
+    /// Numbers: the queue's limits on the accepting node. Accounts' quotas follow them.
     case queueMessagesMax = 41
     case queueBytesMax = 42
-    /// Text: the managed account about whose mail this is a report. `apply` adds it.
+    /// Text: the customer about whose mail this is a report. `apply` adds it.
     case reportsOnAccount = 43
 
     /// Text: the value of the Message-ID field.

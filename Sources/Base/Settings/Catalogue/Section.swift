@@ -90,6 +90,17 @@ struct Key<Table: SettingsTable>: Sendable {
         }
     }
 
+    /// The same key for a table that contains the key's own table.
+    init<Part>(_ key: Key<Part>, in path: any WritableKeyPath<Table, Part> & Sendable) {
+        self.name = key.name
+        self.text = key.text
+        self.kind = key.kind
+        (self.preset, self.example, self.showsExample) = (key.preset, key.example, key.showsExample)
+        (self.owner, self.content, self.release) = (key.owner, key.content, key.release)
+        self.print = { key.print($0[keyPath: path]) }
+        self.read = { node, table throws(ValueFault) in try key.read(node, &table[keyPath: path]) }
+    }
+
     var needsRestart: Key { self.changed { $0.effect = .restart } }
     var ofMachine: Key { self.changed { $0.owner = .machine } }
     /// Nodes may differ in the key, and the cluster may store a value for those that state none.

@@ -60,7 +60,7 @@ extension Settings {
 
     /// The pool for mail of no account, or of an account without a pool; "": there are no pools.
     package var defaultPool: String {
-        let named = Set(self.accounts.map(\.pool))
+        let named = Set(self.accounts.map(\.options.pool))
         let pool =
             self.pools.first { $0.name == "default" }
             ?? self.pools.first { !named.contains($0.name) } ?? self.pools.first
@@ -277,11 +277,12 @@ extension Warnings {
                 "add warm_up, or remove overflow")
         }
         let others = settings.pools.compactMap(\.overflow) + settings.routes.compactMap(\.pool)
-        let used = Set(settings.accounts.map(\.pool) + [settings.defaultPool] + others)
+        let used = Set(settings.accounts.map(\.options.pool) + [settings.defaultPool] + others)
         for (index, pool) in settings.pools.enumerated() where !used.contains(pool.name) {
             self.warn(
                 "pool[\(index)].name", "no [[account]] or [[route]] names the pool \(pool.name)",
-                "name it in one, unless you keep it for queue move or for managed accounts")
+                "name it in one, unless you keep it for queue move or for accounts that commands create"
+            )
         }
     }
 }

@@ -1,4 +1,7 @@
-// AccountDocuments.swift - requests and answers about the managed accounts.
+// AccountDocuments.swift - requests and answers about accounts.
+
+package import Primitives
+package import Settings
 
 package struct AccountPath: Document {
     package var name = ""
@@ -40,84 +43,52 @@ package struct AccountsQuery: Document {
 package struct AccountRequest: Document {
     package static let quotas = 1...(1 << 50)
 
-    package var rate: String?
-    package var pool: String?
-    package var priority: String?
-    package var messagesMax: Int?
-    package var bytesMax: Int?
+    /// The stated options, by the names of `AccountOption`. It is never iterated.
+    package var options: [String: JSON] = [:]
     package var usesDefaultQuota: Bool?
-    package var suppressesBadMailboxes: Bool?
-    package var replacesSender: Bool?
-    package var forwardsBounces: Bool?
-    package var reports: String?
-    package var suppressed: String?
-    package var complaints: String?
-    package var keepsSubjects: Bool?
-    package var keepContent: String?
-    package var keepContentBytes: Int?
     package var usesDefaultHistory: Bool?
-    package var handlesPersonalData: Bool?
-    package var senders: [String]?
-    package var platform: String?
 
     package init() {}
 
+    package var platform: String? { self.options["platform"]?.asText?.lowercased() }
+
     package mutating func visitMembers(_ visitor: inout MemberVisitor) {
-        visitor.visitIfPresent(
-            "rate", &self.rate, "Recipients over all nodes, such as `50000/h`. Empty: no limit.")
-        visitor.visitIfPresent("pool", &self.pool, "A `[[pool]]`. Empty: the default pool.")
-        visitor.visitIfPresent("priority", &self.priority, "`high`, `normal` or `low`.")
-        visitor.visitIfPresent(
-            "max_queued_messages", &self.messagesMax, in: Self.quotas,
-            "By default a tenth of `relay.max_queued_messages`, or 100,000 if that is empty.")
-        visitor.visitIfPresent(
-            "max_queued_bytes", &self.bytesMax, in: Self.quotas,
-            "By default a tenth of `relay.max_queued_bytes`.")
+        for option in AccountOption.all {
+            visitor.visit(option, &self.options[option.name], in: .request)
+        }
         visitor.visitIfPresent(
             "default_quota", &self.usesDefaultQuota,
-            "True returns those two to their defaults, unless the request states them.")
-        visitor.visitIfPresent(
-            "suppress_bad_mailboxes", &self.suppressesBadMailboxes,
-            "Whether addresses that do not exist go on the account's suppression list. "
-                + "By default true.")
-        visitor.visitIfPresent(
-            "replace_sender", &self.replacesSender,
-            "Whether its mail gets a return address of `[feedback]`. By default true.")
-        visitor.visitIfPresent(
-            "forward_bounces", &self.forwardsBounces,
-            "Whether bounces to that address are passed on to the sender. By default true.")
-        visitor.visitIfPresent(
-            "reports", &self.reports,
-            "`mail`, the default; or `events`: no bounce or delay notice is mailed.")
-        visitor.visitIfPresent(
-            "suppressed", &self.suppressed,
-            "What SMTP does with a suppressed recipient: `refuse`, the default, or `skip`.")
-        visitor.visitIfPresent(
-            "complaints", &self.complaints,
-            "`bulk`: complaints stop only bulk mail. `all`, the default: one about other mail "
-                + "also stops mail that is not marked `transactional`.")
-        visitor.visitIfPresent(
-            "subjects", &self.keepsSubjects,
-            "Whether the history keeps its subjects. By default as `history.subjects`.")
-        visitor.visitIfPresent(
-            "keep_content", &self.keepContent,
-            "How long its content is kept, such as `7d`, or `none`. "
-                + "By default as `history.keep_content`.")
-        visitor.visitIfPresent(
-            "keep_content_bytes", &self.keepContentBytes, in: Self.quotas,
-            "The most content that is kept. By default only the cluster's limit holds.")
+            "True returns the two quotas to their defaults, unless the request states them.")
         visitor.visitIfPresent(
             "default_history", &self.usesDefaultHistory,
-            "True returns those three to their defaults, unless the request states them.")
-        visitor.visitIfPresent(
-            "senders", &self.senders,
-            "The addresses at its platform's domains from which the account may send, such as "
-                + "`shop@example.com` or `*@shop.example.com`. The list replaces the previous one.")
-        visitor.visitIfPresent(
-            "personal_data", &self.handlesPersonalData,
-            "Whether its `manage` keys may show and erase addresses in its own data.")
-        visitor.visitIfPresent(
-            "platform", &self.platform, "The platform that it belongs to. Empty: none.")
+            "True returns `subjects` and the limits of kept content to their defaults, unless the "
+                + "request states them.")
+    }
+}
+
+extension MemberVisitor {
+    fileprivate mutating func visit(
+        _ option: AccountOption, _ json: inout JSON?, in source: DocumentSource
+    ) {
+        func visit<Value: JSONValue>(_ empty: Value) {
+            var value = json.flatMap { try? Value(json: $0, from: .answer) }  // nil for null
+            if source != .answer {
+                self.visitIfPresent(option.name, &value, option.text)
+            } else if option.json(AccountOptions().resolved).isNull {
+                self.visit(option.name, &value, option.text)
+            } else {
+                var present = value ?? empty
+                self.visit(option.name, &present, option.text)
+                value = present
+            }
+            json = value?.json
+        }
+        switch option.shape {
+        case .flag: visit(false)
+        case .number: visit(0)
+        case .text: visit("")
+        case .list: visit([String]())
+        }
     }
 }
 
@@ -189,26 +160,12 @@ package struct AccountDocument: Document {
     package var name = ""
     package var state = ""
     package var created = ""
-    package var rate: String?
-    package var pool: String?
-    package var priority = ""
+    /// The quotas are those in effect.
+    package var options = AccountOptions().resolved
     package var queuedMessages: UInt64 = 0
     package var queuedBytes: UInt64 = 0
-    package var messagesMax: UInt64 = 0
-    package var bytesMax: UInt64 = 0
-    package var suppressesBadMailboxes = true
-    package var replacesSender = true
-    package var forwardsBounces = true
-    package var reports = "mail"
-    package var suppressed = "refuse"
-    package var complaints = "bulk"
-    package var keepsSubjects: Bool?
-    package var keepContent: String?
-    package var keepContentBytes: UInt64?
-    package var platform: String?
-    package var senders: [String] = []
+    package var isDeclared = false
     package var hasFixedLimits = false
-    package var handlesPersonalData = false
     package var pause: Pause?
     package var results = Results()
 
@@ -217,34 +174,24 @@ package struct AccountDocument: Document {
     package mutating func visitMembers(_ visitor: inout MemberVisitor) {
         visitor.visitSchema("posthouse.account/1")
         visitor.visit("name", &self.name)
-        visitor.visit("state", &self.state, "`active`, `paused`, `deleting` or `deleted`.")
+        visitor.visit(
+            "state", &self.state, "`active`, `paused`, `disabled`, `deleting` or `deleted`.")
         visitor.visit("created", &self.created)
-        visitor.visit("rate", &self.rate, "Recipients over all nodes. Null: no limit.")
-        visitor.visit("pool", &self.pool, "Null: the default pool.")
-        visitor.visit("priority", &self.priority)
+        for option in AccountOption.all {
+            let known = option.json(self.options)
+            var json: JSON? = known
+            visitor.visit(option, &json, in: .answer)
+            // An answer is read leniently, so an invalid value leaves the default.
+            if let json, json != known { try? option.set(json, in: &self.options) }
+        }
         visitor.visit(
             "queued_messages", &self.queuedMessages,
             "With held and scheduled ones, but without tests.")
         visitor.visit("queued_bytes", &self.queuedBytes)
-        visitor.visit("max_queued_messages", &self.messagesMax, "Its own, or else the default.")
-        visitor.visit("max_queued_bytes", &self.bytesMax)
-        visitor.visit("suppress_bad_mailboxes", &self.suppressesBadMailboxes)
-        visitor.visit("replace_sender", &self.replacesSender)
-        visitor.visit("forward_bounces", &self.forwardsBounces)
-        visitor.visit("reports", &self.reports, "`mail` or `events`.")
-        visitor.visit("suppressed", &self.suppressed, "`refuse` or `skip`.")
-        visitor.visit("complaints", &self.complaints, "`bulk` or `all`.")
-        visitor.visit("subjects", &self.keepsSubjects, "Null: as `history.subjects`.")
-        visitor.visit("keep_content", &self.keepContent, "Null: as `history.keep_content`.")
-        visitor.visit("keep_content_bytes", &self.keepContentBytes, "Null: no limit of its own.")
-        visitor.visit("platform", &self.platform, "Null: it belongs to none.")
-        visitor.visit("senders", &self.senders, "Its addresses at its platform's domains.")
+        visitor.visit("declared", &self.isDeclared, "An `[[account]]` decides its options.")
         visitor.visit(
             "fixed_limits", &self.hasFixedLimits,
             "An operator has set its limits, so its platform cannot change them.")
-        visitor.visit(
-            "personal_data", &self.handlesPersonalData,
-            "Whether its `manage` keys may show and erase addresses in its own data.")
         visitor.visit("pause", &self.pause)
         visitor.visit("results", &self.results, "What the automatic pause goes by.")
     }

@@ -1,9 +1,9 @@
-// AccountEndpoints.swift - the endpoints for the managed accounts.
+// AccountEndpoints.swift - the endpoints for the accounts.
 
 extension API {
     package static let listAccounts = HTTPEndpoint(
         .get, "/v1/accounts", name: "listAccounts", topic: "Accounts", permission: .readCluster,
-        isForPlatforms: true, summary: "Lists the managed accounts.", query: AccountsQuery.self,
+        isForPlatforms: true, summary: "Lists the accounts.", query: AccountsQuery.self,
         answer: AccountsDocument.self, errors: [.conflict] + .ofReading)
 
     package static let createAccount = HTTPEndpoint(
@@ -17,7 +17,7 @@ extension API {
         permission: .readCluster,
         isForPlatforms: true, summary: "Shows an account, and how much it has in the queue.",
         parameters: AccountPath.self, answer: AccountDocument.self,
-        errors: [.noSuchAccount, .fromFile] + .ofReading)
+        errors: [.noSuchAccount] + .ofReading)
 
     package static let updateAccount = HTTPEndpoint(
         .patch, "/v1/accounts/{name}", name: "updateAccount", topic: "Accounts",
@@ -35,7 +35,7 @@ extension API {
         permission: .operateCluster,
         isForPlatforms: true, summary: "Holds all mail of an account.",
         parameters: AccountPath.self, request: PauseRequest.self, answer: AccountDocument.self,
-        errors: [.noSuchAccount, .fromFile] + .ofChanging,
+        errors: [.noSuchAccount] + .ofChanging,
         details: "New mail is accepted within the quota, and is held too.")
 
     package static let resumeAccount = HTTPEndpoint(
@@ -43,7 +43,7 @@ extension API {
         permission: .operateCluster,
         isForPlatforms: true, summary: "Ends an account's pause.",
         parameters: AccountPath.self, answer: AccountDocument.self,
-        errors: [.noSuchAccount, .fromFile] + .ofChanging,
+        errors: [.noSuchAccount] + .ofChanging,
         details: "Mail that an operator, a rule or a filter has held stays held.")
 
     package static let deleteAccount = HTTPEndpoint(
@@ -65,7 +65,7 @@ extension API {
 
 extension ErrorCode {
     package static let accountExists = Self(
-        "account_exists", 409, "An account has this name, or is still being deleted.")
+        "account_exists", 409, "An account has this name.")
     package static let mailQueued = Self("mail_queued", 409, "The account has mail in the queue.")
     package static let listNeedsChoice = Self(
         "list_needs_choice", 409,

@@ -26,8 +26,8 @@ extension NodeError: APIErrorConvertible {
                     + "repeated requests and requests without a key still work",
                 retryAfter: .seconds(300))
         case .refused(.accountGone): APIError(.noSuchAccount, "the account was deleted")
-        case .refused(.accountClash):
-            APIError(.conflict, "the cluster keeps an account with the name of this [[account]]")
+        case .refused(.accountNotStored):
+            APIError(.conflict, "this account is not set up yet; see posthouse cluster status")
         case .refused(.noCopies):
             APIError(.noCopies, "too few nodes can store a copy of the message")
         case .refused(.withheld):

@@ -60,8 +60,11 @@ extension AccountService {
         var document = try await self.edit(name, of: platform, audit) { account, platform in
             // A platform could otherwise recreate the account without the pause.
             try platform?.refuseForeignPause(of: account)
+            try self.refuseIfDeclared(account, by: platform)
             let name = account.name
-            let count = await self.node.peek { queue, _ in queue.load(ofAccount: name).messages }
+            let count = await self.node.peek { [account] queue, _ in
+                queue.load(of: account).messages
+            }
             guard dropsMail || count == 0 else {
                 throw APIError(
                     .mailQueued,
@@ -86,12 +89,11 @@ extension AccountService {
     /// Requires an explicit choice about a shared suppression list. Otherwise a sender that has
     /// moved to another account would mail recipients who had unsubscribed.
     private func refuseIfListIsShared(of name: String) async throws {
-        let isConfigured = self.accounts.configuredNames.contains(name)
         let isShared: Bool = await self.node.peek { queue, _ in
             guard queue.records.usesWishRules,
                 queue.records.tables.count(of: AccountSuppression.table, owner: name) > 0
             else { return false }
-            return !queue.records.formerAccounts(of: name, sender: nil).isEmpty || isConfigured
+            return !queue.records.formerAccounts(of: name, sender: nil).isEmpty
         }
         guard isShared else { return }
         throw APIError(
@@ -199,16 +201,11 @@ extension AccountService {
         }
         try await self.removeData(of: account)
         // Deliveries in flight and reports end by themselves; the leader looks again.
-        guard try await !self.hasMail(ofAccount: name) else { return }
+        filter.enqueuedBefore = nil
+        guard try await !self.queue.hasMail(filter) else { return }
         var row = account.row
         row.life = .deleted
         try await self.node.tables.commit(TableBatch(replacing: account, with: row, else: .skip))
-    }
-
-    func hasMail(ofAccount name: String) async throws(NodeError) -> Bool {
-        var filter = QueueFilter()
-        filter.account = name
-        return try await self.queue.hasMail(filter)
     }
 
     private func removeRows(

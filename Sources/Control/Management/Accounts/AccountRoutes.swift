@@ -17,8 +17,6 @@ extension RouteList<AccountService> {
             return list
         }
         routes.add(API.createAccount) { service, call, input in
-            try await call.checkSenders(in: input.body.limits)
-            try await call.checkPersonalData(in: input.body.limits)
             return try await call.change(
                 "account created", input.body.limits.facts(of: input.body.name)
             ) {
@@ -31,16 +29,7 @@ extension RouteList<AccountService> {
         }
         routes.add(API.updateAccount) { service, call, input in
             let name = input.parameters.name
-            try await call.checkPersonalData(in: input.body)
-            // A platform can make keys for the accounts that it is given.
-            if input.body.platform != nil, await !call.has(.administer) {
-                throw APIError(.forbidden, "platform: to assign an account needs the role admin")
-            }
-            try await call.checkSenders(in: input.body)
-            // Like `[history]`, these decide how much personal data the cluster holds.
-            if input.body.changesWhatIsKept, !call.isConfined, await !call.has(.administer) {
-                throw APIError(.forbidden, "only the role admin decides what content is kept")
-            }
+            try await call.checkRights(to: input.body)
             let isKept = input.query.keepsPlatformAccess
             guard isKept == nil || input.body.platform != nil else {
                 throw APIError.invalid("keep_platform_access needs platform")
@@ -107,16 +96,15 @@ extension RouteList<AccountService> {
 }
 
 extension Call {
-    /// Like vouching for a domain, `senders` lets an account write in somebody else's name.
-    fileprivate func checkSenders(in request: AccountRequest) async throws(APIError) {
-        guard request.senders != nil, !self.isConfined, await !self.has(.administer) else { return }
-        throw APIError(.forbidden, "only the platform and the role admin can set senders")
-    }
-
-    /// Only somebody who may erase any address may pass that right on.
-    fileprivate func checkPersonalData(in request: AccountRequest) async throws(APIError) {
-        guard request.handlesPersonalData != nil, await !self.has(.administer) else { return }
-        throw APIError(.forbidden, "only the role admin can set personal_data")
+    /// `AccountService` checks what a platform states, together with the platform's limits.
+    fileprivate func checkRights(to request: AccountRequest) async throws(APIError) {
+        guard self.caller.platform == nil, await !self.has(.administer) else { return }
+        let option = AccountOption.all.first {
+            !$0.setter.includesOperators && request.options[$0.name] != nil
+        }
+        let history = request.usesDefaultHistory == true ? "default_history" : nil
+        guard let name = option?.name ?? history else { return }
+        throw APIError(.forbidden, "only the role admin can set \(name)")
     }
 
     /// Neither an account nor a platform learns the names of operators.
@@ -146,11 +134,6 @@ extension Call {
 }
 
 extension AccountRequest {
-    fileprivate var changesWhatIsKept: Bool {
-        self.keepsSubjects != nil || self.keepContent != nil || self.keepContentBytes != nil
-            || self.usesDefaultHistory == true
-    }
-
     /// For the audit log.
     fileprivate func facts(of name: String) -> Logger.Metadata {
         var facts: Logger.Metadata = ["account": "\(name)"]

@@ -12,6 +12,7 @@ import Networking
 import Primitives
 import QueueModel
 import SMTP
+import Settings
 import Tables
 import Tenants
 
@@ -19,11 +20,8 @@ import Tenants
 struct PlatformChanged: Error {}
 
 extension AccountService {
-    /// What a platform may state. A new option is the operator's until it is listed here.
-    private static let platformMembers: Set = [
-        "rate", "pool", "priority", "max_queued_messages", "max_queued_bytes", "default_quota",
-        "forward_bounces", "reports", "suppressed", "complaints", "subjects", "senders",
-    ]
+    private static let platformMembers = Set(
+        AccountOption.all.filter(\.setter.includesPlatforms).map(\.name) + ["default_quota"])
     private static let batchAccounts = 250
 
     // MARK: Their accounts.
@@ -75,20 +73,37 @@ extension AccountService {
         _ request: AccountRequest, to account: inout AccountRow, within platform: Platform?
     ) async throws {
         let old = account
-        guard let platform else {
-            try self.apply(request, to: &account)
-            return try await self.assign(&account, to: request.platform?.lowercased(), old: old)
+        if let platform {
+            try self.apply(request, to: &account, byPlatform: platform)
+        } else {
+            try self.apply(request, to: &account.options)
+            try await self.assign(&account, to: request.platform, old: old)
         }
+        if let senders = request.options["senders"]?.asList {
+            try account.allow(senders.compactMap(\.asText))
+            try await self.checkDomains(ofSendersOf: account)
+        }
+        if account.hasLaterFields, await self.node.peekLevel() < FeatureLevel.declarations {
+            throw NodeError.notFinalized
+        }
+    }
+
+    private func apply(
+        _ request: AccountRequest, to account: inout AccountRow, byPlatform platform: Platform
+    ) throws {
+        let old = account
         if case .object(let members) = request.json,
             let member = members.first(where: { !Self.platformMembers.contains($0.name) })
         {
             throw APIError(.forbidden, "\(member.name) is for the operator to set")
         }
         // First, so that the answer does not tell which pools exist.
-        if let pool = request.pool?.lowercased(), pool != old.pool, !platform.pools.contains(pool) {
+        if let pool = request.options["pool"]?.asText?.lowercased(), pool != old.pool,
+            !platform.pools.contains(pool)
+        {
             throw Self.excess(of: "pool")
         }
-        try self.apply(request, to: &account)
+        try self.apply(request, to: &account.options)
         guard let changed = account.firstLimit(differingFrom: old) else { return }
         guard !old.hasFixedLimits else {
             throw APIError(.forbidden, "\(changed): the operator has set this account's limits")
@@ -97,37 +112,15 @@ extension AccountService {
         if let limit = account.firstLimit(differingFrom: fitted) { throw Self.excess(of: limit) }
     }
 
-    /// Replaces the account's addresses at its platform's domains, unless `texts` is nil.
-    func allow(_ texts: [String]?, for account: inout AccountRow) async throws {
-        guard let texts else { return }
-        guard texts.isEmpty || !account.platform.isEmpty else {
-            throw APIError.invalid("senders is only for an account that belongs to a platform")
-        }
-        let excess = APIError.invalid(
-            "senders takes at most \(AllowedSenders.entriesMax) entries, with "
-                + "\(AllowedSenders.bytesMax) bytes in total")
-        guard texts.count <= AllowedSenders.entriesMax else { throw excess }
-        let rows = try await self.node.readRows(SigningDomain.self)
+    private func checkDomains(ofSendersOf account: AccountRow) async throws {
+        let domains = VerifiedDomains(try await self.node.readRows(SigningDomain.self))
         let owner = Platform.owner(account.platform)
-        var entries: [String] = []
-        for text in texts {
-            guard text.utf8.count <= AllowedSenders.bytesMax else { throw excess }
-            guard let entry = AllowedSenders.entry(text) else {
-                throw APIError.invalid(
-                    "senders takes NAME@DOMAIN, PREFIX*@DOMAIN or *@DOMAIN, not "
-                        + String(text.prefix(100)).debugDescription)
-            }
-            let domain = Recipient(address: entry).domain
-            guard VerifiedDomains(rows).standing(of: domain, for: owner) != .unclaimed else {
-                throw APIError.invalid(
-                    "senders: the platform has not added \(domain) or a parent domain; "
-                        + "run posthouse domain add DOMAIN --account \(owner)")
-            }
-            if !entries.contains(entry) { entries.append(entry) }
+        for domain in account.options.senders.map({ Recipient(address: $0).domain })
+        where domains.standing(of: domain, for: owner) == .unclaimed {
+            throw APIError.invalid(
+                "senders: the platform has not added \(domain) or a parent domain; "
+                    + "run posthouse domain add DOMAIN --account \(owner)")
         }
-        account.senders = AllowedSenders(entries)
-        if !entries.isEmpty { account.hasHadSenders = true }
-        guard account.senders.text.utf8.count <= AllowedSenders.bytesMax else { throw excess }
     }
 
     private static func excess(of limit: String) -> APIError {
@@ -138,9 +131,8 @@ extension AccountService {
     private func assign(
         _ account: inout AccountRow, to name: String?, old: AccountRow
     ) async throws {
-        account.platform = name ?? old.platform
         let isMoved = account.platform != old.platform
-        if isMoved { account.senders = AllowedSenders() }
+        if isMoved { account.options.senders = [] }
         let base = isMoved ? AccountRow(name: old.name, createdAt: old.createdAt) : old
         let isFixed =
             account.firstLimit(differingFrom: base) != nil || name == nil && old.hasFixedLimits
@@ -225,9 +217,9 @@ extension AccountService {
     {
         // They are read as an account's are.
         var (platform, limits) = (old, AccountRequest())
-        var largest = AccountRow(name: old.name, createdAt: SystemClock.wallTime())
-        limits.rate = request.rate
-        limits.priority = request.priority
+        var largest = AccountOptions()
+        limits.options["rate"] = request.rate.map(JSON.text)
+        limits.options["priority"] = request.priority.map(JSON.text)
         try self.apply(limits, to: &largest)
         if request.rate != nil { platform.rate = largest.rate }
         if request.priority != nil { platform.priority = largest.priority }
@@ -255,12 +247,35 @@ extension Platform {
 }
 
 extension AccountRow {
+    /// Replaces the account's addresses at its platform's domains.
+    mutating func allow(_ texts: [String]) throws(APIError) {
+        guard texts.isEmpty || !self.platform.isEmpty else {
+            throw .invalid("senders is only for an account that belongs to a platform")
+        }
+        let excess = APIError.invalid(
+            "senders takes at most \(AllowedSenders.entriesMax) entries, with "
+                + "\(AllowedSenders.bytesMax) bytes in total")
+        guard texts.count <= AllowedSenders.entriesMax else { throw excess }
+        var entries: [String] = []
+        for text in texts {
+            guard text.utf8.count <= AllowedSenders.bytesMax else { throw excess }
+            guard let entry = AllowedSenders.entry(text) else {
+                throw .invalid(
+                    "senders takes NAME@DOMAIN, PREFIX*@DOMAIN or *@DOMAIN, not "
+                        + String(text.prefix(100)).debugDescription)
+            }
+            if !entries.contains(entry) { entries.append(entry) }
+        }
+        self.options.senders = entries
+        if !entries.isEmpty { self.hasHadSenders = true }
+        guard self.senders.text.utf8.count <= AllowedSenders.bytesMax else { throw excess }
+    }
+
     /// Its name in a request.
     fileprivate func firstLimit(differingFrom other: Self) -> String? {
-        if self.rate != other.rate { return "rate" }
-        if self.pool != other.pool { return "pool" }
-        if self.priority != other.priority { return "priority" }
-        if self.messagesMax != other.messagesMax { return "max_queued_messages" }
-        return self.bytesMax == other.bytesMax ? nil : "max_queued_bytes"
+        let limits: Set = ["rate", "pool", "priority", "max_queued_messages", "max_queued_bytes"]
+        return AccountOption.all.first {
+            limits.contains($0.name) && $0.json(self.options) != $0.json(other.options)
+        }?.name
     }
 }

@@ -1,18 +1,17 @@
-// AccountService.swift - reads and changes the managed accounts.
+// AccountService.swift - reads and changes the accounts.
 //
-// A managed account is created through the API, and is a row of a replicated table. Any node can
-// change the row, so two changes can overlap. `edit` therefore reads the current row, and replaces
-// it only if its version is still the same. After a conflict, `edit` starts again, and it gives up
-// after ten attempts.
+// An account is a row of a replicated table. Any node can change the row, so two changes can
+// overlap. `edit` therefore reads the current row, and replaces it only if its version is still the
+// same. After a conflict, `edit` starts again, and it gives up after ten attempts.
 //
 // For example, an operator changes an account's rate while the account is being paused. If the
 // pause commits first, the new rate is applied again to the paused row, so neither change is lost.
 //
 // A change and its audit entry are committed together. The service then waits for the peers to
 // apply the change, because the caller's next request may reach another node. A platform can reach
-// only its own accounts. An `[[account]]` of the settings cannot be changed here.
+// only its own accounts. The options of a declared account cannot be changed here.
 //
-// See       AccountRemoval; Docs/Internals/Access.md#accounts.
+// See       AccountRemoval, DeclaredAccounts; Docs/Internals/Access.md#accounts.
 
 import API
 package import Cluster
@@ -23,7 +22,7 @@ import NodeAPI
 import Primitives
 import QueueModel
 import SMTP
-package import Settings
+import Settings
 import Synchronization
 import Tables
 package import Tenants
@@ -42,10 +41,9 @@ package final class AccountService: Sendable {
     let removals = Mutex<Set<String>>([])
     /// A platform makes one account at a time at this node.
     let creations = KeyedLock()
-    private let settings: Mutex<Settings>
 
     package init(
-        _ node: NodeAccess, _ settings: Settings, accounts: ClusterAccounts, keys: APIKeyDirectory,
+        _ node: NodeAccess, accounts: ClusterAccounts, keys: APIKeyDirectory,
         queue: any TenantQueue, webhooks: WebhookService
     ) {
         self.node = node
@@ -53,17 +51,12 @@ package final class AccountService: Sendable {
         self.keys = keys
         self.queue = queue
         self.webhooks = webhooks
-        self.settings = Mutex(settings)
     }
 
-    package func use(_ settings: Settings) {
-        self.settings.withLock { $0 = settings }
-    }
-
-    var queueLimit: AccountLoad { self.settings.withLock { $0.queueLimit } }
-    var poolNames: [String] { self.settings.withLock { $0.pools.map(\.name) } }
+    var queueLimit: AccountLoad { self.accounts.settings.queueLimit }
+    var poolNames: [String] { self.accounts.settings.pools.map(\.name) }
     var routedAccounts: [String] {
-        self.settings.withLock { $0.routes }.flatMap(\.accounts).map { $0.lowercased() }
+        self.accounts.settings.routes.flatMap(\.accounts).map { $0.lowercased() }
     }
 
     /// In a path, a name of dots alone would mean a folder.
@@ -77,7 +70,8 @@ package final class AccountService: Sendable {
         _ query: AccountsQuery, of platform: String?
     ) async throws -> AccountsDocument {
         let search = try AccountSearch(query)
-        let found = try await search.accounts(of: platform, at: self.node)
+        let found = try await search.accounts(
+            of: platform, at: self.node, adding: self.accounts.unstored)
         let start = search.offset ?? found.prefix { $0.name <= query.after ?? "" }.count
         let limit = query.limit ?? AccountsQuery.usualLimit
         let page = found.dropFirst(start).prefix(limit)
@@ -87,8 +81,8 @@ package final class AccountService: Sendable {
             list.next = search.offset == nil ? page.last?.name : "\(page.endIndex)"
         }
         if query.after == nil, search.state == nil, platform == nil {
-            list.inSettings = Array(
-                self.accounts.configuredNames.filter(search.finds).sorted().prefix(limit))
+            let names = self.accounts.settings.accounts.map(\.name)
+            list.inSettings = Array(names.filter(search.finds).sorted().prefix(limit))
         }
         return list
     }
@@ -100,10 +94,12 @@ package final class AccountService: Sendable {
         if self.accounts.row(name) == nil, self.node.isClustered {
             _ = await self.node.tryReadBarrier()
         }
-        guard let row = try await self.stored(name)?.row, row.life != .deleted,
-            row.isReached(by: platform)
-        else {
-            throw self.absence(of: name, for: platform)
+        var found = try await self.stored(name)?.row
+        if found?.life ?? .deleted == .deleted {
+            found = self.accounts.unstored.first { $0.name == name }
+        }
+        guard let row = found, row.isReached(by: platform) else {
+            throw await self.absence(of: name, for: platform)
         }
         return await self.documents(of: [row])[0]
     }
@@ -118,10 +114,27 @@ package final class AccountService: Sendable {
         return try await self.stored(name)
     }
 
-    func absence(of name: String, for platform: String? = nil) -> APIError {
-        platform == nil && self.accounts.configuredNames.contains(name)
-            ? APIError(.fromFile, "\(name) is an [[account]] of the settings; change it there")
-            : APIError(.noSuchAccount, "no account is named \(name.prefix(100))")
+    func absence(of name: String, for platform: String? = nil) async -> any Error {
+        guard platform == nil, self.accounts.declaration(of: name) != nil else {
+            return APIError(.noSuchAccount, "no account is named \(name.prefix(100))")
+        }
+        guard await self.node.peekLevel() >= FeatureLevel.declarations else {
+            return NodeError.notFinalized
+        }
+        return APIError(.conflict, "the declared account \(name) is not stored yet; try again")
+    }
+
+    /// Whether the account has no mail, key, domain or webhook that would pass to another kind of
+    /// account with its name.
+    func isUnused(_ account: AccountRow) async -> Bool {
+        let hasKeys = self.keys.all(of: account.name).contains { $0.revokedAt == nil }
+        let hasData = await self.node.peek { queue, now in
+            let tables = queue.records.tables
+            return queue.load(of: account).messages > 0
+                || !tables.rows(SigningDomain.self, at: now).all(prefix: account.key).isEmpty
+                || !tables.rows(AccountWebhook.self, at: now).all(prefix: account.key).isEmpty
+        }
+        return !hasKeys && !hasData
     }
 
     func documents(of rows: [AccountRow]) async -> [AccountDocument] {
@@ -130,7 +143,7 @@ package final class AccountService: Sendable {
             var found: [(load: AccountLoad, results: AccountDocument.Results)] = []
             for row in rows {
                 found.append(
-                    (queue.usedQuota(ofAccount: row.name), .init(of: row, in: queue, at: now)))
+                    (queue.usedQuota(of: row), .init(of: row, in: queue, at: now)))
             }
             return found
         }
@@ -152,35 +165,26 @@ package final class AccountService: Sendable {
             throw APIError.invalid("name takes 1 to 63 of a-z, 0-9, \"-\", \"_\" and \".\"")
         }
         var account = AccountRow(name: name, createdAt: SystemClock.wallTime())
+        account.options = AccountOptions()
         if let platform = platform?.row {
             account = platform.fitted(account, inQueueOf: self.queueLimit)
-            account.platform = platform.name
+            account.options.platform = platform.name
             account.isMadeByPlatform = true
         }
         try await self.apply(request.limits, to: &account, within: platform?.row)
-        try await self.allow(request.limits.senders, for: &account)
-        guard !self.accounts.configuredNames.contains(name) else { throw self.absence(of: name) }
         var former = try await self.current(account: name)
-        if request.limits.complaints == nil { account.options.complaintsStopAll = true }
+        let taken = APIError(.accountExists, "the name \(name) is taken")
+        if let declaration = self.accounts.declaration(of: name) {
+            throw platform == nil ? declaration : taken
+        }
         if let found = former, found.row.life != .active {
-            guard platform == nil || !found.row.keepsSuppressions else {
-                throw APIError(.accountExists, "the name \(name) is taken")
-            }
+            guard platform == nil || !found.row.keepsSuppressions else { throw taken }
             former = try await self.clearName(
                 of: found, keepsSuppressions: request.keepsSuppressions)
         }
-        if let life = former?.row.life, life != .deleted {
-            throw APIError(
-                .accountExists,
-                "the account \(name) " + (life == .active ? "exists" : "is still being deleted"))
-        }
-        if await self.node.peek({ queue, _ in queue.hasSender(named: name) }),
-            try await self.hasMail(ofAccount: name)
-        {
-            throw APIError(
-                .conflict,
-                "mail of a former [[account]] \(name) is queued; wait until it has left, or run: "
-                    + "posthouse queue drop --account \(name)")
+        if let row = former?.row, row.life != .deleted {
+            try await self.checkSuccessor(of: row, isByOperator: platform == nil)
+            account.pause = row.pause
         }
         var batch = TableBatch()
         batch.put(account, if: .unchanged(former))
@@ -191,6 +195,22 @@ package final class AccountService: Sendable {
         guard case .applied = result else { throw NodeError(result) }
         await self.node.waitUntilPeersApply()
         return await self.documents(of: [account])[0]
+    }
+
+    /// Only a disabled own account that has left nothing but its suppression list gives way.
+    private func checkSuccessor(of row: AccountRow, isByOperator: Bool) async throws {
+        guard row.life == .active else {
+            throw APIError(.conflict, "the account \(row.name) is still being deleted; try again")
+        }
+        guard row.isDisabled, isByOperator else {
+            throw APIError(.accountExists, "the account \(row.name) exists")
+        }
+        guard row.isOwn, await self.isUnused(row) else {
+            throw APIError(
+                .accountExists,
+                "the account \(row.name) is disabled, but still has its mail or its data; declare "
+                    + "it again, or run posthouse account delete \(row.name)")
+        }
     }
 
     /// Does nothing if an earlier run of `posthouse dev` has made it.
@@ -208,16 +228,28 @@ package final class AccountService: Sendable {
         access: PlatformAccess, audit: AuditRow
     ) async throws -> AccountDocument {
         let changed = try await self.edit(name, of: platform, audit) { account, platform in
-            let former = account.platform
+            let old = account
             try await self.apply(request, to: &account, within: platform)
-            try await self.allow(request.senders, for: &account)
-            try await access.settle(account, formerPlatform: former)
+            if account.options != old.options { try self.refuseIfDeclared(old, by: platform) }
+            if old.isDeclared { account = old }
+            guard account.isOwn == old.isOwn else {
+                throw APIError.invalid("own is chosen when an account is created")
+            }
+            try await access.settle(account, formerPlatform: old.platform)
         }
         if access.isKept == false {
-            try await access.end(in: changed.name, except: changed.platform ?? "", false)
+            try await access.end(in: changed.name, except: changed.options.platform, false)
             await self.node.waitUntilPeersApply()
         }
         return changed
+    }
+
+    /// A platform does not learn the operator's paths.
+    func refuseIfDeclared(_ account: AccountRow, by platform: Platform?) throws(APIError) {
+        let declaration = self.accounts.declaration(of: account.name)
+        guard account.isDeclared || declaration != nil else { return }
+        if let declaration, platform == nil { throw declaration }
+        throw APIError(.fromFile, "the account \(account.name) is declared in the settings")
     }
 
     /// A later pause replaces the reason of an earlier one.
@@ -257,7 +289,7 @@ package final class AccountService: Sendable {
         for _ in 0..<Self.attemptsMax {
             guard let found = try await self.current(account: name), found.row.life == .active,
                 found.row.isReached(by: platform)
-            else { throw self.absence(of: name, for: platform) }
+            else { throw await self.absence(of: name, for: platform) }
             var (account, batch) = (found.row, TableBatch())
             var limits: Platform?
             if let platform {
@@ -276,43 +308,26 @@ package final class AccountService: Sendable {
         throw APIError(.conflict, "the account \(name) keeps changing; try again")
     }
 
-    func apply(_ request: AccountRequest, to account: inout AccountRow) throws(APIError) {
-        if let text = request.rate {
-            let rate = Settings.Rate(text)
-            guard rate != nil || text.isEmpty else {
-                throw .invalid("rate takes a number for each s, m, h or d, such as 50000/h")
-            }
-            account.rate = rate.map { AccountRate(count: $0.count, per: $0.per) }
+    func apply(_ request: AccountRequest, to options: inout AccountOptions) throws(APIError) {
+        if request.usesDefaultQuota == true { (options.messagesMax, options.bytesMax) = (nil, nil) }
+        if request.usesDefaultHistory == true {
+            (options.keepsSubjects, options.keepContent, options.keepContentBytes) = (nil, nil, nil)
         }
-        if let pool = request.pool?.lowercased() {
-            guard pool.isEmpty || self.poolNames.contains(pool) else {
-                throw .invalid("pool: no [[pool]] is named \(pool.prefix(100))")
+        for option in AccountOption.all {
+            guard let json = request.options[option.name] else { continue }
+            do {
+                try option.set(json, in: &options)
+            } catch {
+                throw .invalid("\(option.name): \(error.what.prefix(300)); \(error.remedy)")
             }
-            account.pool = pool
         }
-        if let text = request.priority {
-            guard let priority = Priority.allCases.first(where: { $0.label == text }) else {
-                throw .invalid("priority takes high, normal or low")
-            }
-            account.priority = priority
+        options = options.resolved
+        if let (option, fault) = options.contradiction {
+            throw .invalid("\(option): \(fault.what); \(fault.remedy)")
         }
-        if request.usesDefaultQuota == true { (account.messagesMax, account.bytesMax) = (nil, nil) }
-        if let most = request.messagesMax { account.messagesMax = UInt64(most) }
-        if let most = request.bytesMax { account.bytesMax = UInt64(most) }
-        if let choice = request.suppressesBadMailboxes { account.suppressesBadMailboxes = choice }
-        if let choice = request.replacesSender { account.replacesSender = choice }
-        if let choice = request.forwardsBounces { account.forwardsBounces = choice }
-        if let grant = request.handlesPersonalData { account.handlesPersonalData = grant }
-        try account.options.apply(request)
-    }
-}
-
-extension Priority {
-    var label: String {
-        switch self {
-        case .low: "low"
-        case .normal: "normal"
-        case .high: "high"
+        guard request.options["pool"] == nil || (self.poolNames + [""]).contains(options.pool)
+        else {
+            throw .invalid("pool: no [[pool]] is named \(options.pool)")
         }
     }
 }
@@ -323,22 +338,18 @@ extension AccountDocument {
         (self.name, self.created) = (row.name, row.createdAt.rfc3339)
         self.state =
             switch row.life {
-            case .active: row.pause == nil ? "active" : "paused"
+            case .active: row.isDisabled ? "disabled" : row.pause == nil ? "active" : "paused"
             case .dropping: "deleting"
             case .deleted: "deleted"
             }
-        (self.rate, self.pool) = (row.rate?.text, row.pool.nilIfEmpty)
-        self.priority = row.priority.label
         (self.queuedMessages, self.queuedBytes) = (load.messages, load.bytes)
-        let quota = AccountQuota.of(row, inQueueOf: queueLimit)
-        (self.messagesMax, self.bytesMax) = (quota.messages, quota.bytes)
-        self.suppressesBadMailboxes = row.suppressesBadMailboxes
-        (self.replacesSender, self.forwardsBounces) = (row.replacesSender, row.forwardsBounces)
-        self.hasFixedLimits = row.hasFixedLimits
-        self.senders = row.senders.entries
-        self.handlesPersonalData = row.handlesPersonalData
-        row.options.describe(in: &self)
-        self.platform = row.platform.nilIfEmpty
+        (self.isDeclared, self.hasFixedLimits) = (row.isDeclared, row.hasFixedLimits)
+        self.options = row.options
+        if !row.isOwn {
+            let quota = AccountQuota.of(row, inQueueOf: queueLimit)
+            self.options.messagesMax = Int(clamping: quota.messages)
+            self.options.bytesMax = Int(clamping: quota.bytes)
+        }
         self.pause = row.pause.map {
             var pause = Pause()
             (pause.reason, pause.by, pause.time) = ($0.reason, $0.by, $0.at.rfc3339)

@@ -15,6 +15,7 @@ import Directories
 import HTTPServer
 import MailQueue
 import QueueModel
+import Settings
 import Tables
 import Tenants
 
@@ -33,7 +34,7 @@ extension AddressService {
             throw APIError(.forbidden, "an account's key needs the role manage for this request")
         }
         let platform = call.caller.platform
-        var isGranted = self.accounts.row(account)?.handlesPersonalData == true
+        var isGranted = self.accounts.row(account)?.options.handlesPersonalData == true
         if let platform, !isGranted {
             let found = try await self.node.tables.row(Platform.self, RowKey(platform))
             isGranted = found?.row.handlesPersonalData == true

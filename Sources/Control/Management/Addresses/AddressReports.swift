@@ -34,9 +34,9 @@ extension AddressService {
     func reports(naming people: People, in queued: PersonalQueue, _ survey: AddressSurvey) async
         -> QueuedReports
     {
-        // Only a report on a managed account's mail says whose it is.
+        // Only a report on a customer's mail says whose it is.
         let isCustomer =
-            people.isConfined || people.account.flatMap { self.accounts.row($0) } != nil
+            people.isConfined || people.account.flatMap { self.accounts.row($0)?.isOwn } == false
         let reports = queued.reports.filter {
             $0.account.map(people.covers(account:)) ?? !isCustomer
         }

@@ -10,6 +10,7 @@ import NodeAPI
 import Primitives
 import QueueModel
 import SMTP
+import Settings
 import Throttle
 
 extension Explanation {
@@ -263,21 +264,20 @@ extension Explanation {
     }
 
     private func limitReasons(_ document: WhyDocument) -> [ReasonDocument] {
-        var reasons = self.senders.filter(\.hasRate).compactMap { sender in
-            self.throttle.settings.rates[sender.name].map {
-                ReasonDocument(
-                    "account_rate",
-                    "account \(sender.name) may send \($0), and has more mail queued",
-                    "wait, or raise the rate of its [[account]]")
-            }
-        }
-        for account in self.accounts where account.pause == nil {
-            guard let rate = account.rate else { continue }
+        let paused = Set(self.accounts.filter { $0.pause != nil }.map(\.name))
+        let rated = self.senders.filter(\.hasRate).map(\.name).withoutDuplicates
+        var reasons: [ReasonDocument] = []
+        for name in rated where !paused.contains(name) {
+            let declared = self.throttle.settings.accountRates[name]
+            guard let rate = self.accounts.first(where: { $0.name == name })?.rate ?? declared
+            else { continue }
             reasons.append(
                 ReasonDocument(
                     "account_rate",
-                    "account \(account.name) may send \(rate.text), and has more mail queued",
-                    "wait, or posthouse account update \(account.name) --rate RATE"))
+                    "account \(name) may send \(rate.text), and has more mail queued",
+                    declared == nil
+                        ? "wait, or posthouse account update \(name) --rate RATE"
+                        : "wait, or raise the rate of its [[account]]"))
         }
         let used = document.sources.reduce(0) { $0 + $1.connections.used }
         // Neither of these kinds of mail waits for the provider's own limits.

@@ -33,7 +33,7 @@ struct Explanation {
     var isSampleWhole = true
     /// Those with due mail in `own`.
     var senders: [Sender] = []
-    /// The managed accounts among `senders`.
+    /// The accounts among `senders`.
     var accounts: [AccountRow] = []
     var rules: [RuleDocument] = []
     /// By the id of a move to a route: the suspended groups that have some of its mail.

@@ -28,12 +28,10 @@ package final class ProviderService: ProviderServing {
     private struct Configuration {
         let throttle: ThrottleSettings
         let routes: RouteTable
-        let pools: [String: String]
 
         init(_ settings: Settings) {
             self.throttle = ThrottleSettings(settings)
             self.routes = RouteTable(settings)
-            self.pools = settings.accountPools
         }
     }
 
@@ -68,7 +66,6 @@ package final class ProviderService: ProviderServing {
 
     var throttle: ThrottleSettings { self.configuration.withLock { $0.throttle } }
     var routes: RouteTable { self.configuration.withLock { $0.routes } }
-    var pools: [String: String] { self.configuration.withLock { $0.pools } }
 
     /// - Parameters:
     ///   - name: a domain, provider or next host, as `QueueFilter.domain` gives it.
@@ -133,7 +130,7 @@ package final class ProviderService: ProviderServing {
                 return found
             }
         }
-        explanation.accounts = explanation.senders.filter(\.isCustomer)
+        explanation.accounts = explanation.senders.filter(\.isAccount)
             .compactMap { self.accounts.row($0.name) }
         return explanation.document
     }

@@ -14,37 +14,24 @@ import Synchronization
 extension ProviderService {
     package func attach(routes: any RouteTrier) { self.routeTrier.withLock { $0 = routes } }
 
-    /// The pool of a managed account; "": the default pool.
+    /// The pool of an account; "": the default pool.
     package func pool(of account: String) -> String { self.accounts.row(account)?.pool ?? "" }
 
     /// It needs no quorum, unless the route's refresh token is due.
     package func checkRoute(_ request: RouteCheckRequest) async throws -> RouteCheckDocument {
         guard let trier = self.routeTrier.withLock({ $0 }) else { throw NodeError.starting }
-        var pools = self.pools
-        var isCustomer = false
-        if let managed = request.account.flatMap({ self.accounts.row($0.lowercased()) }) {
-            pools[managed.name] = managed.pool
-            isCustomer = true
-        }
-        let mail = try TrialMail(request, by: self.routes, pools: pools, isCustomer: isCustomer)
+        let options = request.account.flatMap { self.accounts.options(of: $0.lowercased()) }
+        let mail = try TrialMail(request, by: self.routes, account: options)
         var document = RouteCheckDocument(await trier.tryRoute(of: mail))
         document.node = await self.node.state().name
         return document
     }
 }
 
-extension Settings {
-    /// By the name of the account.
-    package var accountPools: [String: String] {
-        Dictionary(self.accounts.map { ($0.name, $0.pool) }) { first, _ in first }
-    }
-}
-
 extension TrialMail {
-    /// - Parameter pools: `Settings.accountPools`.
+    /// - Parameter options: those of the account that the request names, if it exists.
     package init(
-        _ request: RouteCheckRequest, by routes: RouteTable, pools: [String: String],
-        isCustomer: Bool = false
+        _ request: RouteCheckRequest, by routes: RouteTable, account options: AccountOptions?
     ) throws(APIError) {
         // Only a route for every address of the domain should match a bare domain.
         let to = request.to.contains("@") ? request.to : "check-route@\(request.to)"
@@ -56,7 +43,7 @@ extension TrialMail {
             throw .invalid("\(from.debugDescription) is not a sender address")
         }
         let account = request.account?.lowercased()
-        if let account, pools[account] == nil {
+        if let account, options == nil {
             throw .invalid("no account is named \(account.debugDescription)")
         }
         var envelope = Envelope(sender: sender.address, recipients: [], user: request.user)
@@ -65,7 +52,7 @@ extension TrialMail {
             throw .invalid("incoming mail has no account and no user")
         }
         envelope.facts[text: .account] = account
-        envelope.facts[number: .customerIndex] = isCustomer ? 1 : nil
+        envelope.facts[number: .customerIndex] = options?.isOwn == false ? 1 : nil
         let address = request.client.flatMap { IPAddress($0) }
         if request.client != nil, address == nil { throw .invalid("client takes an IP address") }
         let origin = MessageOrigin(.smtp, address: address, localUser: nil)
@@ -78,7 +65,7 @@ extension TrialMail {
         }
         self.init(
             recipient: recipient.address, sender: sender.address, client: client,
-            pool: account.flatMap { pools[$0] } ?? "")
+            pool: options?.pool ?? "")
         guard let offered = request.recipient else { return }
         guard let path = Path.address(offered), !path.lacksDomain else {
             throw .invalid("\(offered.debugDescription) is not a recipient address")

@@ -124,9 +124,9 @@ struct ThrottleSnapshot: Sendable {
 
     /// - Parameters:
     ///   - waiting: deliveries, by the queue's names of providers.
-    ///   - managedPools: the pools of the managed accounts that have mail.
-    func notes(waiting: [String: Int], managedPools: Set<String> = []) -> [StatusReason] {
-        let pools = managedPools.union(self.settings.pools.values)
+    ///   - accountPools: the pools of the accounts that have mail.
+    func notes(waiting: [String: Int], accountPools: Set<String> = []) -> [StatusReason] {
+        let pools = accountPools.union(self.settings.pools.values)
             .union([self.settings.defaultPool])
         let tuners = self.allTuners
         let states = SourceStates(self)
@@ -295,9 +295,8 @@ struct ThrottleSnapshot: Sendable {
 /// What explanations need of the settings.
 struct ThrottleSettings: Sendable {
     let directory: ProviderDirectory
-    /// Each account's pool, and its rate as text.
+    /// The pool and the rate of each `[[account]]`.
     let pools: [String: String]
-    let rates: [String: String]
     let accountRates: [String: AccountRate]
     /// The steps of each address that has a warm-up. An empty list means the default steps.
     let warmUpSteps: [String: [Int]]
@@ -312,13 +311,8 @@ struct ThrottleSettings: Sendable {
     init(_ settings: Settings) {
         let usual = settings.defaultPool
         self.directory = ProviderDirectory(settings)
-        self.pools = settings.accounts.reduce(into: [:]) {
-            $0[$1.name] = $1.pool.isEmpty ? usual : $1.pool
-        }
-        self.rates = settings.accounts.reduce(into: [:]) { $0[$1.name] = $1.rate?.description }
-        self.accountRates = settings.accounts.reduce(into: [:]) { rates, account in
-            rates[account.name] = account.rate.map { AccountRate(count: $0.count, per: $0.per) }
-        }
+        self.pools = settings.accountOptions.mapValues { $0.pool.nilIfEmpty ?? usual }
+        self.accountRates = settings.accountOptions.compactMapValues(\.rate)
         self.warmUpSteps = settings.warmUps.mapValues(\.steps)
         self.routedAccounts =
             Set(settings.routes.flatMap(\.accounts)).subtracting(self.pools.keys).sorted()

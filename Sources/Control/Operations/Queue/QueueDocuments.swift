@@ -7,6 +7,7 @@ import NIOCore
 import Primitives
 import QueueModel
 import SMTP
+import Settings
 
 /// A `QueueDocument` or its CSV, written while the queue is walked.
 struct QueueListing {

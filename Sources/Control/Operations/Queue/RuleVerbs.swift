@@ -82,7 +82,7 @@ extension QueueService {
     }
 
     package var hasAccounts: Bool {
-        !self.accounts.isEmpty || !self.accounts.configuredNames.isEmpty
+        !self.accounts.isEmpty
     }
 
     package func rules() async throws(NodeError) -> [RuleDocument] {

@@ -89,14 +89,14 @@ final class TrafficMetrics: Sendable {
 extension StatusService {
     fileprivate func trafficSample() async throws -> TrafficSample {
         let (wall, settings) = (SystemClock.wallTime(), self.throttle)
-        let (managed, loads, reported) = try await self.node.read { queue, now in
+        let (accounts, loads, reported) = try await self.node.read { queue, now in
             (
                 queue.records.tables.rows(AccountRow.self, at: now), queue.accountsWithMail,
                 queue.existingReportedAccounts(settings, at: wall)
             )
         }
         var sample = TrafficSample()
-        sample.add(managed: managed.all())
+        sample.add(accounts: accounts.all())
         sample.add(loads: loads, queueLimit: self.queueLimit)
         sample.add(
             reported: reported.map { ($0.name, $0.finding.badMailboxes, $0.finding.complaints) })

@@ -63,8 +63,8 @@ struct TrafficSample {
         return series
     }
 
-    mutating func add(managed: [AccountRow]) {
-        let living = managed.filter { $0.life == .active }
+    mutating func add(accounts: [AccountRow]) {
+        let living = accounts.filter { $0.life == .active }
         let paused = living.count { $0.pause != nil }
         self.accounts[["active"]] = Double(living.count - paused)
         self.accounts[["paused"]] = Double(paused)

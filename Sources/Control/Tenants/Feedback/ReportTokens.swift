@@ -32,7 +32,7 @@ package final class ReportTokens: Sendable {
     private struct State {
         var settings: FeedbackOptions
         var key: FeedbackKey?
-        var managed: ResidentRows<AccountRow>?
+        var rows: ResidentRows<AccountRow>?
         /// Counts the changes of the three above.
         var generation = 1
     }
@@ -49,7 +49,7 @@ package final class ReportTokens: Sendable {
             self?.change { $0.key = FeedbackKey(rows) }
         }
         _ = node.tables.watch(AccountRow.self) { [weak self] rows, _ in
-            self?.change { $0.managed = rows }
+            self?.change { $0.rows = rows }
         }
         self.use(settings)
     }
@@ -150,10 +150,10 @@ package final class ReportTokens: Sendable {
         let state = self.state.withLock { $0 }
         return self.index.withLock { index in
             if index.generation < state.generation {
-                let managed = (state.managed?.all() ?? []).filter { $0.life == .active }
-                let configured = state.settings.accounts.keys.sorted().map(AccountID.own)
+                let stored = (state.rows?.all() ?? []).filter { $0.life == .active }
+                let declared = state.settings.accounts.keys.sorted().map(AccountID.own)
                 let all =
-                    [AccountID.noAccount, AccountID.forwarding] + configured + managed.map(\.id)
+                    [AccountID.noAccount, AccountID.forwarding] + declared + stored.map(\.id)
                 index = (state.generation, Dictionary(all.map { (key.hash(of: $0), $0) }) { $1 })
             }
             return index.accounts[token.accountHash]
@@ -163,13 +163,8 @@ package final class ReportTokens: Sendable {
     /// False if the account has declined bounces by mail, or if the cluster has deleted it.
     func forwardsBounces(to account: AccountID) -> Bool {
         self.state.withLock { state in
-            guard account.isCustomer else {
-                let stated = state.settings.accounts[account.name]
-                return stated.map { $0.forwardsBounces && $0.reports == .mail } ?? true
-            }
-            guard let row = state.managed?[RowKey(account.name)] else { return false }
-            return row.life == .active && row.id == account && row.forwardsBounces
-                && !row.options.reportsAsEvents
+            let options = state.rows?.options(of: account, declared: state.settings.accounts)
+            return options.map { $0.forwardsBounces && $0.reports == .mail } ?? !account.isCustomer
         }
     }
 }

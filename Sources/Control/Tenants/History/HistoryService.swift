@@ -49,8 +49,7 @@ package final class HistoryService: Sendable {
     let keys: APIKeyDirectory
     let queue: any TenantQueue  // `any`: Operations is beside this target
     let searchLock = KeyedLock()
-    /// `stated` is by the name of an `[[account]]`, in lower case.
-    let keepsSubjects = Mutex((usual: false, stated: [String: Bool]()))
+    let keepsSubjects = Mutex(false)
     let localAddresses = Mutex<LocalAddresses?>(nil)
 
     package init(

@@ -21,9 +21,7 @@ extension HistoryService {
     }
 
     package func use(_ settings: Settings) {
-        var stated: [String: Bool] = [:]
-        for account in settings.accounts { stated[account.name.lowercased()] = account.subjects }
-        self.keepsSubjects.withLock { $0 = (settings.history.subjects, stated) }
+        self.keepsSubjects.withLock { $0 = settings.history.subjects }
         let local = LocalAddresses(
             hostname: settings.node.hostname, domain: settings.relay.defaultDomain,
             routes: settings.routedDomains)
@@ -34,7 +32,7 @@ extension HistoryService {
     package var local: LocalAddresses? { self.localAddresses.withLock { $0 } }
 
     func recordsSubjects(of account: AccountID?) -> Bool {
-        account.flatMap { self.accounts.row($0.name)?.options.keepsSubjects }
-            ?? self.keepsSubjects.withLock { $0.stated[account?.name ?? ""] ?? $0.usual }
+        account.flatMap { self.accounts.options(of: $0.name)?.keepsSubjects }
+            ?? self.keepsSubjects.withLock { $0 }
     }
 }

@@ -25,12 +25,12 @@ package final class AdmissionTrial {
     private var envelope = Envelope(sender: "", recipients: [])
 
     /// - Parameters:
-    ///   - managed: the account of the client's key.
+    ///   - stored: the client's account, unless the settings alone describe it.
     ///   - loop: admission needs one, but nothing runs on it.
-    package init(_ settings: Settings, managed: Account?, on loop: any EventLoop) {
+    package init(_ settings: Settings, stored: Account?, on loop: any EventLoop) {
         var unfiltered = settings
         unfiltered.filters = []
-        let node = TrialNode(feedback: settings.feedback, managed: managed)
+        let node = TrialNode(feedback: settings.feedback, stored: stored)
         let log = Logger(label: "trial") { _ in SwiftLogNoOpLogHandler() }
         let service = AdmissionService(
             unfiltered, intake: node, verifier: nil, resolver: nil, loops: loop, log: log)

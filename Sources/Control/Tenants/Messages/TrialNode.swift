@@ -14,8 +14,8 @@ struct TrialNode: Sendable {
     fileprivate static let queueID = QueueID(session: .none, sequence: 0)
 
     let feedback: Settings.Feedback
-    /// The account of the client's key.
-    let managed: Account?
+    /// The client's account, unless the settings alone describe it.
+    let stored: Account?
 }
 
 extension TrialNode: MessageIntake {
@@ -52,7 +52,11 @@ extension TrialNode: MessageIntake {
 }
 
 extension TrialNode: AccountDirectory {
-    func account(named name: String) -> Account? { self.managed?.name == name ? self.managed : nil }
+    func account(named name: String) -> Account? { self.stored?.name == name ? self.stored : nil }
+
+    var clients: AccountClients {
+        AccountClients(self.stored.asArray.map { ($0.name, $0.options) })
+    }
 
     func checkQuota(
         _ facts: Facts<MessageFact>, on loop: any EventLoop,

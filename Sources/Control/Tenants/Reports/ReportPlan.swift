@@ -45,13 +45,13 @@ struct ReportPlan: Equatable {
         } else if !isAtReturnPath {
             self.doubt = .unclear
         }
-        // No account may learn where the operator's rules have sent its mail. A managed account
-        // reads the event instead. The events of a static account have no roles, only the ORCPT.
+        // No account may learn where the operator's rules have sent its mail. A customer reads the
+        // event instead. The events of an own account may have no roles, only the ORCPT.
         let isHidden =
             copy.account.isCustomer && copy.message.roles[copy.recipient] != .given
         guard isAtReturnPath, wantsMail, !isHidden else { return }
-        let isStatic = !copy.account.isCustomer && !copy.account.name.isEmpty
-        self.isReplaced = copy.message.isIncoming || isStatic && !copy.original.isEmpty
+        let isOwn = !copy.account.isCustomer && !copy.account.name.isEmpty
+        self.isReplaced = copy.message.isIncoming || isOwn && !copy.original.isEmpty
         // Other mail, such as an automatic reply, would reveal where a message was forwarded.
         if self.isReplaced, self.event == nil { return }
         self.isPassedOn = !copy.sender.isEmpty

@@ -14,6 +14,7 @@ import Primitives
 import QueueModel
 import SES
 import SMTP
+import Settings
 
 package final class SESService: Sendable {
 
@@ -41,7 +42,7 @@ package final class SESService: Sendable {
 
     func showAccount(_ call: Call) async throws -> JSON {
         let account = self.accounts.row(call.ownAccount)
-        var reasons: [JSON] = account?.suppressesBadMailboxes == true ? ["BOUNCE"] : []
+        var reasons: [JSON] = account?.options.suppressesBadMailboxes == true ? ["BOUNCE"] : []
         if account?.options.complaintsStopAll == true { reasons.append("COMPLAINT") }
         return [
             "SendQuota": try await self.quota(call), "SendingEnabled": .flag(!self.isPaused(call)),

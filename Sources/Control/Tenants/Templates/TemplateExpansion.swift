@@ -64,8 +64,7 @@ struct TemplateExpansion: Sendable {
         let policy = service.admission.rules.policy
         var identified = principal
         policy.confineToTests(&identified)
-        let managed = identified.keyAccount.flatMap { service.accounts.account(named: $0) }
-        policy.identify(&identified, managed: managed)
+        policy.identify(&identified, among: service.accounts)
         self.service = service
         self.call = call
         self.principal = principal
@@ -124,7 +123,7 @@ struct TemplateExpansion: Sendable {
 
     /// Reserves nothing: `apply` still decides about each message.
     private func checkQuota(for batch: [Injection]) async throws(APIError) {
-        guard self.identified.account?.isCustomer == true else { return }
+        guard self.identified.account?.hasQuota == true else { return }
         var planned: [(facts: Facts<MessageFact>, bytes: Int)] = []
         var known: (template: MessageTemplate?, facts: Facts<MessageFact>) = (nil, .init())
         for mail in batch {

@@ -105,13 +105,13 @@ package struct AuthorCheck: Sendable {
             return self.account.refusal("\(self.header) From is longer than \(Self.bytesMax) bytes")
         }
         // Its mail must be signed, and a signature is for one author's domain.
-        if self.account.isCustomer, self.fields.count(where: { $0.name == "From" }) > 1 {
+        if self.account.needsVerifiedDomain, self.fields.count(where: { $0.name == "From" }) > 1 {
             return self.account.refusal("\(self.header) From occurs more than once")
         }
         for (name, value) in self.fields {
             // It names nobody, whereas an empty From leaves the author to the reader's program.
             if name != "From", value.allSatisfy({ $0 <= 0x20 }) { continue }
-            let needsOne = self.account.isCustomer && name == "From"
+            let needsOne = self.account.needsVerifiedDomain && name == "From"
             if let refusal = self.refusal(of: value, in: "\(self.header) \(name)", needsOne) {
                 return refusal
             }
@@ -140,7 +140,7 @@ package struct AuthorCheck: Sendable {
                 }
                 guard let refusal = found else { continue }
                 // The advice to verify the domain would be wrong for one that a name mentions.
-                guard self.account.isCustomer,
+                guard self.account.needsVerifiedDomain,
                     try !AuthorField.domains(in: value, withMentions: false).contains(domain)
                 else { return refusal }
                 return self.account.refusal(

@@ -97,25 +97,17 @@ package final class AdmissionPolicy: Sendable {
     }
 
     /// Gives the principal its account. One that may not relay has none.
-    ///
-    /// - Parameter managed: the account with the name `principal.keyAccount`.
-    package func identify(_ principal: inout Principal, managed: Account? = nil) {
-        guard principal.mayRelay, !principal.isRelay else {
-            principal.account = nil
-            return
-        }
-        guard principal.keyAccount != nil else {
-            principal.account = self.accounts.account(of: principal)
-            return
-        }
-        let isExpected =
-            principal.expectedAccount == nil || principal.expectedAccount == managed?.id
-        principal.account = isExpected ? managed : nil
+    package func identify(_ principal: inout Principal, among stored: (any StoredAccounts)?) {
+        principal.identified =
+            principal.mayRelay && !principal.isRelay
+            ? self.accounts.account(of: principal, among: stored) : .success(nil)
     }
 
-    /// Returns nil if no user has logged in. An API key has its account's quota instead.
+    /// Returns nil if no user has logged in. An API key or a customer has a quota instead.
     package func userLimit(of principal: Principal) -> UserLimit? {
-        guard principal.user != nil, principal.keyAccount == nil else { return nil }
+        guard principal.user != nil, principal.keyAccount == nil,
+            principal.account?.isCustomer != true
+        else { return nil }
         return UserLimit(stated: self.messagesPerUserPerHour, account: principal.account)
     }
 
@@ -138,15 +130,7 @@ package final class AdmissionPolicy: Sendable {
     package func sender(
         _ address: String, of principal: Principal
     ) -> Result<String, AdmissionRefusal> {
-        if principal.keyAccount != nil, principal.account == nil, !principal.isRelay {
-            return .failure(.queue(.accountGone))
-        }
-        if let original = principal.resendsFor, original != principal.account?.id ?? .noAccount {
-            return .failure(.queue(.accountGone))
-        }
-        if let reply = self.accounts.refusal(ofUnknown: principal) {
-            return .failure(.account(reply))
-        }
+        if case .failure(let refusal) = principal.identified { return .failure(refusal) }
         let sender = principal.mayRelay ? self.rewriting(for: principal).sender(address) : address
         if let reply = principal.sendingAccount?.refusal(ofSender: sender) {
             return .failure(.account(reply))
@@ -271,10 +255,10 @@ package final class AdmissionPolicy: Sendable {
 
     package func annotate(_ envelope: inout Envelope, for account: Account) {
         account.annotate(&envelope)
-        if account.isCustomer { self.addQueueLimit(to: &envelope) }
+        if account.hasQuota { self.addQueueLimit(to: &envelope) }
     }
 
-    /// Adds the queue's limit, from which `apply` derives a managed account's limits.
+    /// Adds the queue's limit, from which `apply` derives an account's quota.
     package func addQueueLimit(to envelope: inout Envelope) {
         envelope.facts[number: .queueMessagesMax] = self.queueLimit.messages
         envelope.facts[number: .queueBytesMax] = self.queueLimit.bytes
@@ -348,9 +332,9 @@ extension AdmissionPolicy {
 
     /// Whether a refusal may be reported to this sender. One that the principal may not use is
     /// somebody else's address, so the postmaster is told instead.
+    ///
+    /// - Parameter principal: has been identified.
     package func mayReport(to sender: String, of principal: Principal) -> Bool {
-        var principal = principal
-        self.identify(&principal)
         guard !sender.isEmpty, case .success = self.sender(sender, of: principal) else {
             return false
         }
@@ -360,10 +344,11 @@ extension AdmissionPolicy {
     }
 
     /// A local user chooses who gets a report, and can cause any number. So a report counts against
-    /// the rate of the user's account, though the account's domains do not apply to it.
+    /// the rate of the user's account, though the account's domains do not apply to it. They would
+    /// apply to a customer's mail when it is signed, so a customer's reports have no account.
     package func envelope(ofReportTo recipient: String, on principal: Principal) -> Envelope {
         var envelope = Envelope(sender: "", recipients: [Recipient(address: recipient)])
-        self.accounts.account(of: principal)?.annotate(&envelope)
+        if let account = principal.account, !account.isCustomer { account.annotate(&envelope) }
         // If the report fails in its turn, the queue tells the postmaster.
         envelope.facts[number: .reportsFailure] = 1
         return envelope

@@ -10,15 +10,16 @@ import Settings
 struct ClientRewriting: Sendable {
     private struct Choice {
         let usual: AddressRewriting
-        /// With `[feedback]`, a managed account's Feedback-ID gives way to ours. Its own could name
+        /// With `[feedback]`, a customer's Feedback-ID gives way to ours. Its own could name
         /// another account, or hide its mail from the operator's figures at Gmail.
-        let managed: AddressRewriting
+        let ofCustomers: AddressRewriting
 
         init(_ tables: [Settings.Rewrite], _ settings: Settings, _ local: LocalAddresses) {
             let usual = AddressRewriting(
                 local: local, rules: RewriteRules(tables).lookup, removing: settings.relay.remove)
             self.usual = usual
-            self.managed = usual.forKeys(removing: settings.feedback.isOn ? ["Feedback-ID"] : [])
+            self.ofCustomers = usual.forKeys(
+                removing: settings.feedback.isOn ? ["Feedback-ID"] : [])
         }
     }
 
@@ -55,6 +56,7 @@ struct ClientRewriting: Sendable {
         if !self.named.isEmpty, let address = principal.address {
             choice = self.named.first { $0.range.contains(address) }?.choice ?? choice
         }
-        return principal.keyAccount == nil ? choice.usual : choice.managed
+        let isUsual = principal.keyAccount == nil && principal.account?.isCustomer != true
+        return isUsual ? choice.usual : choice.ofCustomers
     }
 }

@@ -74,9 +74,14 @@ package struct Principal: Sendable {
     private(set) var resendsFor: AccountID?
     /// A resend is queued under its original's user and client, if routes select by those.
     package var submitter: Submitter?
-    /// It acts for a managed account, which must not learn operators' names or addresses.
+    /// It acts for a customer, which must not learn operators' names or addresses.
     private(set) var isHiddenOperator = false
-    package internal(set) var account: Account?
+    /// The client's account, or why it must not send; see `AdmissionPolicy.identify`.
+    var identified: Result<Account?, AdmissionRefusal> = .success(nil)
+
+    package var account: Account? {
+        if case .success(let account) = self.identified { account } else { nil }
+    }
 
     private init(_ wayIn: SubmissionMethod, _ caller: Caller?) {
         self.wayIn = wayIn
@@ -130,7 +135,7 @@ package struct Principal: Sendable {
     /// The relay, when it reports on this principal's message.
     package var reporting: Principal {
         var relay = self
-        (relay.isRelay, relay.account) = (true, nil)
+        (relay.isRelay, relay.identified) = (true, .success(nil))
         return relay
     }
 

@@ -40,21 +40,17 @@ package struct ContentPolicies: Sendable {
         return max(size.amount, self.row.inherited[.contentSize] ?? 0)
     }
 
-    /// The limits by which content is deleted. Nothing is kept of a deleted managed account.
+    /// The limits by which content is deleted. Nothing is kept of a deleted customer.
     ///
-    /// - Parameter row: the managed account that has this name now.
+    /// - Parameter row: the account that has this name now.
     func policy(of account: AccountID, row: AccountRow?) -> ContentPolicy {
         let time = self.isCertain ? self.time(of: account) : Self.unlimited
-        guard account.isCustomer else {
-            let size = self.isCertain ? self.row.values[.contentSize(of: account.name)] : nil
-            return ContentPolicy(time: time, bytes: size?.amount ?? .max)
-        }
-        guard let row, row.life == .active, row.id == account else {
-            return ContentPolicy(time: .zero)
-        }
+        let options = row?.life == .active && row?.id == account ? row?.options : nil
+        guard options != nil || !account.isCustomer else { return ContentPolicy(time: .zero) }
+        let stated = self.isCertain && !account.isCustomer
+        let size = stated ? self.row.values[.contentSize(of: account.name)]?.amount : nil
         return ContentPolicy(
-            time: row.options.keepContent ?? time,
-            bytes: Int(clamping: row.options.keepContentBytes ?? .max))
+            time: options?.keepContent ?? time, bytes: options?.keepContentBytes ?? size ?? .max)
     }
 
     /// How long content can be read. Hiding can be undone, so a time applies even while deletion

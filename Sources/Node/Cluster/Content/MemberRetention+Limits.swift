@@ -33,9 +33,9 @@ extension MemberRetention {
         add(.keepContent, Int(history.keepContent.inMilliseconds), .milliseconds, preset: 0)
         add(.contentSize, history.contentBytes, .bytes, preset: Settings().history.contentBytes)
         for account in settings.accounts {
-            let time = account.keepContent.map { Int($0.inMilliseconds) }
+            let time = account.options.keepContent.map { Int($0.inMilliseconds) }
             add(.keepContent(of: account.name), time, .milliseconds)
-            add(.contentSize(of: account.name), account.contentBytes, .bytes)
+            add(.contentSize(of: account.name), account.options.keepContentBytes, .bytes)
         }
     }
 

@@ -50,9 +50,7 @@ struct ClusterSettingsFile {
         }
         let transaction = settings.delivery.recipientsPerTransaction
         self.partRecipients = (99 / transaction + 1) * transaction
-        self.rates = settings.accounts.reduce(into: [:]) { rates, account in
-            rates[account.name] = account.rate.map { AccountRate(count: $0.count, per: $0.per) }
-        }
+        self.rates = settings.accountOptions.compactMapValues(\.rate)
     }
 }
 

@@ -16,7 +16,9 @@ package struct PlatformGrant: Sendable {
 
     /// Nil unless the account is active, and the platform's.
     package init?(_ row: AccountRow?, to platform: String) {
-        guard let row, row.life == .active, row.platform == platform else { return nil }
+        guard let row, row.life == .active, !row.isDisabled, row.platform == platform else {
+            return nil
+        }
         self.account = row.id
         self.platform = platform
     }

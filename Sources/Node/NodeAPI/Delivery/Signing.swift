@@ -5,24 +5,34 @@ package import QueueModel
 package import SMTP
 
 /// Who handed a message in, as far as signing is concerned.
-package enum MailOrigin: Equatable, Sendable {
+package enum MailOrigin: Hashable, Sendable {
     /// A client that may relay, or this relay itself.
     case trusted
-    /// A managed account. Only its own keys sign, and `dkim.own`.
-    case account(String)
+    /// One of the operator's own accounts. Its own keys sign if it has any for the domain.
+    case ownAccount(String)
+    /// Only a customer's own keys sign, and `dkim.own`.
+    case customer(String)
     case stranger
 
     package init(_ envelope: Envelope) {
-        if envelope.facts.has(.customerIndex), let name = envelope.facts[text: .account] {
-            self = .account(name)
+        let account = envelope.facts[text: .account]
+        if let account, envelope.facts.has(.customerIndex) {
+            self = .customer(account)
         } else if envelope.isTrusted || envelope.user != nil {
-            self = .trusted
+            self = account.map(Self.ownAccount) ?? .trusted
         } else {
             self = .stranger
         }
     }
 
-    package var account: String? { if case .account(let name) = self { name } else { nil } }
+    package var account: String? {
+        switch self {
+        case .ownAccount(let name), .customer(let name): name
+        case .trusted, .stranger: nil
+        }
+    }
+
+    package var isCustomer: Bool { if case .customer = self { true } else { false } }
 }
 
 /// What the node calls on the signer.

@@ -1,17 +1,14 @@
-// AccountDirectory.swift - what admission needs of the managed accounts.
+// AccountDirectory.swift - what admission needs of the accounts.
 //
 // Cost      no member depends on the number of accounts.
-// See       Operations' ClusterAccounts; Docs/Internals/Access.md#accounts.
+// See       ClusterAccounts; Docs/Internals/Access.md#accounts.
 
 package import MailPolicy
 package import NIOCore
 package import Primitives
 
 /// One per node, used from any event loop.
-package protocol AccountDirectory: Sendable {
-    /// Nil if the cluster keeps no such account, or has deleted it.
-    func account(named name: String) -> Account?
-
+package protocol AccountDirectory: StoredAccounts {
     /// The name is empty if the account belongs to no platform.
     func platform(ofAccount name: String) -> String
 

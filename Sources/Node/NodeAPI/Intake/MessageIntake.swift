@@ -77,7 +77,7 @@ package protocol MessageIntake: ProblemSink {
     /// The recorder is nil if there is no node.
     var transcripts: TranscriptRecorder? { get }
 
-    /// For mail of a managed account.
+    /// For mail of a customer.
     ///
     /// - Parameter answer: called later on `loop`; with nil if the address gets such mail.
     func findSuppression(

@@ -158,8 +158,7 @@ extension ProblemKind {
         "account_missing", .note, about: .account, traits: [.affectsFlow],
         settings: ["route"],
         meaning: """
-            A route refers to an account that exists neither in the settings nor as a managed \
-            account.
+            A route refers to an account that does not exist.
             """,
         remedy: "correct the route, or `posthouse account create ACCOUNT`")
 

@@ -14,7 +14,7 @@ package final class IntakeMeter: Sendable {
     private static let limitReplies = [IntakeRefusal.userLimit, .accountQuota].map(\.reply.summary)
     /// A client can bring these about on any node, so they must take none out of a balancer.
     private static let provokedReplies =
-        [IntakeRefusal.accountClash.reply.summary]
+        [IntakeRefusal.accountNotStored.reply.summary]
         + [
             ServerReply.idle, .sessionTooLong, .tooManyErrors, .tooManyMessages,
             .tooManyAuthFailures,

@@ -1,8 +1,9 @@
-// AccountCommand.swift - posthouse account: the managed accounts.
+// AccountCommand.swift - posthouse account: accounts of customers and applications.
 
-import API
+package import API
 package import ArgumentParser
-import CommandIO
+package import CommandIO
+import Primitives
 import Settings
 
 package struct AccountCommand: ParsableCommand {
@@ -35,6 +36,25 @@ struct AccountArgument: ParsableArguments {
 func byteCount(_ text: String) -> Int? { Quantity.bytes(text) ?? Int(text) }
 
 struct AccountLimitOptions: ParsableArguments {
+    @Flag(
+        inversion: .prefixedNo,
+        help: """
+            Create one of your own accounts, which uses your DKIM keys and your bounce list. That \
+            is the default if the account is created with users, networks or --from.
+            """)
+    var own: Bool?
+    @Option(help: "The SMTP users that belong to the account, separated by commas.")
+    var users: String?
+    @Option(help: "The networks whose clients belong to the account, separated by commas.")
+    var networks: String?
+    @Option(help: "The local users that belong to the account, separated by commas.")
+    var localUsers: String?
+    @Option(help: "The submission methods of those clients: smtp, http or sendmail.")
+    var waysIn: String?
+    @Option(help: "The domains that one of your own accounts may send from, separated by commas.")
+    var from: String?
+    @Option(help: "The stream of messages that state none: transactional or bulk.")
+    var stream: String?
     @Option(help: "The recipient rate limit across all nodes, such as 50000/h, or none.")
     var rate: String?
     @Option(help: "The IP pool for the account's mail. Use '' for the default pool.")
@@ -90,23 +110,34 @@ struct AccountLimitOptions: ParsableArguments {
     }
 
     var request: AccountRequest {
+        let texts = [
+            "rate": self.rate == "none" ? "" : self.rate, "pool": self.pool,
+            "priority": self.priority, "stream": self.stream, "reports": self.reports,
+            "suppressed": self.suppressed, "complaints": self.complaints,
+            "keep_content": self.keepContent, "platform": self.platform,
+        ]
+        let flags = [
+            "own": self.own, "suppress_bad_mailboxes": self.suppressBadMailboxes,
+            "replace_sender": self.replaceSender, "forward_bounces": self.forwardBounces,
+            "subjects": self.subjects, "personal_data": self.personalData,
+        ]
+        let numbers = [
+            "max_queued_messages": self.maxQueuedMessages,
+            "max_queued_bytes": self.maxQueuedBytes.flatMap(byteCount),
+            "keep_content_bytes": self.keepContentBytes.flatMap(byteCount),
+        ]
+        let lists = [
+            "users": self.users, "networks": self.networks, "local_users": self.localUsers,
+            "ways_in": self.waysIn, "from": self.from, "senders": self.senders,
+        ]
         var request = AccountRequest()
-        request.rate = self.rate == "none" ? "" : self.rate
-        (request.pool, request.priority) = (self.pool, self.priority)
-        request.messagesMax = self.maxQueuedMessages
-        request.bytesMax = self.maxQueuedBytes.flatMap(byteCount)
-        request.suppressesBadMailboxes = self.suppressBadMailboxes
-        request.replacesSender = self.replaceSender
-        request.forwardsBounces = self.forwardBounces
-        request.reports = self.reports
-        request.suppressed = self.suppressed
-        request.complaints = self.complaints
-        request.keepsSubjects = self.subjects
-        request.keepContent = self.keepContent
-        request.keepContentBytes = self.keepContentBytes.flatMap(byteCount)
-        request.handlesPersonalData = self.personalData
-        request.platform = self.platform
-        request.senders = self.senders?.split { $0 == "," || $0.isWhitespace }.map { String($0) }
+        for (name, text) in texts { request.options[name] = text.map(JSON.text) }
+        for (name, flag) in flags { request.options[name] = flag.map(JSON.flag) }
+        for (name, number) in numbers { request.options[name] = number.map { .integer(Int64($0)) } }
+        for (name, list) in lists {
+            let items = list?.split { $0 == "," || $0.isWhitespace }
+            request.options[name] = items.map { .list($0.map { .text(String($0)) }) }
+        }
         return request
     }
 }
@@ -130,10 +161,10 @@ struct AccountCreate: APICommand {
         request.keepsSuppressions = self.keepSuppressions
         (request.name, request.limits) = (self.account.name, self.limits.request)
         let answer = try api.callAndShow(API.createAccount, body: request) { $0.description }
-        guard api.output == .table else { return }
+        guard api.output == .table, !answer.options.isOwn else { return }
         let name = Human.safe(answer.name)
         let key = "posthouse key create \(name) --account \(name) --role send"
-        guard answer.senders.isEmpty else { return api.terminal.tell("Next: \(key)") }
+        guard answer.options.senders.isEmpty else { return api.terminal.tell("Next: \(key)") }
         api.terminal.tell("Next: posthouse domain add DOMAIN --account \(name)")
         api.terminal.tell("      \(key)")
     }
@@ -141,7 +172,7 @@ struct AccountCreate: APICommand {
 
 struct AccountList: APICommand {
     static let configuration = CommandConfiguration(
-        commandName: "list", abstract: "List the managed accounts.")
+        commandName: "list", abstract: "List the accounts.")
     @OptionGroup var server: AdminOptions
     @Option(help: "Search for this text in account names and domains.") var search: String?
     @Option(help: "Filter by state: active, paused, or reported (close to an automatic pause).")
@@ -149,28 +180,42 @@ struct AccountList: APICommand {
     @Option(help: "The sort order: name, worst or queued.") var sort: String?
 
     func perform(_ api: APISession) throws(CommandFailure) {
-        let client = try api.client
-        var (list, query) = (AccountsDocument(), AccountsQuery())
+        var query = AccountsQuery()
         (query.search, query.state, query.sort) = (self.search, self.state, self.sort)
-        // Never iterated. An account whose rank changes may be on two pages.
-        var seen = Set<String>()
-        try client.forEachPage(API.listAccounts, query: query) { page in
-            list.accounts += page.accounts.filter { seen.insert($0.name).inserted }
-            list.inSettings += page.inSettings
-        }
-        list.total = list.accounts.count
+        let list = try api.client.accounts(query)
         api.show(document: list) { list in
             let titles = ["NAME", "STATE", "RATE", "POOL", "PRIORITY"]
             let numbers = ["QUEUED", "QUOTA", "BOUNCE RATE", "SPAM", "REFUSED"]
             var table = TextTable(titles).adding(.right, numbers)
-            table.rows = list.accounts.map {
-                [$0.name, $0.state, $0.rate ?? "-", $0.pool ?? "-", $0.priority]
-                    .safeToPrint
-                    + [Human.count($0.queuedMessages), Human.count($0.messagesMax)]
-                    + $0.results.cells
+            table.rows = list.accounts.map { account -> [String] in
+                let options = account.options
+                let texts = [
+                    account.name, account.state, options.rate?.text ?? "-",
+                    options.pool.isEmpty ? "-" : options.pool, options.priority.label,
+                ]
+                let quota = options.messagesMax.map { Human.count($0) } ?? "-"
+                return texts.safeToPrint + [Human.count(account.queuedMessages), quota]
+                    + account.results.cells
             }
             return table.text
         }
+    }
+}
+
+extension AdminClient {
+    /// Reads all pages.
+    package func accounts(_ query: AccountsQuery = AccountsQuery()) throws(CommandFailure)
+        -> AccountsDocument
+    {
+        var list = AccountsDocument()
+        // Never iterated. An account whose rank changes may be on two pages.
+        var seen = Set<String>()
+        try self.forEachPage(API.listAccounts, query: query) { page in
+            list.accounts += page.accounts.filter { seen.insert($0.name).inserted }
+            list.inSettings += page.inSettings
+        }
+        list.total = list.accounts.count
+        return list
     }
 }
 
@@ -277,7 +322,13 @@ struct AccountDelete: APICommand {
         query.dropsMail = self.dropMail
         query.keepsSuppressions = self.keepSuppressions
         try api.callAndShow(API.deleteAccount, self.account.path, query: query) {
-            Human.safe("deleted \($0.name)")
+            let clients = $0.options.clients
+            if !clients.isEmpty {
+                api.terminal.tell(
+                    "warning: unless another account matches them, these clients are now "
+                        + "unrestricted: " + Human.safe(clients.joined(separator: ", ")))
+            }
+            return Human.safe("deleted \($0.name)")
                 + ($0.state == "deleted" ? "\n" : "; the cluster is removing its mail and data\n")
         }
     }
@@ -285,26 +336,29 @@ struct AccountDelete: APICommand {
 
 extension AccountDocument {
     fileprivate var description: String {
+        let options = self.options
+        let messages = options.messagesMax.map { " of \(Human.count($0))" } ?? ""
+        let bytes = options.bytesMax.map { " of \(Human.bytes(UInt64($0)))" } ?? ""
         var lines = [
             "Account   \(self.name)", "State     \(self.state)", "Created   \(self.created)",
-            "Rate      \(self.rate ?? "no limit")", "Pool      \(self.pool ?? "the default")",
-            "Priority  \(self.priority)",
-            "Queued    \(Human.count(self.queuedMessages)) of \(Human.count(self.messagesMax)) "
-                + "messages, \(Human.bytes(self.queuedBytes)) of \(Human.bytes(self.bytesMax))",
-            "Bounces   unknown mailboxes are "
-                + "\(self.suppressesBadMailboxes ? "" : "not ")suppressed",
+            "Kind      \(options.isOwn ? "your own" : "a customer")"
+                + (self.isDeclared ? ", declared in the settings" : ""),
+            "Rate      \(options.rate?.text ?? "no limit")",
+            "Pool      \(options.pool.isEmpty ? "the default" : options.pool)",
+            "Priority  \(options.priority.label)",
+            "Queued    \(Human.count(self.queuedMessages))\(messages) messages, "
+                + "\(Human.bytes(self.queuedBytes))\(bytes)",
         ]
-        if !self.replacesSender { lines.append("          its envelope sender is never replaced") }
-        if !self.forwardsBounces { lines.append("          late bounces become events only") }
-        lines.append(
-            "Options   reports \(self.reports), suppressed \(self.suppressed), "
-                + "complaints \(self.complaints)")
-        if let keeps = self.keepsSubjects { lines.append("Subjects  \(keeps ? "" : "not ")kept") }
-        if let time = self.keepContent { lines.append("Content   kept: \(time)") }
-        if let most = self.keepContentBytes { lines.append("Content   up to \(Human.bytes(most))") }
-        if let platform = self.platform { lines.append("Platform  \(platform)") }
-        lines += self.senders.map { "Sender    \($0)" }
-        if self.handlesPersonalData { lines.append("Granted   showing and erasing addresses") }
+        // The lines above have these, and the others are shown if they differ from the default.
+        let shown: Set = [
+            "own", "rate", "pool", "priority", "max_queued_messages", "max_queued_bytes",
+        ]
+        for option in AccountOption.all where !shown.contains(option.name) {
+            let value = option.json(options)
+            guard value != option.json(AccountOptions()) else { continue }
+            lines.append(
+                "Option    \(option.name) = \(String(decoding: value.bytes, as: UTF8.self))")
+        }
         lines += self.results.lines
         if let pause = self.pause {
             let reason = pause.reason.isEmpty ? "" : ": \(pause.reason)"

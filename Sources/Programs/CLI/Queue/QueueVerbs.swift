@@ -150,7 +150,7 @@ struct QueueActionOptions: ParsableArguments {
             let user = self.filter.selector.user, !KeyToken.isID(user)
         {
             api.terminal.tell(
-                "if --user names a managed account's key, the rule needs --account or the key's id")
+                "if --user names a customer's key, the rule needs --account or the key's id")
         }
         if time != nil, result.value.matched == 0 {
             api.terminal.tell("no queued mail matches this filter; check it if some should")

@@ -28,7 +28,7 @@ struct QueueMove: CLICommand {
         try self.options.perform(.move, steering: steering, for: self.rule.time?.duration, terminal)
         guard self.options.filter.request.spansSendersChoices else { return }
         terminal.tell(
-            "A managed account's mail moves by tag, list, stream or key name only with --account.")
+            "A customer's mail moves by tag, list, stream or key name only with --account.")
     }
 }
 

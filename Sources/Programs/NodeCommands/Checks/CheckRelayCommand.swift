@@ -51,7 +51,7 @@ struct CheckRelayCommand: CLICommand {
             """)
     var user: String?
     @Option(
-        help: "Simulate a client with an API key of this managed account. SMTP then requires TLS.")
+        help: "Simulate a client with an API key of this account. SMTP then requires TLS.")
     var account: String?
     @Flag(help: "Simulate a session that uses TLS.")
     var tls = false
@@ -64,6 +64,13 @@ struct CheckRelayCommand: CLICommand {
     @Argument(help: "The recipients' addresses.")
     var recipients: [String] = []
 
+    /// The client, as far as accounts match it.
+    private func client(_ settings: Settings) throws(CommandFailure) -> Principal {
+        guard self.wayIn == .smtp else { return try self.principal() }
+        let caller = try self.caller(at: try self.listener(of: settings))
+        return Principal(smtp: caller ?? RelayDryRun.stranger, user: self.user, isTrusted: true)
+    }
+
     func perform(_ terminal: Terminal) throws(CommandFailure) {
         guard !self.recipients.isEmpty else {
             throw CommandFailure(.usage, "name one recipient at least")
@@ -74,32 +81,37 @@ struct CheckRelayCommand: CLICommand {
         let (sender, recipients) = (
             try Self.address(self.sender), try self.recipients.map(Self.address)
         )
-        var managed: RelayAccount?
-        if let account {
-            managed = try RelayAccount(named: account, key: self.user, from: .running(self.config))
+        let keyed = try self.account.map { name throws(CommandFailure) in
+            try RelayAccount(named: name, key: self.user, from: .running(self.config))
+        }
+        var stored = keyed
+        if keyed == nil {
+            stored = try RelayAccount(
+                of: try self.client(settings), settings, from: .running(self.config))
         }
         let admission = AdmissionTrial(
-            settings, managed: managed?.account, on: MultiThreadedEventLoopGroup.singleton.next())
+            settings, stored: stored?.account, on: MultiThreadedEventLoopGroup.singleton.next())
         var report: RelayReport
         if self.wayIn == .smtp {
             let listener = try self.listener(of: settings)
             let trial = RelayDryRun(
                 settings, admission, listener, caller: try self.caller(at: listener),
-                users: managed == nil ? try self.users(settings) : nil, managed: managed,
+                users: keyed == nil ? try self.users(settings) : nil, keyed: keyed,
                 hasTLS: self.tls || listener.tls == .implicit)
             report = trial.run(
-                user: managed?.key.id ?? self.user, sender: sender, recipients: recipients)
+                user: keyed?.key.id ?? self.user, sender: sender, recipients: recipients)
             if report.entry.hasPrefix("538") {
                 terminal.tell("note: a client must start TLS before it signs in; add --tls")
             }
         } else {
             let local = self.applyLocalAliases(to: recipients, terminal)
             report = RelayReport(
-                settings, admission, whole: try self.principal(), managed: managed, sender: sender,
+                settings, admission, whole: try self.principal(), keyed: keyed, sender: sender,
                 recipients: local.recipients)
             report.localAliases = local.steps
         }
         (report.sender, report.version) = (self.sender, version)
+        report.stored = stored
         let way = RelayTrace(
             report, admission.policy, try self.routeClient(report, admission.policy),
             node: AdminClient.running(self.config))

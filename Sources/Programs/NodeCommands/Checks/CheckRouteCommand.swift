@@ -121,7 +121,8 @@ struct CheckRouteCommand: APICommand {
     {
         let mail: TrialMail
         do {
-            mail = try TrialMail(request, by: RouteTable(settings), pools: settings.accountPools)
+            let account = request.account.flatMap { settings.accountOptions[$0.lowercased()] }
+            mail = try TrialMail(request, by: RouteTable(settings), account: account)
         } catch {
             throw CommandFailure(.badData, error.reason)
         }

@@ -1,4 +1,4 @@
-// RelayAccount.swift - a managed account, as `posthouse check relay` needs it.
+// RelayAccount.swift - an account with a row, as `posthouse check relay` needs it.
 //
 // Takes     the account and its domains from the running node.
 
@@ -8,6 +8,7 @@ import CommandIO
 import MailPolicy
 import Primitives
 import QueueModel
+import Settings
 
 struct RelayAccount {
     let document: AccountDocument
@@ -25,13 +26,31 @@ struct RelayAccount {
         self.document = try node.call(API.showAccount, path).value
         query.owner.account = self.document.name
         var domains = try node.domains(query)
-        if let platform = self.document.platform, !self.document.senders.isEmpty {
-            let senders = AllowedSenders(self.document.senders)
-            query.owner.account = Platform.owner(platform)
+        if case let senders = AllowedSenders(self.document.options.senders),
+            !senders.entries.isEmpty
+        {
+            query.owner.account = Platform.owner(self.document.options.platform)
             domains += try node.domains(query).filter { senders.uses($0.domain) }
         }
         self.domains = domains
         self.key = try Self.key(key, of: self.document.name, from: node)
+    }
+
+    /// Returns nil unless the node knows more about the client's account than the settings do.
+    init?(of client: Principal, _ settings: Settings, from node: AdminClient?)
+        throws(CommandFailure)
+    {
+        // A user who may not list the accounts still gets the answer of the settings.
+        let all = (try? node?.accounts().accounts) ?? []
+        let created = all.filter { !$0.isDeclared && $0.state != "disabled" }
+            .sorted { ($0.created, $0.name) < ($1.created, $1.name) }
+        let candidates =
+            created.map { ($0.name, $0.options) } + settings.accounts.map { ($0.name, $0.options) }
+        let name = AccountClients(candidates).account(of: client)
+        guard let found = all.first(where: { $0.name == name }),
+            !found.isDeclared || !found.options.isOwn
+        else { return nil }
+        try self.init(named: found.name, key: nil, from: node)
     }
 
     private static func key(
@@ -62,23 +81,15 @@ struct RelayAccount {
     /// As admission knows it. The API does not tell the index, and a trial needs none, since it
     /// queues nothing. No stored account has the index 0.
     var account: Account {
-        Account(managed: .customer(self.document.name, createdIndex: 0), hasRate: false) { domain in
+        let (name, options) = (self.document.name, self.document.options)
+        return Account(options.isOwn ? .own(name) : .customer(name, createdIndex: 0), options) {
+            domain in
             guard let found = self.claim(of: domain) else { return .unclaimed }
             if found.account == self.document.name {
                 return found.isVerified ? .verified : .unverified(found.domain)
             }
             return found.isVerified
-                ? .shared(AllowedSenders(self.document.senders)) : .sharedUnverified(found.domain)
+                ? .shared(AllowedSenders(options.senders)) : .sharedUnverified(found.domain)
         }
-    }
-
-    var line: String {
-        let account = self.document
-        return Human.safe(
-            "account \(account.name): from its verified domains, "
-                + (account.rate.map { "rate \($0)" } ?? "no rate")
-                + ", priority \(account.priority)"
-                + (account.pool.map { ", pool \($0)" } ?? "")
-                + (account.pause == nil ? "" : "; it is paused, so its mail is held")) + "\n"
     }
 }

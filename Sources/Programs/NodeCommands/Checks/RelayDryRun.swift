@@ -16,7 +16,7 @@ import Tenants
 /// A simulated SMTP session.
 struct RelayDryRun: ~Copyable {
     /// Stands for somebody on the internet, who is never trusted.
-    private static let stranger = Caller(anonymousBy: IPAddress(v4: 0), isLocal: false)
+    static let stranger = Caller(anonymousBy: IPAddress(v4: 0), isLocal: false)
 
     private let admission: AdmissionTrial
     private let listener: ListenerPolicy
@@ -29,7 +29,7 @@ struct RelayDryRun: ~Copyable {
     /// - Parameter caller: nil: somebody on the internet.
     init(
         _ settings: Settings, _ admission: AdmissionTrial, _ listener: Settings.Listener,
-        caller: Caller?, users: UserFile?, managed: RelayAccount?, hasTLS: Bool
+        caller: Caller?, users: UserFile?, keyed: RelayAccount?, hasTLS: Bool
     ) {
         self.admission = admission
         self.users = users
@@ -38,13 +38,13 @@ struct RelayDryRun: ~Copyable {
         let isTrusted = at.range(trusting: caller) != nil
         self.report = RelayReport(
             principal: Principal(smtp: caller, user: nil, isTrusted: isTrusted, at: at),
-            managed: managed, settings: settings, listener: listener, hasTLS: hasTLS)
+            stored: keyed, settings: settings, listener: listener, hasTLS: hasTLS)
         self.session = ServerSession(
             options: at.options(
                 hostname: settings.node.hostname,
                 // One answer for each recipient, however many are refused.
                 limits: ServerLimits(recipients: admission.policy.limits.recipients, errors: .max),
-                hasUsers: settings.relay.offersAuth || users != nil || managed != nil),
+                hasUsers: settings.relay.offersAuth || users != nil || keyed != nil),
             hasTLS: hasTLS, isTrusted: isTrusted)
         self.session.isExemptFromTLS = at.exemptsFromTLS(caller)
     }
@@ -136,9 +136,9 @@ extension RelayReport {
     /// For a message that arrives whole. Each recipient is judged as if it were the only one.
     init(
         _ settings: Settings, _ admission: AdmissionTrial, whole principal: Principal,
-        managed: RelayAccount?, sender: String, recipients: [String]
+        keyed: RelayAccount?, sender: String, recipients: [String]
     ) {
-        self.init(principal: principal, managed: managed, settings: settings)
+        self.init(principal: principal, stored: keyed, settings: settings)
         let address = Path.address(sender, .reverse)?.address
         let judged =
             address.map { self.begin(from: $0, of: principal, by: admission) }
@@ -168,9 +168,9 @@ extension RelayReport {
         from address: String, of principal: Principal, by admission: AdmissionTrial
     ) -> Result<String, AdmissionRefusal> {
         var principal = principal
-        if let managed {
-            principal.bind(to: managed.document.name, isTest: false)
-            principal.key = managed.key
+        if let keyed = self.stored {
+            principal.bind(to: keyed.document.name, isTest: false)
+            principal.key = keyed.key
         }
         let result = admission.sender(address, of: principal)
         self.principal = admission.principal

@@ -14,7 +14,7 @@ import Settings
 struct RelayKeys {
     private var chooser = DKIMKeyChooser()
     private var origins: [KeyName: String] = [:]
-    /// Nil unless the mail is of a managed account.
+    /// Nil unless the mail is signed with an account's keys.
     private var accountKeys: [KnownKey]?
     /// Why some keys may be missing.
     private(set) var gaps: [String]

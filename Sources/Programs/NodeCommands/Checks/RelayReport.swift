@@ -26,8 +26,8 @@ struct RelayReport {
     }
 
     var principal: Principal
-    /// The account of the client's key.
-    var managed: RelayAccount?
+    /// The client's account, unless the settings alone describe it.
+    var stored: RelayAccount?
     let settings: Settings
     /// That of the cluster, if it keeps settings.
     var version: UInt64?
@@ -48,10 +48,6 @@ struct RelayReport {
     var localAliases: [RelayTrace.Step] = []
 
     private var client: IPAddress? { self.principal.caller?.counted }
-
-    var account: Settings.Account? {
-        self.settings.accounts.first { $0.name == self.principal.account?.name }
-    }
 
     /// The names of those that would be asked, in their order.
     private var filters: [String] {
@@ -78,16 +74,19 @@ struct RelayReport {
     /// Nothing is said of accounts or filters if the settings have none.
     private var policyLines: String {
         var text = self.settings.accounts.isEmpty ? "" : "no account\n"
-        if let managed {
-            text = managed.line
-        } else if let account = self.account {
-            let domains = account.from.isEmpty ? "any domain" : account.from.joined(separator: " ")
+        if let account = self.stored?.account ?? self.principal.account {
+            let options = account.options
+            let isVerified = account.isCustomer || self.principal.keyAccount != nil
+            let domains = options.from + (isVerified ? ["its verified domains"] : [])
+            let from = domains.isEmpty ? "any domain" : domains.joined(separator: " ")
             text =
-                "account \(account.name): from \(domains), "
-                + (account.rate.map { "rate \($0)" } ?? "no rate")
-                + ", priority \(account.priority.rawValue)"
-            if let stream = account.stream { text += ", stream \(stream.rawValue)" }
-            text += account.pool.isEmpty ? "\n" : ", pool \(account.pool)\n"
+                "account \(account.name): from \(from), "
+                + (options.rate.map { "rate \($0.text)" } ?? "no rate")
+                + ", priority \(options.priority.label)"
+            if let stream = options.stream { text += ", stream \(stream.rawValue)" }
+            if !options.pool.isEmpty { text += ", pool \(options.pool)" }
+            text +=
+                self.stored?.document.pause == nil ? "\n" : "; it is paused, so its mail is held\n"
         }
         guard !self.settings.filters.isEmpty else { return text }
         let names = self.filters.joined(separator: ", ")

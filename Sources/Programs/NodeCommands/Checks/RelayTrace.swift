@@ -51,7 +51,13 @@ struct RelayTrace {
         self.addSender()
         if let author, report.principal.mayRelay {
             let domain = String(Recipient(address: author).domain)
-            self.keys = RelayKeys(report.settings, for: domain, node: node, account: report.managed)
+            // An own account falls back to the operator's keys.
+            let signs = report.stored.map {
+                !$0.document.options.isOwn || $0.claim(of: domain[...])?.isVerified == true
+            }
+            self.keys = RelayKeys(
+                report.settings, for: domain, node: node,
+                account: signs == true ? report.stored : nil)
             self.gaps = self.keys?.gaps ?? []
         }
         for answer in report.answers { self.targets.append(self.add(answer)) }
@@ -218,8 +224,8 @@ struct RelayTrace {
     /// Delivery decides about DMARC, with the signatures that the message then has.
     private mutating func addReturnAddress(for address: String) {
         let settings = self.report.settings
-        let replaces =
-            self.report.managed?.document.replacesSender ?? self.report.account?.replacesSender
+        let account = self.report.stored?.account ?? self.report.principal.account
+        let replaces = account?.options.replacesSender
         guard settings.feedback.isOn, let keys, self.report.sentAs != "", replaces != false
         else { return }
         let domain = keys.returnDomain ?? settings.feedback.domain

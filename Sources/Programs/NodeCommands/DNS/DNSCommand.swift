@@ -24,7 +24,7 @@ struct DNSCommand: APICommand, CommandWithExamples {
     @Argument(
         help: "The domain. Defaults to the first 20 sender domains and the first 20 relay domains.")
     var domain: String?
-    @Option(help: "Use the domains of this managed account.") var account: String?
+    @Option(help: "Use the domains of this account.") var account: String?
     @OptionGroup var server: AdminOptions
 
     func perform(_ api: APISession) throws(CommandFailure) {

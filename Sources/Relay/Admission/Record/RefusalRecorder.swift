@@ -87,8 +87,7 @@ extension AdmissionService {
         else { return }
         var principal = principal
         policy.confineToTests(&principal)
-        let managed = principal.keyAccount.flatMap { self.accounts?.account(named: $0) }
-        policy.identify(&principal, managed: managed)
+        policy.identify(&principal, among: self.accounts)
         var envelope = Envelope(
             sender: Self.cut(given.sender),
             recipients: refused.map { Recipient(address: Self.cut($0.address)) }, user: given.user)

@@ -12,8 +12,7 @@ extension AdmissionSession {
     package func annotated(_ envelope: Envelope, of client: Principal) -> Envelope {
         var envelope = envelope
         var client = client
-        let managed = client.keyAccount.flatMap { self.service.accounts?.account(named: $0) }
-        self.policy.identify(&client, managed: managed)
+        self.policy.identify(&client, among: self.service.accounts)
         self.policy.annotate(&envelope, of: client, limit: nil)
         return envelope
     }

@@ -65,7 +65,7 @@ extension DeliveryLoop {
     /// The envelope is as `Reporter` makes it. The postmaster may be the original's sender, too.
     private func isReportForPostmaster(_ lease: Lease) -> Bool {
         let delivery = lease.delivery
-        guard delivery.sender.isEmpty, delivery.origin != .stranger, delivery.origin.account == nil,
+        guard delivery.sender.isEmpty, delivery.origin != .stranger, !delivery.origin.isCustomer,
             delivery.recipients.count == 1
         else { return false }
         let recipient = delivery.recipients[0].recipient

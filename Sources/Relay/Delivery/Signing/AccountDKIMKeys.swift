@@ -1,16 +1,36 @@
-// AccountDKIMKeys.swift - the keys for the mail of a managed account.
+// AccountDKIMKeys.swift - the keys for the mail of an account.
 //
-// Rule      such mail leaves only from a domain that is verified now, and with that domain's keys.
-// Never     the operator's key for the domain, or a lookup of its own.
+// Rule      a customer's mail leaves only from a domain that is verified now, and with that
+//           domain's keys. An own account falls back to the operator's keys.
+// Never     the operator's key for a customer's domain, or a lookup of its own.
 // See       Docs/Internals/Secrets.md#dkim.
 
 import DKIM
+import NodeAPI
 import QueueModel
 import SMTP
+import Tables
 
 extension DKIMKeyStore {
-    func keys(of account: String, for author: Result<Author, UnsignedReason>) throws(SigningFailure)
-        -> [KnownKey]
+    func hasDomains(_ account: String) -> Bool {
+        self.stored?.domains.first(1, after: RowKey(account)).first?.account == account
+    }
+
+    /// Returns nil if the operator's keys sign.
+    func accountKeys(of origin: MailOrigin, for author: Result<Author, UnsignedReason>)
+        throws(SigningFailure) -> [KnownKey]?
+    {
+        guard let account = origin.account else { return nil }
+        if origin.isCustomer { return try self.keys(of: account, for: author) }
+        guard case .success(let author) = author, let domain = author.domain, let stored,
+            case .verified(let row) = VerifiedDomains(stored.domains)
+                .standing(of: domain[...], for: account)
+        else { return nil }
+        return row.accountSigners
+    }
+
+    private func keys(of account: String, for author: Result<Author, UnsignedReason>)
+        throws(SigningFailure) -> [KnownKey]
     {
         guard case .success(let author) = author, let domain = author.domain else {
             let why =
@@ -21,9 +41,9 @@ extension DKIMKeyStore {
         let domains = self.stored.map { VerifiedDomains($0.domains) }
         let own = domains?.standing(of: domain[...], for: account) ?? .unclaimed
         if case .verified(let row) = own { return row.accountSigners }
-        let managed = self.stored?.account(named: account)
+        let row = self.stored?.account(named: account)
         let shared =
-            managed.flatMap {
+            row.flatMap {
                 domains?.sharedStanding(of: domain[...], platform: $0.platform, senders: $0.senders)
             } ?? own
         switch shared == .unclaimed ? own : shared {

@@ -125,18 +125,16 @@ final class DKIMKeyStore: Sendable {
 
     // MARK: Choosing.
 
-    /// - Parameter account: one that the cluster keeps, if the mail is its.
-    func choose(for author: Result<Author, UnsignedReason>, of account: String?)
+    func choose(for author: Result<Author, UnsignedReason>, of origin: MailOrigin)
         async throws(SigningFailure) -> KeyChoice
     {
-        var keys: [KnownKey]?
-        if let account { keys = try self.keys(of: account, for: author) }
+        let keys = try self.accountKeys(of: origin, for: author)
         switch author {
         case .failure(let reason): return KeyChoice(reason: reason)
         case .success(let author):
             await self.state.withLock { $0.reading?.task }?.value
             // Of the operator's keys, an account's mail needs only those of `dkim.own`.
-            let asked = account == nil ? author : Author(domain: nil)
+            let asked = keys == nil ? author : Author(domain: nil)
             for lookup in self.startLookups(for: asked) { await lookup.value }
             return self.state.withLock { $0.chooser.choose(for: author, accountKeys: keys) }
         }

@@ -33,7 +33,7 @@ package final class Signer: KeyHolder, KeyFileObserver {
         let message: QueueID
         let acceptedAt: WallTime
         let signing: Settings.Signing
-        let account: String?
+        let origin: MailOrigin
         let isBulk: Bool
         /// Why the message gets only the fields of its route, and no signature.
         var obstacle: UnsignedReason?
@@ -46,7 +46,7 @@ package final class Signer: KeyHolder, KeyFileObserver {
             self.message = delivery.id.message
             self.acceptedAt = delivery.acceptedAt
             self.signing = signing
-            self.account = delivery.origin.account
+            self.origin = delivery.origin
             self.isBulk = delivery.throttling.isBulk
         }
 
@@ -99,13 +99,12 @@ package final class Signer: KeyHolder, KeyFileObserver {
     /// Why mail of this origin stays unsigned, if that is known without reading it.
     func obstacle(for origin: MailOrigin, _ signing: Settings.Signing) -> UnsignedReason? {
         // Its domain is checked on every route.
-        guard origin.account == nil else { return nil }
+        guard !origin.isCustomer else { return nil }
         guard signing.mode != .never else { return .route }
-        guard self.keys.hasKeys else { return .noKey }
-        return switch origin {
-        case .trusted, .account: nil
-        case .stranger: .stranger
+        guard self.keys.hasKeys || origin.account.map(self.keys.hasDomains) == true else {
+            return .noKey
         }
+        return origin == .stranger ? .stranger : nil
     }
 
     /// Calls `answer` on any thread. Deliveries of one message share the work.
@@ -209,7 +208,8 @@ package final class Signer: KeyHolder, KeyFileObserver {
             let field = SignatureField(
                 key, header: header, bodyHash: hash, time: job.acceptedAt, settings: settings)
             do {
-                let signature = try await self.keys.sign(field.digest, with: key, for: job.account)
+                let signature = try await self.keys.sign(
+                    field.digest, with: key, for: job.origin.account)
                 made.fields.writeBytes(field.completed(with: signature))
             } catch {
                 // 1 We choose a key. 2 A rotation retires it. 3 We find no private key.
@@ -248,7 +248,7 @@ package final class Signer: KeyHolder, KeyFileObserver {
         // A signature that the message has already does not cover what we add.
         let isUnchanged = job.added.readableBytes == 0 && job.signing.addedFields.isEmpty
         let asked = isUnchanged ? author : author.map { Author(domain: $0.domain) }
-        let choice = try await self.keys.choose(for: asked, of: job.account)
+        let choice = try await self.keys.choose(for: asked, of: job.origin)
         guard case .success(let author) = author else { return choice }
         return choice.following(job.signing, for: author)
     }
@@ -267,7 +267,7 @@ package final class Signer: KeyHolder, KeyFileObserver {
             var reader = try await MessageReader(
                 message, body: nil, from: self.leases, on: self.loop)
             let author = try await reader.header(for: .init()).author
-            return try await self.keys.choose(for: author, of: origin.account).text
+            return try await self.keys.choose(for: author, of: origin).text
         } catch {
             return nil  // the next attempt reports the fault
         }

@@ -53,7 +53,7 @@ extension QueueCore {
             let sender = self.turns.senders[row].sender
             let answer =
                 filter.isConfined
-                ? sender.isCustomer && sender.name == account
+                ? sender.isAccount && sender.name == account
                 : sender.name.lowercased() == account.lowercased()
             known[row] = answer
             return answer

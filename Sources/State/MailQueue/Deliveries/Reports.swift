@@ -60,7 +60,7 @@ extension MailQueue {
         guard self.level >= FeatureLevel.streams, self.core.messages[message].factTags.has(.account)
         else { return true }
         let facts = self.core.messages[message].head.envelope.facts
-        if self.records.accountOptions(of: facts).reportsAsEvents, !notify.contains(.explicit) {
+        if self.records.reportsAsEvents(facts), !notify.contains(.explicit) {
             return false
         }
         return !facts.has(.customerIndex) || self.hasRoomForReport(on: facts.account.name, facts)

@@ -23,6 +23,7 @@
 import Primitives
 import QueueModel
 import SMTP
+import Settings
 import Tables
 
 struct BounceGroup {
@@ -47,8 +48,8 @@ extension MailQueue {
     mutating func bounce(_ stopped: [Stopped], of message: UInt32) {
         guard self.entryLevel >= FeatureLevel.narrowComplaints, !stopped.isEmpty,
             self.core.messages[message].factTags.has(.bouncesIfSuppressed),
-            !self.records.accountOptions(of: self.core.messages[message].head.envelope.facts)
-                .skipsSuppressed
+            self.records.activeAccount(self.core.messages[message].head.envelope.facts.account)?
+                .options.suppressed != .skip
         else { return }
         var lines: [OwedReport.Line] = []
         let recipients = self.core.messages[message].recipients(at: stopped.map(\.index))

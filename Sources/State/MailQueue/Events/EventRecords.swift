@@ -173,7 +173,7 @@ extension ByteWriter {
 /// The facts of a message that its events show, as ranges of the row's blob.
 private struct ShownFacts {
     /// For each tag, whether its fact ends the details of every event. Four facts have fixed
-    /// fields instead, and only the events of a managed account have the recipients' roles.
+    /// fields instead, and only the events of an account have the recipients' roles.
     private static let shownTags: [Bool] = (0...UInt8.max).map { tag in
         guard let fact = MessageFact(rawValue: tag) else { return false }
         let elsewhere: [MessageFact] = [.messageID, .account, .pool, .meta, .recipientRoles]
@@ -184,7 +184,6 @@ private struct ShownFacts {
     var senderAfterErasure: Range<Int>?
     /// The size of the fields for which `closesRecord` is true.
     var closingBytes = 0
-    private var isCustomer = false
 
     init(_ row: borrowing MessageRow, _ range: Range<Int>) {
         let shownTags = Self.shownTags
@@ -196,16 +195,16 @@ private struct ShownFacts {
             case .pool: self.pool = span
             case .meta: self.meta = span
             case .senderAfterErasure: self.senderAfterErasure = span
-            case .customerIndex: self.isCustomer = true
             case .recipientRoles: rolesBytes += field.count
             case _: break
             }
             if shownTags[Int(tag)] { self.closingBytes += field.count }
         }
-        if self.isCustomer { self.closingBytes += rolesBytes }
+        if !self.account.isEmpty { self.closingBytes += rolesBytes }
     }
 
     func closesRecord(_ tag: UInt8) -> Bool {
-        Self.shownTags[Int(tag)] || self.isCustomer && tag == MessageFact.recipientRoles.rawValue
+        Self.shownTags[Int(tag)]
+            || !self.account.isEmpty && tag == MessageFact.recipientRoles.rawValue
     }
 }

@@ -1,17 +1,18 @@
-// AccountMail.swift - the queued mail of managed accounts: counts, pause and limits.
+// AccountMail.swift - the queued mail of accounts: counts, pause and limits.
 //
-// Rule      each stream of an account has one `SenderRow`, which counts it and copies the
-//           account's row. So a pause or a new limit changes three rows, and no message.
+// Rule      each stream of an account has a `SenderRow`, which counts it and copies the
+//           account's row. So a pause or a new limit changes a few rows, and no message.
 // State     the counts and the copy follow from the replicated state, so `apply` may read them.
 // See       Tables/AccountRow; Docs/Internals/Access.md#accounts.
 
 import Primitives
 package import QueueModel
 import SMTP
+import Settings
 import Tables
 
 extension MailQueue {
-    /// `report`, counted for the managed account of the message that it is about.
+    /// `report`, counted for the customer of the message that it is about.
     func counted(_ report: Enqueue, about message: UInt32) -> Enqueue {
         guard self.entryLevel >= FeatureLevel.accounts,
             self.records.tables.count(of: AccountRow.table) > 0,
@@ -23,14 +24,7 @@ extension MailQueue {
         return report
     }
 
-    /// Whether any mail is queued under this name: of an account, a user or a client.
-    package func hasSender(named name: String) -> Bool {
-        self.core.turns.senders.unordered.contains {
-            self.core.turns.senders[$0].sender.name == name
-        }
-    }
-
-    /// The managed accounts that use some of their quota, by name.
+    /// The accounts that use some of their quota, by name.
     package var accountsWithMail: [(account: AccountRow, used: AccountLoad)] {
         guard self.records.tables.count(of: AccountRow.table) > 0 else { return [] }
         let names = Set(
@@ -38,24 +32,24 @@ extension MailQueue {
         var found: [(account: AccountRow, used: AccountLoad)] = []
         for name in names.sorted() {
             guard let account = self.records.activeAccount(named: name) else { continue }
-            let used = self.usedQuota(ofAccount: name)
+            let used = self.usedQuota(of: account)
             if used.messages > 0 { found.append((account, used)) }
         }
         return found
     }
 
-    /// The pools that managed accounts with queued mail name.
-    package var poolsOfManagedAccounts: Set<String> {
+    /// The pools that accounts with queued mail name.
+    package var poolsOfAccounts: Set<String> {
         guard self.records.tables.count(of: AccountRow.table) > 0 else { return [] }
         let senders = self.core.turns.senders.unordered.map { self.core.turns.senders[$0].sender }
-        return Set(senders.filter { $0.isCustomer && !$0.pool.isEmpty }.map(\.pool))
+        return Set(senders.filter { $0.isAccount && !$0.pool.isEmpty }.map(\.pool))
     }
 
     /// The pool that a new message will get. Empty: the default pool.
     func pool(of envelope: Envelope) -> String {
         guard self.roster.nodes.contains(where: { !$0.sources.pools.isEmpty }) else { return "" }
         let sender = Sender(envelope, receivedFrom: "")
-        return sender.isCustomer ? self.records.accountRow(sender.name)?.pool ?? "" : sender.pool
+        return self.records.accountRow(of: sender)?.pool ?? sender.pool
     }
 
     // MARK: Changes of accounts.
@@ -74,15 +68,19 @@ extension MailQueue {
             {
                 resumed.append(old.id)
             }
-            guard let name = old?.name ?? self.records.account(in: change)?.name else { continue }
-            let slots = MailStream.allCases.compactMap {
-                self.core.turns.senders.find(Sender(managed: name, $0))
-            }
-            guard !slots.isEmpty else { continue }
-            if let new = self.records.account(in: change), new.life != .active, !new.dropsMail {
+            let new = self.records.account(in: change)
+            guard let row = new ?? old else { continue }
+            let slots = self.core.senderSlots(of: row)
+            if let new, new.life != .active, !new.dropsMail, !slots.isEmpty {
                 return .conflict(index: UInt32(index))
             }
             senders += slots
+            // An account changes its kind only without mail, which would lose the account's limits.
+            if let old, old.life == .active, old.isOwn != row.isOwn,
+                !self.core.senderSlots(of: old).isEmpty
+            {
+                return .conflict(index: UInt32(index))
+            }
         }
         let entry = EntryStamp(index: self.applied, time: self.time)
         let states = self.events.reportedStates(in: batch, self.records)
@@ -135,7 +133,7 @@ extension MailQueue {
         let rows = self.core.turns.senders.unordered.map { self.core.turns.senders[$0] }.filter(
             \.isPaused)
         return Set(rows.map(\.sender.name)).compactMap { self.records.activeAccount(named: $0) }
-            .map { ($0, self.load(ofAccount: $0.name)) }
+            .map { ($0, self.load(of: $0)) }
             .sorted { ($1.1.messages, $0.0.name) < ($0.1.messages, $1.0.name) }
     }
 
@@ -157,14 +155,13 @@ extension MailQueue {
         }
     }
 
-    /// Pauses a managed account, unless an operator or the brake has paused the account already.
+    /// Pauses a customer, unless an operator or the brake has paused the account already.
     mutating func pauseByBrake(
         _ owner: AccountID, reason: String, at now: WallTime
     ) {
-        guard var account = self.records.activeAccount(owner), account.pause?.isByPlatform ?? true
-        else {
-            return
-        }
+        guard owner.isCustomer, var account = self.records.activeAccount(owner),
+            account.pause?.isByPlatform ?? true
+        else { return }
         account.pause = AccountRow.Pause(reason: reason, by: Self.brakeName, at: now)
         guard case .applied = self.change(TableBatch(put: account)) else { return }
         self.statistics.brake.warn(of: owner, reason, hasPaused: true, in: &self.records)
@@ -198,9 +195,8 @@ extension QueueCore {
         of envelope: Envelope, from client: String, bytes: UInt64, in records: ClusterRecords
     ) -> UInt32 {
         let slot = self.turns.slot(of: Sender(envelope, receivedFrom: client))
-        self.turns.senders[slot].hasAccount = envelope.facts.has(.account)
         guard self.turns.senders[slot].sender.isCounted else { return slot }
-        if self.turns.senders[slot].load.messages == 0, self.turns.senders[slot].sender.isCustomer {
+        if self.turns.senders[slot].load.messages == 0, self.turns.senders[slot].sender.isAccount {
             self.copyAccount(into: slot, in: records)
         }
         self.turns.senders[slot].load.messages += 1
@@ -218,11 +214,25 @@ extension QueueCore {
         if self.turns.senders[slot].load.messages == 0 { self.setPaused(slot, false) }
     }
 
+    /// The slots are in a fixed order.
+    func senderSlots(of account: AccountRow) -> [UInt32] {
+        guard account.isOwn else {
+            return MailStream.allCases.compactMap {
+                self.turns.senders.find(Sender(customer: account.name, $0))
+            }
+        }
+        return self.turns.ownSenders.filter { self.turns.senders[$0].key.name == account.name }
+            .sorted()
+    }
+
+    /// Without a row, the limits that came with the mail apply.
     fileprivate mutating func copyAccount(into slot: UInt32, in records: ClusterRecords) {
-        let account = records.accountRow(self.turns.senders[slot].sender.name)
         var row = self.turns.senders[slot]
-        (row.sender.pool, row.sender.priority) = (account?.pool ?? "", account?.priority ?? .normal)
-        (row.rate, row.sender.hasRate) = (account?.rate, account?.rate != nil)
+        let account = records.accountRow(of: row.key)
+        row.sender.pool = account?.pool ?? row.key.pool
+        row.sender.priority = account?.options.priority ?? row.key.priority
+        row.sender.hasRate = account.map { $0.rate != nil } ?? row.key.hasRate
+        row.rate = account?.rate
         row.isParked = false
         self.turns.senders[slot] = row
         self.turns.setPlatform(account?.platform ?? "", of: slot)
@@ -239,8 +249,20 @@ extension QueueCore {
     /// After a restore, which reads messages and tables in any order.
     mutating func copyAllAccounts(in records: ClusterRecords) {
         for slot in self.turns.senders.unordered.sorted()
-        where self.turns.senders[slot].sender.isCustomer {
+        where self.turns.senders[slot].sender.isAccount {
             self.copyAccount(into: slot, in: records)
         }
+    }
+}
+
+extension ClusterRecords {
+    /// The row that a sender follows. `apply` refuses no late message of a deleted own account, so
+    /// such a row must stop mail only while that mail is being dropped.
+    fileprivate func accountRow(of sender: Sender) -> AccountRow? {
+        guard sender.isAccount, let row = self.accountRow(sender.name),
+            row.isOwn != sender.isCustomer
+        else { return nil }
+        let applies = !row.isOwn || row.life == .active || row.life == .dropping && row.dropsMail
+        return applies ? row : nil
     }
 }

@@ -1,4 +1,4 @@
-// AccountQuota.swift - how much of the queue a managed account's streams and reports may take.
+// AccountQuota.swift - how much of the queue an account's streams and reports may take.
 //
 // Rule      transactional and bulk mail share the quota, and a part of it is kept from bulk. Tests
 //           and reports each have a limit beside it.
@@ -9,23 +9,23 @@ package import QueueModel
 package import SMTP
 
 extension MailQueue {
-    /// Its own mail, of all streams.
-    package func load(ofAccount name: String) -> AccountLoad {
-        MailStream.allCases.reduce(AccountLoad()) { $0 + self.load(ofAccount: name, $1) }
-    }
-
-    package func load(ofAccount name: String, _ stream: MailStream) -> AccountLoad {
-        self.load(of: Sender(managed: name, stream))
+    /// Its mail of one stream, or of all streams.
+    package func load(of account: AccountRow, _ stream: MailStream? = nil) -> AccountLoad {
+        if let stream, !account.isOwn {
+            return self.load(of: Sender(customer: account.name, stream))
+        }
+        return self.core.senderSlots(of: account).reduce(AccountLoad()) { sum, slot in
+            let row = self.core.turns.senders[slot]
+            return stream ?? row.key.stream == row.key.stream ? sum + row.load : sum
+        }
     }
 
     /// What counts towards its quota.
-    package func usedQuota(ofAccount name: String) -> AccountLoad {
-        self.load(ofAccount: name, .transactional) + self.loadBesideTransactional(of: name)
-    }
-
-    private func loadBesideTransactional(of name: String) -> AccountLoad {
-        let hasStreams = self.level >= FeatureLevel.streams
-        return self.load(of: hasStreams ? Sender(managed: name, .bulk) : Sender(reportsOn: name))
+    package func usedQuota(of account: AccountRow) -> AccountLoad {
+        let beside =
+            self.level >= FeatureLevel.streams
+            ? self.load(of: account, .bulk) : self.load(of: Sender(reportsOn: account.name))
+        return self.load(of: account, .transactional) + beside
     }
 
     private func load(of sender: Sender) -> AccountLoad {
@@ -33,23 +33,26 @@ extension MailQueue {
             ?? AccountLoad()
     }
 
-    /// What a message's account has in the message's stream.
-    private func load(inStreamOf facts: Facts<MessageFact>) -> AccountLoad {
-        let name = facts.account.name
-        guard self.level >= FeatureLevel.streams else { return self.usedQuota(ofAccount: name) }
-        return self.load(ofAccount: name, facts.queuedStream)
+    /// What an account has in a message's stream.
+    private func load(of account: AccountRow, inStreamOf facts: Facts<MessageFact>) -> AccountLoad {
+        guard self.level >= FeatureLevel.streams else { return self.usedQuota(of: account) }
+        return self.load(of: account, facts.queuedStream)
     }
 
-    /// Why a managed account may not queue another message. Nil for other mail.
+    /// Why an account may not queue another message. Only the messages of an account with a quota
+    /// state the queue's limit.
     package func accountRefusal(of facts: Facts<MessageFact>) -> CommandResult.Refusal? {
-        guard facts[number: .customerIndex] != nil else { return nil }
-        guard let account = self.records.activeAccount(facts.account) else { return .accountGone }
+        let isCustomer = facts.has(.customerIndex)
+        guard isCustomer || facts.has(.queueMessagesMax) else { return nil }
+        guard let account = self.records.activeAccount(facts.account) else {
+            return isCustomer ? .accountGone : nil
+        }
         let limit = AccountLoad(queueLimitIn: facts)
         let quota = AccountQuota.of(account, inQueueOf: limit)
-        let own = self.load(inStreamOf: facts)
+        let own = self.load(of: account, inStreamOf: facts)
         let fits = AccountQuota.admits(
             self.level >= FeatureLevel.streams ? facts.queuedStream : nil, own: own,
-            used: self.usedQuota(ofAccount: account.name), quota: quota, limit: limit)
+            used: self.usedQuota(of: account), quota: quota, limit: limit)
         guard fits else { return .accountQuota }
         // From this level on, nodes divide the whole queue by `MailShares`.
         if self.level >= FeatureLevel.owners { return nil }
@@ -63,7 +66,7 @@ extension MailQueue {
         var fit = AccountQuota.Fit.now
         var streams: [MailStream?: AccountLoad] = [:]
         var all = AccountLoad()
-        for (facts, bytes) in messages where facts.has(.customerIndex) {
+        for (facts, bytes) in messages {
             guard let account = self.records.activeAccount(facts.account) else { continue }
             let limit = AccountLoad(queueLimitIn: facts)
             let quota = AccountQuota.of(account, inQueueOf: limit)
@@ -71,8 +74,8 @@ extension MailQueue {
             let added = streams[stream] ?? AccountLoad()
             guard AccountQuota.admits(stream, own: added, used: all, quota: quota, limit: limit)
             else { return .never }
-            let own = added + self.load(inStreamOf: facts)
-            let used = all + self.usedQuota(ofAccount: account.name)
+            let own = added + self.load(of: account, inStreamOf: facts)
+            let used = all + self.usedQuota(of: account)
             if !AccountQuota.admits(stream, own: own, used: used, quota: quota, limit: limit) {
                 fit = .later
             }

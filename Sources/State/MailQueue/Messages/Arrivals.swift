@@ -143,7 +143,7 @@ extension MailQueue {
         _ message: Enqueue, queueID: QueueID
     ) -> CommandResult {
         if let result = self.enqueuePassed(message, queueID: queueID) { return result }
-        // A managed account has its quota instead.
+        // A customer has its quota instead.
         guard let user = message.envelope.user, !message.envelope.facts.has(.customerIndex) else {
             return self.enqueueOnce(message, queueID: queueID)
         }

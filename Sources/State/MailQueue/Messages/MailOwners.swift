@@ -68,8 +68,7 @@ extension MailQueue {
 
     /// The owner that a new message will have.
     package func owner(of envelope: Envelope, receivedFrom: String) -> ResourceOwner {
-        let sender = Sender(envelope, receivedFrom: receivedFrom)
-        return self.owner(of: sender, hasAccount: envelope.facts.has(.account))
+        self.owner(of: Sender(envelope, receivedFrom: receivedFrom))
     }
 
     /// The message that a pending report is about, if that report is only a delay notice.
@@ -82,7 +81,7 @@ extension MailQueue {
         return (head.envelope, head.receivedFrom)
     }
 
-    private func owner(of sender: Sender, hasAccount: Bool) -> ResourceOwner {
+    private func owner(of sender: Sender) -> ResourceOwner {
         if sender.isIncoming {
             return ResourceOwner(party: .incoming, member: sender.name)
         }
@@ -93,7 +92,7 @@ extension MailQueue {
             sender.name.isEmpty || sender.name.hasPrefix("account:")
             || sender.name.hasPrefix("platform:")
         let stream = isReport ? .bulk : sender.stream
-        guard sender.isCounted || hasAccount else {
+        guard sender.isCounted else {
             return ResourceOwner(party: .noAccount, member: sender.name, stream: stream)
         }
         return self.owner(ofAccount: sender.name, stream)
@@ -116,7 +115,7 @@ extension MailQueue {
         var ledger = OwnerLedger()
         for (sender, count) in counts {
             let row = self.core.turns.senders[sender]
-            ledger.add(count, to: self.owner(of: row.sender, hasAccount: row.hasAccount))
+            ledger.add(count, to: self.owner(of: row.sender))
         }
         return counts.isEmpty ? nil : ledger.summary(of: ledger.total)
     }
@@ -131,7 +130,7 @@ extension MailQueue {
             let use = MailUse(
                 messages: row.use.messages, bytes: row.use.storedBytes,
                 memory: self.memory(for: row.use))
-            ledgers.add(use, to: self.owner(of: row.sender, hasAccount: row.hasAccount))
+            ledgers.add(use, to: self.owner(of: row.sender))
         }
         return ledgers
     }

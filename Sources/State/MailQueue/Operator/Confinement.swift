@@ -8,7 +8,7 @@ package import QueueModel
 import SMTP
 
 extension QueueFilter {
-    /// Selects only this managed account's mail, and shows it as the account may see it.
+    /// Selects only this account's mail, and shows it as the account may see it.
     package mutating func confine(to account: String, keyID: String? = nil) {
         (self.account, self.isConfined, self.keyID) = (account, true, keyID)
     }

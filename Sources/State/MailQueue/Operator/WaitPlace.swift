@@ -11,7 +11,7 @@ package struct WaitPlace: Equatable, Sendable {
     /// The `ThrottleKey.source` values that could send the delivery.
     package var sources: [String]
     package var account: String
-    /// The rate of a managed account. Other accounts have their rates in the settings.
+    /// The rate of an account. One without a row has its rate in the settings.
     package var accountRate: AccountRate?
     /// About how many deliveries leave before this one: to the provider, and of the account.
     package var aheadAtProvider: Int

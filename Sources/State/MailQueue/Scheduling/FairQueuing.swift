@@ -24,21 +24,22 @@
 //
 // See       Streams.swift, RingControl.swift; Docs/Internals/Delivery.md#turns.
 
+import Primitives
 import QueueModel
 
 struct SenderRow {
+    /// The sender as its messages state it, which finds the row.
+    let key: Sender
     var sender: Sender
     /// Tells this row from earlier rows in the same slot.
     let serial: UInt64
     var use = SenderUse()
     var leases = LeaseTally()
-    /// The row's newest message has an account. A user of that name shares the row.
-    var hasAccount = false
-    /// The next three properties apply to a managed account; see AccountMail.swift.
+    /// The next three properties apply to an account; see AccountMail.swift.
     var load = AccountLoad()
     var rate: AccountRate?
     var isPaused = false
-    /// The platform of a managed account, or an empty text. Only `Turns.setPlatform` changes it.
+    /// The platform of an account, or an empty text. Only `Turns.setPlatform` changes it.
     var platform = ""
     /// A sender's transactional row and its bulk row name each other; see Streams.swift.
     var sibling = Slot.none
@@ -105,6 +106,9 @@ struct Turns {
     var platformLeases: [String: LeaseTally] = [:]
     /// The number of senders that are paused.
     var pausedSenders = 0
+    /// The rows of the operator's own accounts. An account has one for each pool, priority and
+    /// stream that its messages state.
+    var ownSenders: Set<UInt32> = []
     var bulkSenders = 0
     var sendersAdded: UInt64 = 0
 

@@ -30,8 +30,9 @@ extension Session {
 extension Turns {
     mutating func add(_ sender: Sender) -> UInt32 {
         self.sendersAdded += 1
-        let row = SenderRow(sender: sender, serial: self.sendersAdded)
+        let row = SenderRow(key: sender, sender: sender, serial: self.sendersAdded)
         let slot = self.senders.insert(row, for: sender)
+        if sender.isAccount, !sender.isCustomer { self.ownSenders.insert(slot) }
         if sender.stream == .bulk { self.bulkSenders += 1 }
         guard self.bulkSenders > 0, sender.stream != .test else { return slot }
         var other = sender
@@ -47,7 +48,8 @@ extension Turns {
         let row = self.senders[slot]
         if row.sender.stream == .bulk { self.bulkSenders -= 1 }
         if row.sibling != Slot.none { self.senders[row.sibling].sibling = Slot.none }
-        self.senders.remove(row.sender.key)
+        if row.key.isAccount, !row.key.isCustomer { self.ownSenders.remove(slot) }
+        self.senders.remove(row.key)
     }
 
     func isBulk(sender: UInt32) -> Bool {

@@ -10,8 +10,8 @@
 // log entry whose refusal reaches the threshold also pauses the account and writes an audit row, so
 // no node has to watch the counts. When the account is resumed, its counts start from zero.
 //
-// The brake never counts test mail, deferrals, blocks or expired mail. It pauses only managed
-// accounts, and not the accounts that the settings declare.
+// The brake never counts test mail, deferrals, blocks or expired mail. It pauses only customers,
+// and not the operator's own accounts.
 //
 // See       Tables/BrakeRecord, Tables/BrakeRows, OutageDetector;
 //           Docs/Guides/AutomaticPause.md.

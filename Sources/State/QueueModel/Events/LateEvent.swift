@@ -130,11 +130,11 @@ extension ClusterRecords {
     package func isOwn(_ copy: SentCopy) -> Bool {
         guard !copy.address.isEmpty, copy.message.simulation?.result(for: copy.address) == nil
         else { return false }
-        // An `[[account]]` that has become a managed one keeps its list.
+        // An own account that has become a customer keeps its list.
         if self.usesWishRules, !copy.account.isCustomer || self.hasLeftList(copy.account) {
             return true
         }
-        return self.activeAccount(named: copy.account.name)?.createdIndex
+        return self.activeAccount(named: copy.account.name)?.id.createdIndex
             == copy.account.createdIndex
     }
 }

@@ -37,7 +37,7 @@ package struct MessageDetails: Hashable, Sendable {
     package var simulation: Simulation?
     package var roles = RecipientRoles()
     /// Those of an `[[account]]`, for a later complaint.
-    var carriedOptions = AccountOptions()
+    var carriedOptions = CarriedOptions()
     /// The facts from level 6 on that are declared for events. They need no property of their own.
     package var furtherFacts = Facts<MessageFact>()
 
@@ -121,7 +121,7 @@ package struct MessageDetails: Hashable, Sendable {
         self.list = facts[text: .list] ?? ""
         self.sesList = facts[text: .sesList]
         self.streamMark = facts.streamMark
-        self.carriedOptions = AccountOptions(carriedIn: facts)
+        self.carriedOptions = CarriedOptions(in: facts)
         if facts.has(.sendAt) || facts.has(.expiresIn) {
             self.timing = Timing(facts, acceptedAt: self.acceptedAt)
         }

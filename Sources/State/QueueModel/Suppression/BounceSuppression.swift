@@ -3,13 +3,14 @@
 // Rule      two refusals of a dead address at least `interval` apart, with no delivery between
 //           them. None counts while its provider refuses nearly everybody.
 // Late      a bounce by mail is such a refusal, and its message's delivery then does not count.
-// Whose     mail of a managed account counts for that account's list alone. All mail together
+// Whose     mail of a customer counts for that account's list alone. All mail together
 //           tells whether a provider has an outage.
 // Limits    a refusal that finds its table full is no evidence.
 // See       AddressRefusal; OutageGuard; Tables/FirstBounce; Docs/Guides/Suppression.md.
 
 package import Primitives
 package import SMTP
+import Settings
 import Tables
 
 package enum BounceSuppression {
@@ -59,7 +60,7 @@ package enum BounceSuppression {
         interval: Duration, since: QueueTime
     )? {
         if let account {
-            let isOn = records.activeAccount(named: account)?.suppressesBadMailboxes == true
+            let isOn = records.activeAccount(named: account)?.options.suppressesBadMailboxes == true
             return isOn ? (records.accountsInterval, .zero) : nil
         }
         guard let settings = records.suppressionSettings,

@@ -9,6 +9,7 @@
 
 import Primitives
 import SMTP
+import Settings
 import Tables
 
 package enum ComplaintSuppression {
@@ -40,7 +41,9 @@ package enum ComplaintSuppression {
         }
         if records.usesWishRules, !message.isBulk, event.returned?.looksLikeBulk != true {
             let options = records.activeAccount(named: owner.name)?.options
-            if (options ?? message.carriedOptions).complaintsStopAll { return .unmarked }
+            if options?.complaintsStopAll ?? message.carriedOptions.contains(.complaintsStopAll) {
+                return .unmarked
+            }
         }
         // Without the From address, a narrow entry could not recognize the newsletter's next issue.
         let knowsAuthor = message.author != nil || event.returned?.author != nil

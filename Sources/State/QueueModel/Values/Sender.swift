@@ -11,10 +11,11 @@ package struct Sender: Hashable, Sendable {
     package var priority = Priority.normal
     /// The account `name` has a rate.
     package var hasRate = false
-    /// `name` is a managed account. Pool, priority and rate then follow its row. The name is
-    /// enough here, because it is used again only after its mail has left.
+    /// `name` is an account. Pool, priority and rate then follow its row, if it has one. The name
+    /// is enough here, because it is used again only after its mail has left.
+    package var isAccount = false
     package var isCustomer = false
-    /// These are the reports about the mail of the managed account `name`.
+    /// These are the reports about the mail of the customer `name`.
     package var isReports = false
     /// This is incoming mail, with the reports about it. `name` is then the client's network.
     package var isIncoming = false
@@ -23,19 +24,17 @@ package struct Sender: Hashable, Sendable {
 
     package init() {}
 
-    package init(managed name: String, _ stream: MailStream) {
+    package init(customer name: String, _ stream: MailStream) {
         self.stream = stream
         self.name = name
+        self.isAccount = true
         self.isCustomer = true
     }
 
     package init(reportsOn name: String) { (self.name, self.isReports) = (name, true) }
 
     /// Whether its mail counts towards a quota.
-    package var isCounted: Bool { self.isCustomer || self.isReports }
-
-    /// The key finds the sender's row, and never changes.
-    package var key: Sender { self.isCustomer ? Sender(managed: self.name, self.stream) : self }
+    package var isCounted: Bool { self.isAccount || self.isReports }
 
     package init(_ envelope: borrowing Envelope, receivedFrom: String) {
         self.name = envelope.user ?? receivedFrom
@@ -48,6 +47,7 @@ package struct Sender: Hashable, Sendable {
             return
         }
         self.name = account
+        self.isAccount = true
         self.isCustomer = envelope.facts.has(.customerIndex)
         if self.isCustomer { return }
         self.pool = envelope.facts[text: .pool] ?? ""

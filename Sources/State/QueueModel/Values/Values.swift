@@ -92,17 +92,6 @@ package enum DeliveryState: UInt8, Hashable, Sendable, CaseIterable {
     case scheduled = 6
 }
 
-/// A rate allows a number of recipients in a period.
-package struct AccountRate: Hashable, Sendable {
-    package var count: Int
-    package var per: Duration
-
-    package init(count: Int, per: Duration) {
-        self.count = count
-        self.per = per
-    }
-}
-
 extension Verdict {
     /// A reply is truncated to this many lines, and bytes per line.
     package static let linesMax = 4

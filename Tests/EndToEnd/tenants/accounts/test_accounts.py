@@ -1,4 +1,4 @@
-"""Checks the accounts that the cluster keeps against real nodes."""
+"""Checks accounts against real nodes."""
 
 import datetime
 import functools
@@ -69,6 +69,7 @@ def test_commands(rig: AccountRig) -> None:
     node.settings["account"] = [{"name": "filed", "users": ["jo"]}]
     node.settings["route"].insert(0, {"accounts": ["shop"], "via": "refuse"})
     rig.start()
+    rig.settle()
     rig.check("a note on the route", "shop" in node.notes("account_missing"))
     made = node.ask("account create Shop --rate 600/m --priority low --max-queued-bytes 5MB")
     rig.equal("the account", [made[name] for name in (
@@ -92,13 +93,13 @@ def test_commands(rig: AccountRig) -> None:
     rig.equal("a deletion without --yes", node.call("account delete shop").returncode, 64)
     rig.equal("a rule", node.call("queue hold --account shop --for 1s --yes").returncode, 0)
     rig.equal("the longest name", node.ask(f"account create {'x' * 63}")["state"], "active")
-    first = node.get("/v1/accounts?limit=1")
+    first = node.get("/v1/accounts?limit=2")
     rig.equal("the next page", [one["name"] for one in node.get(
         f"/v1/accounts?after={first['next']}")["accounts"]], ["x" * 63])
     with rig.case("a search"):
         node.command("account", "pause", "x" * 63)
-        for options, names in (("--search HO", ["shop"]), ("--state active", ["shop"]),
-                               ("--state reported", []), ("--sort worst", ["x" * 63, "shop"])):
+        for options, names in (("--search HO", ["shop"]), ("--state active", ["filed", "shop"]),
+                               ("--state reported", []), ("--sort worst", ["x" * 63, "filed", "shop"])):
             found = node.ask(f"account list {options}")["accounts"]
             rig.equal(options, [one["name"] for one in found], names)
         rig.equal("of the settings", node.get("/v1/accounts?search=ile")["in_settings"], ["filed"])
@@ -119,11 +120,11 @@ def test_commands(rig: AccountRig) -> None:
     with rig.case("a clash"):
         (file := rig.folder / "shared.toml").write_text('[[account]]\nname = "free"\nusers = ["x"]')
         ended = node.run("config", "apply", str(file), "--yes")
-        rig.check("a refusal", ended.returncode == 78 and "a managed account is" in ended.stderr,
+        rig.check("a refusal", ended.returncode == 78 and "a customer's account" in ended.stderr,
                   (ended.returncode, ended.stdout, ended.stderr))
         node.settings["account"].append({"name": "shop", "networks": [LOOPBACK]})
         node.reload("settings not reloaded")
-        rig.contains("the note", node.notes("reload_refused"), "a managed account is")
+        rig.contains("the note", node.notes("reload_refused"), "a customer's account")
 
 
 def test_a_clash_from_the_last_release_stops_no_other_mail(rig: Rig) -> None:
@@ -140,7 +141,7 @@ def test_a_clash_from_the_last_release_stops_no_other_mail(rig: Rig) -> None:
     rig.deliver(node.port)
     with Client(node.port, clashing) as client:
         rig.begins(client.offer(rig.recipient()), "MAIL: 451 4.3.5")
-    rig.contains("the note", node.notes("account_clash"), "shop")
+    wait_for("the note", lambda: "shop" in node.notes("declaration_failed"))
 
 
 def test_pause(rig: AccountRig) -> None:

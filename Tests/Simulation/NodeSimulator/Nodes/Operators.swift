@@ -12,6 +12,7 @@ import Primitives
 import QueueModel
 import Replication
 import SMTP
+import Settings
 import Spool
 import Tables
 
@@ -86,9 +87,11 @@ final class Operators {
         let time = WallTime(milliseconds: 1)
         var account = AccountRow(name: self.world.pick(Truth.accountNames), createdAt: time)
         if self.world.chance(300) { account.pause = .init(reason: "", by: "", at: time) }
-        if self.world.chance(300) { account.rate = AccountRate(count: 50, per: .seconds(1)) }
-        account.messagesMax = self.world.pick([nil, 2, 20])
-        account.priority = self.world.pick(Priority.allCases)
+        if self.world.chance(300) {
+            account.options.rate = AccountRate(count: 50, per: .seconds(1))
+        }
+        account.options.messagesMax = self.world.pick([nil, 2, 20])
+        account.options.priority = self.world.pick(Priority.allCases)
         self.put(account, on: node)
     }
 
@@ -101,9 +104,9 @@ final class Operators {
     private func freeAccounts(on node: Node) {
         for name in Truth.accountNames {
             guard var account = node.look({ $0.queue.records.activeAccount(named: name) }),
-                account.pause != nil || account.messagesMax != nil
+                account.pause != nil || account.options.messagesMax != nil
             else { continue }
-            (account.pause, account.messagesMax) = (nil, nil)
+            (account.pause, account.options.messagesMax) = (nil, nil)
             self.put(account, on: node)
         }
     }

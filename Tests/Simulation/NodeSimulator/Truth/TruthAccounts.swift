@@ -4,6 +4,7 @@ import MailQueue
 import Primitives
 import QueueModel
 import SMTP
+import Settings
 
 extension Truth {
     static let accountNames = ["north", "south"]
@@ -23,8 +24,8 @@ extension Truth {
             let account = self.queue.records.activeAccount(named: name),
             command.level >= FeatureLevel.accounts
         else { return }
-        let (load, most) = (self.countMail(of: name), account.messagesMax ?? .max)
-        let counted = self.queue.load(ofAccount: name)
+        let (load, most) = (self.countMail(of: name), UInt64(account.options.messagesMax ?? .max))
+        let counted = self.queue.load(of: account)
         self.check(16, counted == load, "\(name) has \(load), and the queue says \(counted)")
         let kept = max(1, most / 10)
         let bulk = self.countMail(of: name, .bulk).messages
@@ -37,7 +38,7 @@ extension Truth {
             self.check(16, fits, "\(name) has \(load), \(bulk) of them bulk, of its quota \(most)")
             if account.pause != nil { self.count(.pausedMail) }
         } else if result == .refused(.accountQuota) {
-            let used = self.queue.usedQuota(ofAccount: name).messages
+            let used = self.queue.usedQuota(of: account).messages
             let isFull =
                 isBulk ? used >= most || bulk >= most - kept : used >= max(most, bulk + kept)
             self.check(16, isFull, "\(name) is refused with \(used) of \(most), \(bulk) bulk")

@@ -2,6 +2,7 @@
 
 import Primitives
 import SMTP
+import Settings
 import Testing
 
 @testable import MailQueue
@@ -14,7 +15,7 @@ import Testing
         let session = rig.open("a", credit: 100)
         func send(as name: String, platform: String) {
             var account = AccountRow(name: name, createdAt: WallTime(milliseconds: 1))
-            account.platform = platform
+            account.options.platform = platform
             rig.apply(Command(.change(TableBatch(put: account))))
             var message = Rig.message("a@here.example", ["b@\(name).example"])
             message.envelope.facts[text: .account] = name

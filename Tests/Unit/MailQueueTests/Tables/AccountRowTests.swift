@@ -1,7 +1,8 @@
-// AccountRowTests.swift - the quota, the pause and the deletion of managed accounts.
+// AccountRowTests.swift - the quota, the pause and the deletion of accounts.
 
 import Primitives
 import SMTP
+import Settings
 import TableSamples
 import Testing
 
@@ -35,22 +36,32 @@ extension Rig {
         return message
     }
 
+    /// A message as admission gives it to one of the operator's own accounts.
+    fileprivate func ownMail(of name: String, priority: Priority? = nil) -> Enqueue {
+        var message = Rig.message()
+        message.envelope.facts.account = .own(name)
+        message.envelope.facts[number: .priority] = priority.map { UInt64($0.rawValue) }
+        return message
+    }
+
     fileprivate func queue(_ message: Enqueue, _ session: SessionID) -> QueueID {
         #expect(self.send(session, .enqueue(message)) == .enqueued(recipients: 1))
         return QueueID(session: session, sequence: self.sequences[session] ?? 0)
     }
 
-    fileprivate func load(_ name: String) -> AccountLoad { self.queue.load(ofAccount: name) }
+    fileprivate func load(_ name: String) -> AccountLoad {
+        self.queue.records.accountRow(name).map { self.queue.load(of: $0) } ?? AccountLoad()
+    }
 
     fileprivate var fault: String? { self.queue.audit() }
 }
 
-@Suite("Managed accounts") struct AccountRowTests {
+@Suite("Rows of accounts") struct AccountRowTests {
     @Test func `the quota holds over all nodes and a restart, until mail leaves`() throws {
         let rig = Rig()
         let (a, b) = (rig.open("a"), rig.open("b"))
-        rig.edit("shop") { $0.messagesMax = 2 }
-        rig.edit("other") { $0.messagesMax = 2 }
+        rig.edit("shop") { $0.options.messagesMax = 2 }
+        rig.edit("other") { $0.options.messagesMax = 2 }
         let first = rig.queue(rig.mail(of: "shop"), a)
         _ = rig.queue(rig.mail(of: "shop"), b)
         try rig.restoreQueue()
@@ -65,17 +76,17 @@ extension Rig {
     @Test func `a message is taken while the bytes are below the quota`() {
         let rig = Rig()
         let session = rig.open("a")
-        rig.edit("shop") { $0.bytesMax = 5000 }
+        rig.edit("shop") { $0.options.bytesMax = 5000 }
         _ = rig.queue(rig.mail(of: "shop"), session)
         #expect(rig.send(session, .enqueue(rig.mail(of: "shop"))) == .refused(.accountQuota))
-        rig.edit("shop") { $0.bytesMax = 5001 }
+        rig.edit("shop") { $0.options.bytesMax = 5001 }
         _ = rig.queue(rig.mail(of: "shop"), session)
     }
 
     @Test func `before streams, reports count until they have left`() throws {
         let rig = Rig(level: FeatureLevel.streams - 1)
         let session = rig.open("a")
-        rig.edit("shop") { $0.messagesMax = 1 }
+        rig.edit("shop") { $0.options.messagesMax = 1 }
         rig.settle(session, rig.queue(rig.mail(of: "shop"), session), .failed)
         rig.wait(.seconds(10))
         rig.dispatch()
@@ -91,7 +102,7 @@ extension Rig {
     @Test func `reports have a limit of their own, beside the quota`() {
         let rig = Rig()
         let session = rig.open("a")
-        rig.edit("shop") { $0.messagesMax = 1 }
+        rig.edit("shop") { $0.options.messagesMax = 1 }
         let made = (0..<4).map { _ in
             rig.settle(session, rig.queue(rig.mail(of: "shop", queueLimit: 20), session), .failed)
             rig.wait(.seconds(10))
@@ -105,7 +116,7 @@ extension Rig {
     @Test func `a neighbour that fills the queue costs an account no reports`() {
         let rig = Rig()
         let session = rig.open("a")
-        rig.edit("shop") { $0.messagesMax = 100 }
+        rig.edit("shop") { $0.options.messagesMax = 100 }
         rig.edit("bank")
         rig.pause("shop")
         for _ in 0..<91 { _ = rig.queue(rig.mail(of: "shop", queueLimit: 100), session) }
@@ -126,7 +137,7 @@ extension Rig {
         var asking = rig.mail(of: "shop")
         asking.envelope.recipients[0].notify = [.failure, .explicit]
         let queued = [rig.mail(of: "shop"), asking].map { rig.queue($0, session) }
-        rig.edit("shop") { $0.options.reportsAsEvents = true }
+        rig.edit("shop") { $0.options.reports = .events }
         for queueID in queued { rig.settle(session, queueID, .failed) }
         #expect(queued.map { rig.reports($0).count } == [0, 1])
     }
@@ -139,7 +150,7 @@ extension Rig {
     {
         let rig = Rig(level: level)
         let session = rig.open("a")
-        rig.edit("shop") { $0.messagesMax = 20 }
+        rig.edit("shop") { $0.options.messagesMax = 20 }
         var mail = Array(repeating: rig.mail(of: "shop"), count: 3)
         mail[0].envelope.facts[number: .countsAsTest] = 1
         mail[1].envelope.facts.streamMark = .bulk
@@ -157,7 +168,7 @@ extension Rig {
     @Test func `a large bulk message cannot take the bytes of transactional mail`() {
         let rig = Rig()
         let session = rig.open("a")
-        rig.edit("shop") { $0.bytesMax = 4000 }
+        rig.edit("shop") { $0.options.bytesMax = 4000 }
         var bulk = rig.mail(of: "shop")
         bulk.envelope.facts.streamMark = .bulk
         for message in [bulk, rig.mail(of: "shop")] {
@@ -177,7 +188,7 @@ extension Rig {
             }
         }
         rig.edit("usual")
-        rig.edit("large") { $0.messagesMax = 1000 }
+        rig.edit("large") { $0.options.messagesMax = 1000 }
         rig.edit("small")
         let expected = level < FeatureLevel.owners ? [10, 70, 1] : [10, 100, 10]
         #expect([fill("usual"), fill("large"), fill("small")] == expected)
@@ -227,14 +238,94 @@ extension Rig {
         #expect(rig.state(queueID) == .leased)
     }
 
+    @Test func `a pause holds an own account's mail from before its row, and no user's`() {
+        let rig = Rig()
+        let session = rig.open("a")
+        var users = Rig.message()
+        users.envelope.user = "shop"
+        let mail = [rig.ownMail(of: "shop"), rig.ownMail(of: "shop", priority: .low), users]
+        let ids = mail.map { rig.queue($0, session) }
+        rig.edit("shop") { $0.options.own = true }
+        rig.pause("shop")
+        rig.dispatch()
+        #expect(ids.map { rig.state($0) } == [.held, .held, .leased])
+        #expect(rig.load("shop").messages == 2)
+        rig.edit("shop") { $0.pause = nil }
+        rig.dispatch()
+        #expect(rig.counts.leased == 3 && rig.fault == nil)
+    }
+
+    @Test(arguments: [nil, 2]) func `an own account has only a stated quota`(quota: Int?) {
+        let rig = Rig()
+        let session = rig.open("a")
+        rig.edit("shop") { ($0.options.own, $0.options.messagesMax) = (true, quota) }
+        var message = rig.ownMail(of: "shop")
+        message.envelope.facts[number: .queueMessagesMax] = 10
+        let results = (0..<3).map { _ in rig.send(session, .enqueue(message)) }
+        #expect(results.count { $0 == .refused(.accountQuota) } == (quota == nil ? 0 : 1))
+    }
+
+    @Test func `an account changes its kind only without mail, and gets another id`() throws {
+        let rig = Rig()
+        let session = rig.open("a")
+        rig.edit("shop")
+        let customer = try #require(rig.queue.records.accountRow("shop")).id
+        rig.edit("shop") { $0.options.own = true }
+        #expect(rig.queue.records.accountRow("shop")?.id == .own("shop"))
+        #expect(rig.queue.records.hasLeftList(customer))
+        rig.edit("shop") { $0.options.own = false }
+        let successor = try #require(rig.queue.records.accountRow("shop")).id
+        #expect(successor.isCustomer && successor != customer)
+        _ = rig.queue(rig.mail(of: "shop"), session)
+        #expect(rig.edit("shop") { $0.options.own = true } == .tables(.conflict(index: 0)))
+    }
+
+    @Test func `a late message of a deleted own account is not held`() {
+        let rig = Rig()
+        let session = rig.open("a")
+        rig.edit("shop") { ($0.options.own, $0.life) = (true, .deleted) }
+        let late = rig.queue(rig.ownMail(of: "shop"), session)
+        rig.dispatch()
+        #expect(rig.state(late) == .leased)
+    }
+
+    @Test func `every option survives its row`() throws {
+        var row = AccountRow(name: "shop", createdAt: WallTime(milliseconds: 1))
+        let values: [String: JSON] = [
+            "users": .list(["jo ann"]), "networks": .list(["10.0.0.0/8"]), "platform": "mall",
+            "local_users": .list(["www"]), "ways_in": .list(["http"]), "rate": "5/m", "pool": "b",
+            "from": .list(["a.example"]), "senders": .list(["a@b.example", "*@c.example"]),
+            "priority": "low", "stream": "bulk", "reports": "events", "suppressed": "skip",
+            "complaints": "all", "keep_content": "none",
+        ]
+        for option in AccountOption.all {
+            let other: JSON = option.shape == .number ? 7 : .flag(option.json(row.options) != true)
+            try option.set(values[option.name] ?? other, in: &row.options)
+            #expect(option.json(row.options) == values[option.name] ?? other)
+        }
+        #expect(try AccountRow(key: row.key, value: row.value) == row && row.hasLaterFields)
+    }
+
+    /// `apply` encodes a row again, so a mixed cluster would diverge with any other order.
+    @Test func `a customer's row has the bytes that release 0.6.0 writes`() throws {
+        let fields: [UInt8] =
+            [1, 1, 9, 2, 1, 8, 3, 1, 0, 4, 1, 1, 42, 1, 1, 5, 1, 5, 6, 1, 100, 7, 0, 8, 1, 3]
+            + [9, 1, 7, 10, 1, 6, 11, 1, 65, 12, 0, 13, 1, 5, 14, 1, 1, 24, 1, 1, 25, 1, 1]
+            + [40, 1, 1, 43, 1, 1, 41, 1, 1, 50, 1, 1, 15, 1, 4, 30, 1, 1, 31, 1, 1, 32, 1, 1]
+            + [33, 1, 0, 34, 1, 0, 35, 1, 3, 36, 1, 66, 44, 1, 67, 45, 1, 1]
+        let value = [UInt8(fields.count)] + fields
+        let row = try AccountRow(key: RowKey("shop"), value: value)
+        #expect(row.value == value && !row.hasLaterFields)
+    }
+
     @Test func `a new rate applies at once to queued mail`() {
         let rig = Rig()
         let session = rig.open("a")
-        rig.edit("shop") { $0.rate = AccountRate(count: 1, per: .seconds(3600)) }
+        rig.edit("shop") { $0.options.rate = AccountRate(count: 1, per: .seconds(3600)) }
         for _ in 0..<5 { _ = rig.queue(rig.mail(of: "shop"), session) }
         rig.dispatch()
         #expect(rig.counts.leased == 1)
-        rig.edit("shop") { $0.rate = nil }
+        rig.edit("shop") { $0.options.rate = nil }
         rig.dispatch()
         #expect(rig.counts.leased == 5)
     }

@@ -2,6 +2,7 @@
 
 import Primitives
 import SMTP
+import Settings
 import TableSamples
 import Tables
 import Testing
@@ -124,7 +125,7 @@ import Testing
         let mail = ScreenedMail()
         let found = mail.rig.queue.records.activeAccount(named: "club")
         var club = try #require(found)
-        club.suppressesBadMailboxes = false
+        club.options.suppressesBadMailboxes = false
         mail.change(club)
         for _ in 0..<2 {
             for number in 0..<50 { mail.bounce("n\(number)@x.example") }

@@ -2,6 +2,7 @@
 
 import Primitives
 import SMTP
+import Settings
 import Testing
 
 @testable import MailQueue
@@ -28,7 +29,7 @@ import Testing
         let rig = Rig()
         func fill(_ name: String, platform: String) -> Int {
             var account = AccountRow(name: name, createdAt: WallTime(milliseconds: 1))
-            account.platform = platform
+            account.options.platform = platform
             rig.apply(Command(.change(TableBatch(put: account))))
             let table = AccountFirstBounce.table
             for number in 0..<5000 {

@@ -44,7 +44,7 @@ struct FlowInputs {
     var provider: (String) -> String = { $0 }
     /// Whether the settings or the built-in list name the destination's provider.
     var isNamedProvider: (String) -> Bool = { _ in false }
-    /// The managed accounts whose mail has trouble, if there are several managed accounts.
+    /// The customers whose mail has trouble, if there are several accounts.
     var customers: Set<String> = []
     /// A standing rule is in force.
     var hasRules = false

@@ -58,7 +58,7 @@ function askSteering(verb, filter) {
     body: isMove
       ? [field("Move to", "kind", { options: [["to_pool", "An IP pool"], ["to_route", "A route"]] }),
         field("Name", "name", { required: true }),
-        h("p.quiet", "Incoming mail moves only if the filter asks for it. A managed account's mail moves by tag, "
+        h("p.quiet", "Incoming mail moves only if the filter asks for it. A customer's mail moves by tag, "
           + "list, stream or key name only if the filter names the account.")]
       : [field("Recipients", "rate", { required: true, hint: "For all nodes together, such as 600/h" }),
         field("Duration", "for_ms", { options: RULE_TIMES.slice(1) })],

@@ -4,7 +4,7 @@ import { may, path, post, request } from "../core/api.js";
 import { dialog } from "../core/dialog.js";
 import { fill, h, update } from "../core/dom.js";
 import { count, counted, shellWord } from "../core/format.js";
-import { button, card, field, form, link, table } from "../core/parts.js";
+import { button, card, field, form, table } from "../core/parts.js";
 import { go, url } from "../core/view.js";
 import { accountBadges, shareCell } from "../senders/account.js";
 import { PAGE_ROWS, SLOW_MS, pager } from "../senders/owner.js";
@@ -18,7 +18,7 @@ const placeOf = name => url(["senders", "account", name]);
 export function showAccounts(owner) {
   const { view } = owner;
   const { q, state, sort = "worst", after } = view.query;
-  const [list, others] = [h("div.stack"), h("div")];
+  const list = h("div.stack");
   const filter = form(given => go(url(["senders"], given)), { role: "search", "aria-label": "Accounts" },
     field("Name or domain", "q", { type: "search", value: q, wide: true }),
     field("State", "state", { value: state, options: [["", "any"], "reported", "paused", "active"] }),
@@ -27,7 +27,7 @@ export function showAccounts(owner) {
     h("button", "Find"));
   fill(view.root,
     owner.top({ actions: may("administer") && button("Add an account", create, "main") }),
-    card({ id: "accounts" }, filter, list), others);
+    card({ id: "accounts" }, filter, list));
   return view.every(SLOW_MS, async () => {
     const page = await view.get("/v1/accounts", { search: q, state, sort, after, limit: PAGE_ROWS });
     update(list, table([
@@ -38,10 +38,8 @@ export function showAccounts(owner) {
       { title: "Queued", kind: sort === "queued" ? "number" : "number optional", cell: one => count(one.queued_messages) },
     ], page.accounts, { href: (/** @type {any} */ one) => placeOf(one.name),
       empty: q || state ? "No account matches."
-        : "No managed account yet. An account gives a customer its own API keys, domains and limits." }),
+        : "No account yet. An account gives a customer its own API keys, domains and limits." }),
     pager(view, page.next, page.total > 0 && counted(page.total, "account")));
-    update(others, page.in_settings.length > 0 && card("Static accounts",
-      h("p.row.senders-records", page.in_settings.map((/** @type {string} */ name) => link(placeOf(name), name)))));
   });
 }
 
@@ -59,7 +57,7 @@ async function create() {
  * @param {Owner} owner
  * @param {any} account
  */
-export function accountActions({ view }, { name, state }) {
+export function accountActions({ view }, { name, state, declared }) {
   if (!may("operate_cluster") || state === "deleting") return null;
   const [target, word] = [path`/v1/accounts/${name}`, shellWord(name)];
   /**
@@ -81,20 +79,22 @@ export function accountActions({ view }, { name, state }) {
   const remove = async () => await askToDelete(await view.get(target), target) && go(url(["senders"]));
   return [
     state === "paused" ? button("Resume", shown(resume), "main") : button("Pause", shown(pause)),
-    button("Change limits", shown(account => askForLimits(account, target))),
-    may("administer") && button("Delete", remove, "danger")];
+    !declared && button("Change limits", shown(account => askForLimits(account, target))),
+    !declared && may("administer") && button("Delete", remove, "danger")];
 }
 
 /** @param {any} account @param {string} target */
 function askForLimits(account, target) {
   /** @param {string} label @param {string} name */
-  const quota = (label, name) => field(label, name, { type: "number", min: 1, required: true, value: account[name] });
+  const quota = (label, name) => field(label, name, { type: "number", min: 1, required: account[name] !== null,
+    value: account[name] });
   /**
    * A quota that is sent no longer follows the default.
    * @param {any} given
    * @param {string} name
    */
-  const changed = (given, name) => Number(given[name]) === account[name] ? undefined : Number(given[name]);
+  const changed = (given, name) => !given[name] || Number(given[name]) === account[name]
+    ? undefined : Number(given[name]);
   return dialog({ title: `Limits of ${account.name}`, verb: "Save", body: [
     field("Rate", "rate", { value: account.rate, hint: "Recipients, such as 50000/h. Leave it empty for no limit." }),
     h("div.fields", quota("Queued messages", "max_queued_messages"), quota("Queued bytes", "max_queued_bytes")),

@@ -53,7 +53,6 @@ export async function showAccount(owner, actions) {
     first = await read();
   } catch (error) {
     const { code, message } = /** @type {any} */ (error);
-    if (code === "from_file") return showAccountOfSettings(owner);
     fill(view.root, owner.itemTop(name), code === "no_such_account" && card("", empty(sentence(message))));
     if (code === "no_such_account") return;
     throw error;
@@ -62,7 +61,8 @@ export async function showAccount(owner, actions) {
   const mail = mailCards(owner);
   fill(view.root, top, alarm, setup, shares, mail.cards, limits);
   let known = first;
-  await Promise.all([mail.shown, watchSetup(owner, setup, !first.senders?.length), view.every(PAUSE_MS, async () => {
+  await Promise.all([mail.shown, !first.own && watchSetup(owner, setup, !first.senders?.length),
+    view.every(PAUSE_MS, async () => {
     const account = known ?? await read();
     known = undefined;
     update(top, owner.top({ beside: accountBadges(account), actions: actions?.(owner, account) }));
@@ -83,16 +83,6 @@ function showPlatform(owner) {
     const stats = await view.get("/v1/stats", { by: "account", sort: "bad_mailboxes", since: WEEK, limit: PAGE_ROWS });
     update(accounts, stats.total.answered > 0 && originCard("By account", "Account", stats));
   })]);
-}
-
-/** @param {Owner} owner */
-function showAccountOfSettings(owner) {
-  const mail = mailCards(owner);
-  fill(owner.view.root, owner.top({ pages: ["suppressions"] }),
-    notice("info", "This is a static account, so it is never paused automatically. ",
-      link(url(["messages", "queue"], { account: owner.account }), "Hold its mail in the queue"),
-      " to stop it."), mail.cards);
-  return mail.shown;
 }
 
 /** @param {any} account */
@@ -170,16 +160,21 @@ function shareCards({ bad_mailboxes: bad, complaints, spam_refusals: spam, doubt
 
 /** @param {any} account */
 function queueCard({ name, queued_messages: messages, queued_bytes: size, ...limits }) {
-  const used = Math.max(messages / limits.max_queued_messages, size / limits.max_queued_bytes);
+  const used = Math.max(messages / (limits.max_queued_messages ?? Infinity),
+    size / (limits.max_queued_bytes ?? Infinity));
   return card("", tiles([{ title: "Queued messages", value: count(messages),
     href: url(["messages", "queue"], { account: name }) }]),
-  meter(used, `${percent(used)} of its quota`, used >= 1 ? "bad" : used >= 0.8 ? "warn" : "info"));
+  (limits.max_queued_messages || limits.max_queued_bytes) && meter(used,
+    `${percent(used)} of its quota`, used >= 1 ? "bad" : used >= 0.8 ? "warn" : "info"));
 }
 
 /** @param {any} account */
 const limitsCard = account => card({ id: "limits", title: "Limits" }, facts([
   ["Rate", account.rate ? `${account.rate} recipients` : "no limit"],
-  ["Quota", `${counted(account.max_queued_messages, "message")} and ${bytes(account.max_queued_bytes)} in the queue`],
+  ["Quota", [account.max_queued_messages && counted(account.max_queued_messages, "message"),
+    account.max_queued_bytes && bytes(account.max_queued_bytes)].filter(Boolean).join(" and ") || "no limit"],
+  ["Clients", [...account.users, ...account.local_users, ...account.networks].join(", ") || false],
+  ["Options", account.declared && "are declared in the settings"],
   ["Priority", account.priority],
   ["Platform's addresses", account.senders?.length > 0 && account.senders.join(", ")],
   ["Reports", account.reports === "events" ? "events only" : "events and mail"],

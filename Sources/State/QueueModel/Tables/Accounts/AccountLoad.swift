@@ -1,9 +1,10 @@
-// AccountLoad.swift - an amount of queued mail, and a managed account's quota for it.
+// AccountLoad.swift - an amount of queued mail, and an account's quota for it.
 //
 // MailQueue's AccountQuota.swift applies the quota.
 
 package import Primitives
 package import SMTP
+import Settings
 
 /// Messages with a delivery that has not ended, and their sizes as accepted.
 package struct AccountLoad: Equatable, Sendable {
@@ -42,7 +43,7 @@ package struct AccountLoad: Equatable, Sendable {
 }
 
 package enum AccountQuota {
-    /// Unless it has a quota of its own, an account gets one of this many parts of the queue.
+    /// Unless it has a quota of its own, a customer gets one of this many parts of the queue.
     package static let usualParts: UInt64 = 10
     /// Below `FeatureLevel.owners`, one of this many parts of the queue is left to accounts that
     /// have little mail or few reports.
@@ -53,9 +54,11 @@ package enum AccountQuota {
     static let transactionalParts: UInt64 = 10
 
     package static func of(_ account: AccountRow, inQueueOf limit: AccountLoad) -> AccountLoad {
-        let usual = limit.part(Self.usualParts)
+        let usual =
+            account.isOwn ? AccountLoad(messages: .max, bytes: .max) : limit.part(Self.usualParts)
         return AccountLoad(
-            messages: account.messagesMax ?? usual.messages, bytes: account.bytesMax ?? usual.bytes)
+            messages: account.options.messagesMax.map(UInt64.init) ?? usual.messages,
+            bytes: account.options.bytesMax.map(UInt64.init) ?? usual.bytes)
     }
 
     /// When a group of messages fits into a quota.

@@ -1,11 +1,12 @@
-// AccountRow.swift - the table of the managed accounts.
+// AccountRow.swift - the table of the accounts.
 //
 // Order     active, then `dropping` while its mail and rows are removed, then `deleted`. Only then
 //           may the name be used again, and the new account has another `createdIndex`.
 // See       Messages/AccountMail; Docs/Internals/Access.md#accounts.
 
 package import Primitives
-package import SMTP
+import SMTP
+package import Settings
 package import Tables
 
 package struct AccountRow: Equatable, Sendable {
@@ -24,6 +25,12 @@ package struct AccountRow: Equatable, Sendable {
     ]
     /// Longer than any request that may still add a row of the deleted account.
     private static let tombstoneLifetime = Duration.seconds(86_400)
+
+    private static let plainOptions: AccountOptions = {
+        var options = AccountOptions()
+        options.complaints = .bulk
+        return options.resolved
+    }()
 
     /// Raw values are stored.
     package enum Life: UInt8, Sendable {
@@ -55,29 +62,17 @@ package struct AccountRow: Equatable, Sendable {
     package var dropsMail = false
     /// Its sender has moved, so its deletion leaves its suppression list, its links and this row.
     package var keepsSuppressions = false
-    package var rate: AccountRate?
-    /// Empty: the default pool.
-    package var pool = ""
-    package var priority = Priority.normal
-    /// Its quota in the queue. Nil: `AccountQuota` has the default.
-    package var messagesMax: UInt64?
-    package var bytesMax: UInt64?
+    /// These are always `resolved`.
+    package var options = AccountRow.plainOptions
+    /// An `[[account]]` of the settings decides the options.
+    package var isDeclared = false
+    /// Its declaration was removed. It sends no new mail, and its keys fail.
+    package var isDisabled = false
     package var pause: Pause?
-    package var suppressesBadMailboxes = true
-    /// With `[feedback]`: whether its mail gets our return address.
-    package var replacesSender = true
-    /// Whether bounces that come to that address are passed on by mail.
-    package var forwardsBounces = true
-    package var options = AccountOptions()
-    /// The platform that it belongs to. Empty: only the operator's.
-    package var platform = ""
     /// An operator has set its limits, so its platform cannot change them.
     package var hasFixedLimits = false
-    /// A platform has chosen its name, so it is no successor of an `[[account]]` of that name.
+    /// A platform has chosen its name, so it is no successor of an own account of that name.
     package var isMadeByPlatform = false
-    /// The operator lets its `manage` keys show and erase addresses; see `ErasingCustomer`.
-    package var handlesPersonalData = false
-    package var senders = AllowedSenders()
     /// This stays true after `senders` is cleared, since unsubscribes can arrive at any later time.
     package var hasHadSenders = false
     package private(set) var expiry: QueueTime?
@@ -93,7 +88,16 @@ package struct AccountRow: Equatable, Sendable {
     }
 
     /// Only a row that was read from the table has its index.
-    package var id: AccountID { .customer(self.name, createdIndex: self.createdIndex) }
+    package var id: AccountID {
+        self.isOwn ? .own(self.name) : .customer(self.name, createdIndex: self.createdIndex)
+    }
+
+    package var isOwn: Bool { self.options.own == true }
+    package var rate: AccountRate? { self.options.rate }
+    package var pool: String { self.options.pool }
+    /// The platform that it belongs to, or an empty text.
+    package var platform: String { self.options.platform }
+    package var senders: AllowedSenders { AllowedSenders(self.options.senders) }
 }
 
 extension AccountRow: TableRow {
@@ -101,16 +105,15 @@ extension AccountRow: TableRow {
         id: 35, name: "accounts", level: FeatureLevel.accounts, rowsMax: 100_000,
         kind: .resident(bytesMax: 64 << 20), expires: true, backup: .included)
 
-    /// Tags are stored. A later member takes a new one, and older nodes could skip it.
-    private enum Member: UInt8 {
-        case createdIndex = 1, createdAt, life, dropsMail, rateCount, rateSpan, pool, priority
-        case messagesMax, bytesMax, pauseReason, pauseBy, pauseAt, keepsBadMailboxes, expiry
-        case keepsSender = 24, declinesBounces
-        case reportsAsEvents = 30, skipsSuppressed, complaintsStopAll, keepsSubjects, keepContent
-        case keepContentBytes, platform
-        case hasFixedLimits = 40, pauseIsByPlatform, keepsSuppressions, isMadeByPlatform
-        case senders = 44, hasHadSenders
-        case handlesPersonalData = 50
+    /// The stored tags, besides those of `AccountOption`.
+    private enum Tag {
+        static let createdIndex: UInt8 = 1, createdAt: UInt8 = 2, life: UInt8 = 3
+        static let pauseReason: UInt8 = 11, pauseBy: UInt8 = 12, pauseAt: UInt8 = 13
+        static let expiry: UInt8 = 15, pauseIsByPlatform: UInt8 = 41
+        static let flags: [(UInt8, any WritableKeyPath<AccountRow, Bool> & Sendable)] = [
+            (4, \.dropsMail), (40, \.hasFixedLimits), (42, \.keepsSuppressions),
+            (43, \.isMadeByPlatform), (45, \.hasHadSenders), (51, \.isDeclared), (52, \.isDisabled),
+        ]
     }
 
     package var key: RowKey { RowKey(self.name) }
@@ -120,91 +123,66 @@ extension AccountRow: TableRow {
     package func stored(over old: Self?, in entry: EntryStamp) -> Self? {
         if self.keepsSuppressions { return self }
         var row = self
-        row.createdIndex =
-            old.flatMap { $0.life == .deleted ? nil : $0.createdIndex } ?? entry.index
+        // An own account keeps the index of the customer whose list it has; see `hasLeftList`.
+        let isSame = old.map { old in
+            self.isOwn
+                ? old.life != .deleted || old.keepsSuppressions
+                : old.life != .deleted && !old.isOwn
+        }
+        row.createdIndex = isSame == true ? old?.createdIndex ?? 0 : entry.index
         row.expiry = self.life == .deleted ? entry.time + Self.tombstoneLifetime : nil
         return row
     }
 
-    package func encode(into writer: inout ByteWriter) {
-        var facts = Facts<Member>()
-        facts[number: .createdIndex] = self.createdIndex
-        facts[number: .createdAt] = UInt64(clamping: self.createdAt.milliseconds)
-        facts[number: .life] = UInt64(self.life.rawValue)
-        facts[number: .dropsMail] = self.dropsMail ? 1 : nil
-        facts[number: .keepsSuppressions] = self.keepsSuppressions ? 1 : nil
-        facts[number: .rateCount] = self.rate.map { UInt64(clamping: $0.count) }
-        facts[number: .rateSpan] = self.rate.map { UInt64(clamping: $0.per.inMilliseconds) }
-        facts[text: .pool] = self.pool
-        facts[number: .priority] = UInt64(self.priority.rawValue)
-        facts[number: .messagesMax] = self.messagesMax
-        facts[number: .bytesMax] = self.bytesMax
-        facts[text: .pauseReason] = self.pause?.reason
-        facts[text: .pauseBy] = self.pause?.by
-        facts[number: .pauseAt] = self.pause.map { UInt64(clamping: $0.at.milliseconds) }
-        facts[number: .keepsBadMailboxes] = self.suppressesBadMailboxes ? nil : 1
-        facts[number: .keepsSender] = self.replacesSender ? nil : 1
-        facts[number: .declinesBounces] = self.forwardsBounces ? nil : 1
-        facts[number: .hasFixedLimits] = self.hasFixedLimits ? 1 : nil
-        facts[number: .isMadeByPlatform] = self.isMadeByPlatform ? 1 : nil
-        facts[number: .pauseIsByPlatform] = self.pause?.isByPlatform == true ? 1 : nil
-        facts[number: .handlesPersonalData] = self.handlesPersonalData ? 1 : nil
-        facts[number: .expiry] = self.expiry?.milliseconds
-        let options = self.options
-        facts[number: .reportsAsEvents] = options.reportsAsEvents ? 1 : nil
-        facts[number: .skipsSuppressed] = options.skipsSuppressed ? 1 : nil
-        facts[number: .complaintsStopAll] = options.complaintsStopAll ? 1 : nil
-        facts[number: .keepsSubjects] = options.keepsSubjects.map { $0 ? 1 : 0 }
-        facts[number: .keepContent] = options.keepContent.map {
-            UInt64(clamping: $0.inMilliseconds)
-        }
-        facts[number: .keepContentBytes] = options.keepContentBytes
-        facts[text: .platform] = self.platform.isEmpty ? nil : self.platform
-        facts[text: .senders] = self.senders.entries.isEmpty ? nil : self.senders.text
-        facts[number: .hasHadSenders] = self.hasHadSenders ? 1 : nil
-        facts.encode(into: &writer)
+    /// Whether the row needs `FeatureLevel.declarations`.
+    package var hasLaterFields: Bool { self.fields.hasLaterFields }
+
+    private var fields: AccountFields {
+        var fields = AccountFields()
+        fields[number: Tag.createdIndex] = Int(clamping: self.createdIndex)
+        fields[number: Tag.createdAt] = Int(self.createdAt.milliseconds)
+        fields[number: Tag.life] = Int(self.life.rawValue)
+        fields[text: Tag.pauseReason] = self.pause?.reason
+        fields[text: Tag.pauseBy] = self.pause?.by
+        fields[number: Tag.pauseAt] = self.pause.map { Int($0.at.milliseconds) }
+        fields[number: Tag.pauseIsByPlatform] = self.pause?.isByPlatform == true ? 1 : nil
+        fields[number: Tag.expiry] = self.expiry.map { Int(clamping: $0.milliseconds) }
+        for (tag, path) in Tag.flags where self[keyPath: path] { fields[number: tag] = 1 }
+        for option in AccountOption.all { option.store(self.options, &fields) }
+        return fields
     }
 
+    package func encode(into writer: inout ByteWriter) { self.fields.encode(into: &writer) }
+
     package init(key: inout KeyReader, from reader: inout ByteReader) throws(CodecError) {
-        let facts = try Facts<Member>(from: &reader)
-        func number(_ tag: Member) -> Int64? { facts[number: tag].map { Int64(min($0, 1 << 50)) } }
-        self.init(name: try key.text(), createdAt: WallTime(milliseconds: number(.createdAt) ?? 0))
-        let texts = [Member.pool, .pauseReason, .pauseBy, .platform].map { facts[text: $0] ?? "" }
-        guard let life = Life(rawValue: UInt8(clamping: number(.life) ?? 0)),
-            let priority = Priority(rawValue: UInt8(clamping: number(.priority) ?? 0)),
-            texts.allSatisfy({ $0.utf8.count <= Self.textBytesMax })
+        let fields = try AccountFields(from: &reader)
+        func time(_ tag: UInt8) -> WallTime {
+            WallTime(milliseconds: Int64(fields[number: tag] ?? 0))
+        }
+        self.init(name: try key.text(), createdAt: time(Tag.createdAt))
+        let (reason, by) = (fields[text: Tag.pauseReason] ?? "", fields[text: Tag.pauseBy] ?? "")
+        guard let life = Life(rawValue: UInt8(clamping: fields[number: Tag.life] ?? 0)),
+            AccountOption.all.allSatisfy({ $0.load(fields, &self.options) }),
+            [self.pool, self.platform, reason, by].allSatisfy({ $0.utf8.count <= Self.textBytesMax }
+            )
         else { throw .outOfRange("account") }
-        (self.life, self.priority, self.pool) = (life, priority, texts[0])
-        self.createdIndex = facts[number: .createdIndex] ?? 0
-        self.dropsMail = facts.has(.dropsMail)
-        self.keepsSuppressions = facts.has(.keepsSuppressions)
-        if let count = number(.rateCount), let span = number(.rateSpan) {
-            self.rate = AccountRate(count: Int(max(1, count)), per: .milliseconds(span))
+        self.life = life
+        self.createdIndex = UInt64(fields[number: Tag.createdIndex] ?? 0)
+        if fields.has(Tag.pauseAt) {
+            self.pause = Pause(reason: reason, by: by, at: time(Tag.pauseAt))
+            self.pause?.isByPlatform = fields.has(Tag.pauseIsByPlatform)
         }
-        (self.messagesMax, self.bytesMax) = (facts[number: .messagesMax], facts[number: .bytesMax])
-        self.pause = number(.pauseAt).map {
-            Pause(reason: texts[1], by: texts[2], at: WallTime(milliseconds: $0))
-        }
-        self.suppressesBadMailboxes = !facts.has(.keepsBadMailboxes)
-        self.replacesSender = !facts.has(.keepsSender)
-        self.forwardsBounces = !facts.has(.declinesBounces)
-        self.options.reportsAsEvents = facts.has(.reportsAsEvents)
-        self.options.skipsSuppressed = facts.has(.skipsSuppressed)
-        self.options.complaintsStopAll = facts.has(.complaintsStopAll)
-        self.options.keepsSubjects = number(.keepsSubjects).map { $0 != 0 }
-        self.options.keepContent = number(.keepContent).map { .milliseconds($0) }
-        self.options.keepContentBytes = facts[number: .keepContentBytes]
-        self.platform = texts[3]
-        if let text = facts[text: .senders] {
-            self.senders = AllowedSenders(
-                text.utf8.split(separator: 0x20).compactMap { String($0) })
-        }
-        self.hasHadSenders = facts.has(.hasHadSenders)
-        self.hasFixedLimits = facts.has(.hasFixedLimits)
-        self.isMadeByPlatform = facts.has(.isMadeByPlatform)
-        self.pause?.isByPlatform = facts.has(.pauseIsByPlatform)
-        self.handlesPersonalData = facts.has(.handlesPersonalData)
-        self.expiry = number(.expiry).map { QueueTime(milliseconds: UInt64($0)) }
+        self.expiry = fields[number: Tag.expiry].map { QueueTime(milliseconds: UInt64($0)) }
+        for (tag, path) in Tag.flags { self[keyPath: path] = fields.has(tag) }
+    }
+}
+
+extension ResidentRows<AccountRow> {
+    /// Returns nil if the account is gone. Before an upgrade is finalized, the operator's own
+    /// accounts have no rows, and only the settings have their options.
+    package func options(of id: AccountID, declared: [String: AccountOptions]) -> AccountOptions? {
+        if let row = self[RowKey(id.name)], row.life == .active, row.id == id { return row.options }
+        return id.isCustomer ? nil : declared[id.name]
     }
 }
 
@@ -214,9 +192,9 @@ extension ClusterRecords {
         self.accountRow(name).flatMap { $0.life == .active ? $0 : nil }
     }
 
-    /// Returns whether this is one of several managed accounts.
+    /// Returns whether this is one of several customers.
     package func isOneOfSeveralCustomers(_ name: String) -> Bool {
-        self.tables.count(of: AccountRow.table) > 1 && self.accountRow(name) != nil
+        self.tables.count(of: AccountRow.table) > 1 && self.accountRow(name)?.isOwn == false
     }
 
     /// Nil unless this very account is active. A later one of its name does not count.
@@ -224,18 +202,20 @@ extension ClusterRecords {
         self.activeAccount(named: id.name).flatMap { $0.id == id ? $0 : nil }
     }
 
-    /// A managed account's options are those of now. An `[[account]]`'s came with the message.
-    package func accountOptions(of facts: Facts<MessageFact>) -> AccountOptions {
-        guard facts.has(.customerIndex) else { return AccountOptions(carriedIn: facts) }
-        return self.activeAccount(facts.account)?.options ?? AccountOptions()
+    /// Whether bounces and delays of the message are only events. A message of an own account
+    /// carries that option, for the time when the account has no row.
+    package func reportsAsEvents(_ facts: Facts<MessageFact>) -> Bool {
+        self.activeAccount(facts.account).map { $0.options.reports == .events }
+            ?? CarriedOptions(in: facts).contains(.reportsAsEvents)
     }
 
-    /// Whether this very account is deleted, and has left its suppression list.
+    /// Whether this very customer is gone, and has left its suppression list.
     package func hasLeftList(_ id: AccountID) -> Bool {
-        self.accountRow(id.name).map { $0.keepsSuppressions && $0.id == id } ?? false
+        guard let row = self.accountRow(id.name) else { return false }
+        return (row.keepsSuppressions || row.isOwn) && row.createdIndex == id.createdIndex
     }
 
-    /// Whether this is a former `[[account]]` whose name a platform has taken for a customer.
+    /// Whether this is a former own account whose name a platform has taken for a customer.
     package func hasLostName(_ id: AccountID) -> Bool {
         !id.isCustomer && self.activeAccount(named: id.name)?.isMadeByPlatform == true
     }

@@ -5,7 +5,8 @@
 // See       Docs/Internals/Access.md#platforms.
 
 package import Primitives
-package import SMTP
+import SMTP
+import Settings
 package import Tables
 
 package struct Platform: Equatable, Sendable {
@@ -30,15 +31,19 @@ package struct Platform: Equatable, Sendable {
     /// The account with all that exceeds the platform's limits cut down to them.
     package func fitted(_ given: AccountRow, inQueueOf limit: AccountLoad) -> AccountRow {
         var (account, largest) = (given, given)
-        if !self.pools.contains(account.pool) { account.pool = self.pools.first ?? "" }
-        if account.priority.rawValue > self.priority.rawValue { account.priority = self.priority }
-        if let rate, account.rate?.isFaster(than: rate) ?? true { account.rate = rate }
-        largest.messagesMax = self.messagesMax
-        largest.bytesMax = self.bytesMax
+        if !self.pools.contains(account.pool) { account.options.pool = self.pools.first ?? "" }
+        if given.options.priority.rawValue > self.priority.rawValue {
+            account.options.priority = self.priority
+        }
+        if let rate, account.rate?.isFaster(than: rate) ?? true { account.options.rate = rate }
+        largest.options.messagesMax = self.messagesMax.map(Int.init(clamping:))
+        largest.options.bytesMax = self.bytesMax.map(Int.init(clamping:))
         let quota = AccountQuota.of(given, inQueueOf: limit)
         let most = AccountQuota.of(largest, inQueueOf: limit)
-        if quota.messages > most.messages { account.messagesMax = self.messagesMax }
-        if quota.bytes > most.bytes { account.bytesMax = self.bytesMax }
+        if quota.messages > most.messages {
+            account.options.messagesMax = largest.options.messagesMax
+        }
+        if quota.bytes > most.bytes { account.options.bytesMax = largest.options.bytesMax }
         return account
     }
 }

@@ -2,7 +2,7 @@
 //
 // Format    u8 kind; then the pool, the route and its group, or the count and its period in ms.
 
-import Primitives
+package import Primitives
 package import SMTP
 
 package enum SteeringOrder: Hashable, Sendable {

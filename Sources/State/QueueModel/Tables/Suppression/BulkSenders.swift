@@ -2,10 +2,10 @@
 //
 // Suppression entries belong to an account, but a recipient unsubscribes from a sender, whichever
 // account that sender uses. For example, shop.example sends its newsletter without an account, and
-// later gets a managed account. The earlier unsubscribes must still apply.
+// later becomes a customer. The earlier unsubscribes must still apply.
 //
 // This table therefore lists up to 32 accounts for each domain of an envelope sender. There are
-// three kinds: no account, an account of the settings, and a managed account. If a domain's bulk
+// three kinds: no account, one of the operator's own accounts, and a customer. If a domain's bulk
 // mail comes from another kind of account, the sender is assumed to have moved, and inherits the
 // entries for bulk mail. Two accounts of the same kind are different senders, and share nothing.
 //
@@ -53,7 +53,7 @@ extension ClusterRecords {
         let domain = Suppression.lowercaseDomain(of: sender)
         guard self.usesWishRules, !domain.isEmpty else { return }
         let known = self.row(BulkSenders.self, RowKey(domain))
-        // Managed accounts leave half of the table to the operator's own senders.
+        // Customers leave half of the table to the operator's own senders.
         let isCrowded = self.tables.count(of: BulkSenders.table) >= BulkSenders.table.rowsMax / 2
         guard known != nil || hasWishes && !(account.isCustomer && isCrowded) else { return }
         if known == nil, account.isCustomer {
@@ -67,11 +67,9 @@ extension ClusterRecords {
             return
         }
         // A customer that borrows a domain must not suppress the operator's mail from that domain.
-        if let managed = self.row(AccountRow.self, RowKey(account.name)),
-            managed.hasHadSenders, managed.id == account
-        {
+        if let row = self.accountRow(account.name), row.hasHadSenders, row.id == account {
             let domains = VerifiedDomains(self.rows(SigningDomain.self))
-            guard case .verified = domains.standing(of: domain[...], for: managed.name) else {
+            guard case .verified = domains.standing(of: domain[...], for: row.name) else {
                 return
             }
         }
@@ -107,6 +105,6 @@ extension ClusterRecords {
     }
 
     private func currentAccount(named name: String) -> AccountID {
-        AccountID(name: name, createdIndex: self.activeAccount(named: name)?.createdIndex)
+        self.activeAccount(named: name)?.id ?? AccountID(name: name, createdIndex: nil)
     }
 }

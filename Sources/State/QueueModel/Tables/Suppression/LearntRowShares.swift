@@ -11,7 +11,7 @@ import Primitives
 import Tables
 
 extension ClusterRecords {
-    /// Whether a managed account may add a row to the table.
+    /// Whether an account may add a row to the table.
     ///
     /// - Parameter capacity: the rows that accounts share. The default is the number at which a
     ///   table with a `share` takes only assured rows.

@@ -1,0 +1,140 @@
+// DeclaredAccounts.swift - plans the rows of the `[[account]]` tables.
+//
+// A declaration decides all options of its account, and nothing else. A pause, the keys and the
+// suppression list belong to the row, so no later run and no rollback changes them. An account
+// whose declaration is removed is only disabled, because its mail and its data must stay.
+//
+// See       Declarations; Docs/Internals/Access.md#declarations.
+
+import API
+import Cluster
+package import Directories
+import MailQueue
+import Networking
+import NodeAPI
+import Primitives
+import QueueModel
+package import Settings
+import Tables
+
+extension AccountService: DeclaredRows {
+    /// A warning names at most this many clients of an account.
+    private static let namedClientsMax = 20
+
+    package func plan(_ settings: Settings, into plan: inout DeclarationPlan) async throws {
+        let rows = try await self.node.readRows(AccountRow.self)
+        for declared in settings.accounts {
+            let found = rows.versioned(RowKey(declared.name))
+            do {
+                try await self.plan(declared, over: found, settings, into: &plan)
+            } catch let conflict as APIError {
+                plan.conflicts.append("account \(declared.name): \(conflict.reason)")
+            }
+        }
+        let names = Set(settings.accounts.map(\.name))
+        let others = rows.all().filter { $0.life == .active && !names.contains($0.name) }
+        for var row in others where row.isDeclared {
+            let condition = TableBatch.Condition.unchanged(rows.versioned(row.key))
+            (row.isDeclared, row.isDisabled) = (false, true)
+            plan.add("account \(row.name) disabled", put: row, if: condition)
+        }
+        let removed = self.accounts.settings.accounts.filter { !names.contains($0.name) }
+        plan.warnings += removed.map(Self.warning(onRemoving:))
+        let pools = Set(settings.pools.map(\.name) + [""])
+        let left = others.filter { !pools.contains($0.pool) }
+        plan.warnings += Dictionary(grouping: left, by: \.pool).sortedByKey.map { pool, all in
+            "no [[pool]] is named \(pool), so the default pool sends the mail of \(all[0].name)"
+                + (all.count > 1 ? " and of \(all.count - 1) more accounts" : "")
+        }
+    }
+
+    private func plan(
+        _ declared: Settings.Account, over found: Versioned<AccountRow>?, _ settings: Settings,
+        into plan: inout DeclarationPlan
+    ) async throws {
+        let name = declared.name
+        let old = found?.row.life == .active ? found?.row : nil
+        var row = old ?? AccountRow(name: name, createdAt: SystemClock.wallTime())
+        row.options = declared.options.resolved
+        (row.isDeclared, row.isDisabled) = (true, false)
+        // Otherwise the platform's limits would change what the settings state.
+        row.hasFixedLimits = !row.platform.isEmpty
+        try row.allow(row.options.senders)
+        guard row != old else { return }
+        guard Self.isName(name) else { throw APIError.invalid("a name needs more than dots") }
+        if let old {
+            try await self.check(row, replacing: old)
+            if !old.isDeclared, !old.isDisabled {
+                plan.warnings.append(
+                    "the account \(name) exists, and now gets the declared options")
+            }
+        } else if let found, let cleared = try await self.clearing(found.row, for: declared) {
+            return plan.add("list of account \(name) deleted", put: cleared, if: .unchanged(found))
+        }
+        if !row.platform.isEmpty, !settings.declaresPlatform(row.platform) {
+            _ = try await self.stored(platform: row.platform)
+        }
+        let verb = old == nil ? "created" : "changed"
+        plan.add("account \(name) \(verb)", put: row, if: .unchanged(found))
+    }
+
+    private func check(_ row: AccountRow, replacing old: AccountRow) async throws {
+        guard old.platform.isEmpty || old.platform == row.platform else {
+            throw APIError.invalid(
+                "it belongs to the platform \(old.platform); state that platform, or move the "
+                    + "account with posthouse account update while it is not declared")
+        }
+        guard row.isOwn != old.isOwn else { return }
+        guard old.isDeclared || old.isDisabled, await self.isUnused(old) else {
+            let kind = old.isOwn ? "one of your own accounts" : "a customer's account"
+            throw APIError.invalid(
+                "it is \(kind); add own = \(old.isOwn), or use another name for another account")
+        }
+    }
+
+    /// Returns the row that deletes a former customer's list, if that must happen first. An own
+    /// account takes the list over, since it may belong to the same sender.
+    private func clearing(_ former: AccountRow, for declared: Settings.Account) async throws
+        -> AccountRow?
+    {
+        guard former.life == .deleted else { throw APIError.invalid("it is still being deleted") }
+        guard !declared.options.isOwn, !former.isOwn, declared.keepsSuppressions != true,
+            await self.node.peek({ queue, _ in queue.records.hasEntries(former.name) })
+        else { return nil }
+        guard declared.keepsSuppressions == false else {
+            throw APIError.invalid(
+                "a deleted account of this name has left its suppression list; add "
+                    + "keep_suppressions = true for the same customer, or false to delete the list")
+        }
+        var row = former
+        (row.life, row.dropsMail, row.keepsSuppressions) = (.dropping, false, false)
+        return row
+    }
+
+    private static func warning(onRemoving account: Settings.Account) -> String {
+        let clients = account.options.clients
+        let text = "the account \(account.name) is disabled, but keeps its mail and its data"
+        guard !clients.isEmpty else { return text }
+        let rest = clients.count - Self.namedClientsMax
+        return text + ". Unless another account matches them, these clients become unrestricted: "
+            + clients.prefix(Self.namedClientsMax).joined(separator: ", ")
+            + (rest > 0 ? ", and \(rest) more" : "")
+    }
+}
+
+extension DeclarationPlan {
+    fileprivate mutating func add(
+        _ summary: String, put row: AccountRow, if condition: TableBatch.Condition
+    ) {
+        self.changes.append(
+            Change(summary) {
+                var batch = TableBatch()
+                batch.put(row, if: condition)
+                return batch
+            })
+    }
+}
+
+extension Settings {
+    fileprivate func declaresPlatform(_ name: String) -> Bool { false }  // MERGE
+}

@@ -1,0 +1,216 @@
+"""Checks that `[[account]]` and `account create` make the same kind of account."""
+
+import subprocess
+
+from kit import releases
+from kit.application import Application
+from kit.messages import MESSAGE
+from kit.node import Node, Table, toml
+from kit.rig import Rig
+from kit.smtp_client import Client, Reply
+from kit.system import wait_for
+
+OFFICE, PLANT = "127.0.0.7", "127.0.0.8"
+
+
+class DeclaringRig(Rig):
+    def configure(self, relay: Node) -> None:
+        relay.add_api()
+        relay.settings["relay"]["allow"] += [OFFICE, PLANT]
+
+    def apply(self, *accounts: Table, options: str = "--yes") -> subprocess.CompletedProcess[str]:
+        (file := self.folder / "cluster.toml").write_text(toml({"account": list(accounts)}))
+        return self.relay.run("config", "apply", str(file), options)
+
+    def offer(self, client: str, sender: str = "a@bank.test", to: str = "") -> Reply:
+        with Client(self.relay.port, client) as session:
+            return session.offer(to or self.recipient(), sender=sender)
+
+    def send(self, client: str, sender: str = "a@shop.test") -> str:
+        """Returns the recipient."""
+        content = f"From: {sender}\r\nSubject: Hello\r\n\r\nHello.\r\n".encode()
+        with Client(self.relay.port, client) as session:
+            self.accepted(session.submit(content, to := self.recipient(), sender=sender))
+        return to
+
+
+def post(app: Application, sender: str, to: str) -> int:
+    mail = {"from": sender, "to": [to], "subject": "Hello", "text": "Hello."}
+    return app.request("/v1/messages", mail).status
+
+
+def test_both_ways_give_the_same_account(rig: DeclaringRig) -> None:
+    node = rig.relay
+    rig.start()
+    stated = {"rate": "5/m", "max_queued_bytes": "5MB", "keep_content": "3650d",
+              "keep_content_bytes": "1GB", "reports": "events", "stream": "bulk"}
+    for kind, clients in (("customer", {}), ("own", {"users": "jo"})):
+        options = stated | clients
+        table = options | {name: [value] for name, value in clients.items()}
+        rig.exits(rig.apply({"name": f"{kind}-file"} | table), 0)
+        words = [f"--{name.replace('_', '-')}={value}" for name, value in options.items()]
+        node.command("account", "create", f"{kind}-command", *words)
+        declared, made = (node.ask(f"account show {kind}-{way}") for way in ("file", "command"))
+        rig.equal("what differs", [name for name in made if made[name] != declared[name]],
+                  ["name", "created", "declared"])
+        rig.equal("the defaults", (made["own"], made["complaints"], made["max_queued_messages"]),
+                  (True, "bulk", None) if clients else (False, "all", 100_000))
+    rig.exits(node.call("account create own-command"), 65, "exists")
+    rig.exits(node.call("account update customer-command --from a.test"), 65, "verified domains")
+    rig.exits(node.call("account update customer-command --own"), 65, "when an account is created")
+    rig.equal("a customer with users", node.ask("account update customer-command --users al")["own"],
+              False)
+
+
+def test_a_file_decides_only_the_options(rig: DeclaringRig) -> None:
+    rig.cluster()
+    rig.start()
+    node, other = rig.relay, rig.relays[1]
+    node.command("account", "create", "made", "--rate", "7/m")
+    shop = {"name": "shop", "rate": "5/m"}
+    rig.exits(rig.apply(shop, options="--dry-run"), 0)
+    rig.equal("the account after a dry run", node.call("account show shop").returncode, 66)
+    rig.exits(rig.apply(shop), 0)
+    declared = node.get("/v1/config")["version"]
+    rig.equal("the rate at another node", other.get("/v1/accounts/shop")["rate"], "5/m")
+    entries = len(node.get("/v1/audit")["entries"])
+    rig.exits(rig.apply(shop), 0)
+    rig.equal("the audit log after a second run", len(node.get("/v1/audit")["entries"]), entries)
+    for line in ("update shop --rate 9/m", "delete shop --yes", "create shop"):
+        rig.exits(other.call(f"account {line}"), 77, "shop is declared in")
+    rig.exits(other.call("account update shop --rate 5/m"), 0)
+    other.command("account", "pause", "shop")
+    rig.exits(rig.apply({"name": "shop"}), 0)
+    rig.equal("the rate without its line", node.ask("account show shop")["rate"], None)
+    node.command("config", "rollback", str(declared), "--yes")
+    shown = node.ask("account show shop")
+    rig.equal("the account after a rollback", (shown["rate"], shown["state"]), ("5/m", "paused"))
+    rig.equal("the account of a command", node.ask("account show made")["rate"], "7/m")
+    rig.exits(rig.apply(shop, {"name": "made"}), 0, "made exists")
+    rig.equal("that account once it is declared", node.ask("account show made")["rate"], None)
+
+
+def test_a_removal_ends_access_and_deletes_nothing(rig: DeclaringRig) -> None:
+    node = rig.relay
+    rig.start()
+    app = rig.customer("shop")
+    shop = {"name": "shop", "own": False, "networks": [OFFICE]}
+    rig.exits(rig.apply(shop), 0)
+    rig.begins(rig.offer(OFFICE), "MAIL: 550 5.7.1")
+    node.command("suppress", "add", "left@far.test", "--account", "shop")
+    node.command("account", "pause", "shop")
+    queued = rig.send(OFFICE)
+    rig.exits(rig.apply({"name": "other"}), 0, "shop is disabled", f"unrestricted: {OFFICE}")
+    rig.equal("the key", app.request("/v1/account").status, 401)
+    rig.equal("the state", node.ask("account show shop")["state"], "disabled")
+    rig.begins(rig.offer(OFFICE), "RCPT: 250")
+    rig.exits(node.call("account create shop"), 65, "account delete shop")
+    node.command("account", "resume", "shop")
+    rig.check("a signature", rig.arrived(queued).values("DKIM-Signature"))
+    rig.exits(rig.apply(shop), 0)
+    rig.equal("the key once it is declared again", app.request("/v1/account").status, 200)
+    rig.begins(rig.offer(OFFICE, "a@shop.test", "left@far.test"), "RCPT: 550")
+
+
+def test_an_own_account_has_a_key_a_quota_and_a_pause(rig: DeclaringRig) -> None:
+    node = rig.relay
+    node.settings["copy"] = [{"bcc": ["archive@far.test"]}]
+    rig.expect_mail("archive@far.test")
+    rig.start()
+    rig.exits(rig.apply({"name": "app", "networks": [OFFICE], "max_queued_messages": 2}), 0)
+    node.command("account", "pause", "app")
+    held = [rig.send(OFFICE, "a@bank.test") for _ in range(2)]
+    rig.begins(rig.offer(OFFICE), "MAIL: 452 4.3.1")
+    rig.check("a pause of both", set(held) <= set(node.held()), node.held())
+    node.command("account", "resume", "app")
+    rig.equal("signatures", [rig.arrived(to).values("DKIM-Signature") for to in held], [[], []])
+    rig.wait_until_empty()
+    app = Application(node, "app")
+    rig.equal("a key's mail from any domain", post(app, "a@bank.test", rig.recipient()), 403)
+    app.vouch_for("app.test")
+    rig.equal("a key's mail from its domain", post(app, "a@app.test", to := rig.recipient()), 202)
+    for recipient in (to, rig.send(OFFICE, "a@app.test")):
+        rig.contains("the signature", "".join(rig.arrived(recipient).values("DKIM-Signature")),
+                     "d=app.test")
+    rig.deliver(node.port)
+    seen = {event["to"] for event in app.get("/v1/events")["events"]}
+    rig.check("only its own recipients", {*held, to} <= seen and len(seen - {None, ""}) == 4, seen)
+
+
+def test_only_an_admin_sets_conditions_and_commands_come_first(rig: DeclaringRig) -> None:
+    node = rig.relay
+    rig.start()
+    rig.exits(rig.apply({"name": "office", "networks": [OFFICE], "from": ["office.test"]},
+                        {"name": "rest", "networks": ["127.0.0.0/8"], "from": ["rest.test"]}), 0)
+    keys = {role: node.ask(f"key create {role} --role {role}") for role in ("platform", "operate")}
+    node.command("account", "create", "shop", "--platform", "platform")
+    for key in keys.values():
+        for body in ({"networks": [PLANT]}, {"users": ["jo"]}, {"from": ["a.test"]}, {"own": True}):
+            answer = node.request("/v1/accounts/shop", body,
+                                  {"Authorization": f"Bearer {key['token']}"}, "PATCH")
+            rig.refused(answer, 403, next(iter(body)))
+    rig.contains("the refusal", str(rig.offer(OFFICE)), "account office")
+    rig.contains("the refusal", str(rig.offer(PLANT)), "account rest")
+    node.command("account", "update", "shop", "--networks", PLANT)
+    rig.contains("the refusal", str(rig.offer(PLANT)), "not verified for account shop")
+    trial = node.offline("check", "relay", "--client", PLANT, "a@bank.test", "x@far.test")
+    rig.contains("check relay", trial.stdout, "account shop", "not verified")
+    rig.exits(node.call("account delete shop --yes"), 0, f"unrestricted: {PLANT}")
+
+
+def test_no_customer_inherits_from_another(rig: DeclaringRig) -> None:
+    node = rig.relay
+    rig.start()
+
+    def listed() -> list[str]:
+        rows = node.get("/v1/suppressions?account=shop")["suppressions"]
+        return [row["address"] for row in rows]
+
+    for keeps in (True, False):
+        node.command("account", "create", "shop")
+        node.command("suppress", "add", "left@far.test", "--account", "shop")
+        node.command("account", "delete", "shop", "--keep-suppressions", "--yes")
+        rig.exits(rig.apply({"name": "shop"}), 78, "keep_suppressions")
+        rig.exits(rig.apply({"name": "shop", "keep_suppressions": keeps}), 0)
+        wait_for("the row", lambda: node.call("account resume shop").returncode == 0)
+        rig.equal("the list", listed(), ["left@far.test"] if keeps else [])
+        rig.exits(rig.apply({"name": "other"}), 0)
+        node.command("account", "delete", "shop", "--no-keep-suppressions", "--yes")
+    with rig.case("an own account becomes a customer"):
+        rig.exits(rig.apply({"name": "shop", "users": ["jo"]}), 0)
+        node.command("suppress", "add", "left@far.test", "--account", "shop")
+        rig.exits(rig.apply({"name": "other"}), 0)
+        rig.equal("its kind", node.ask("account create shop")["own"], False)
+        rig.equal("the list", listed(), ["left@far.test"])
+
+
+def test_an_account_of_the_last_release_gets_its_row_at_finalize(rig: DeclaringRig) -> None:
+    node = rig.relay
+    node.program = releases.program("0.6.0")
+    node.settings["account"] = [{"name": "app", "networks": [OFFICE], "from": ["shop.test"],
+                                 "priority": "low", "content_size": "1GB"}]
+    rig.start()
+    first = rig.send(OFFICE)
+    rig.arrived(first)
+    node.command("suppress", "add", "left@far.test", "--account", "app")
+    node.command("queue", "hold", "--account", "app", "--for", "1h", "--yes")
+    queued = rig.send(OFFICE)
+    node.program = rig.program
+    node.restart()
+    before = node.ask("account show app")
+    rig.begins(rig.offer(OFFICE), "MAIL: 550 5.7.1")
+    for line in ("pause app", "create new --users jo"):
+        rig.contains("the refusal", node.call(f"account {line}").stderr, "finalize")
+    node.command("cluster", "finalize")
+    after = node.ask("account pause app")
+    rig.equal("what differs", [name for name in after if after[name] != before[name]],
+              ["state", "created", "pause"])
+    rig.equal("its values", [after[name] for name in (
+        "complaints", "max_queued_messages", "keep_content_bytes")], ["bulk", None, 10**9])
+    node.command("queue", "release", "--account", "app", "--yes")
+    rig.contains("the mail from before", node.held()[queued], "Account app is paused")
+    node.command("account", "resume", "app")
+    rig.arrived(queued)
+    rig.check("its history", first in {event["to"] for event in node.events(account="app")})
+    rig.contains("its list", node.command("suppress", "list", "--account", "app"), "left@far.test")
+    rig.deliver(node.port, MESSAGE)
