@@ -158,7 +158,8 @@ let package = Package(
         library("Base/MemoryFiles", ["CMemoryFile"]),
         library("Base/Settings", ["Primitives", "MemoryFiles", "CRE2", toml]),
         library(
-            "Base/SettingsFiles", optimization: .off, ["Primitives", "MemoryFiles", "Settings"]),
+            "Base/SettingsFiles", optimization: .off,
+            ["Primitives", "MemoryFiles", "OpenSSL", "Settings"]),
         library("Base/OpenSSL", ["Primitives", "MemoryFiles", "COpenSSL", "CCrypt"]),
         library(
             "Base/Networking",
@@ -273,8 +274,8 @@ let package = Package(
         library(
             "Control/Management", optimization: .off,
             [
-                "Primitives", "API", "Admission", "Cluster", "DKIM", "Directories", "Feedback",
-                "HTTPServer", "History", "MailPolicy", "QueueModel", "MailQueue", "Networking",
+                "Primitives", "API", "Cluster", "DKIM", "Directories", "Feedback",
+                "HTTPServer", "History", "QueueModel", "MailQueue", "Networking",
                 "OpenSSL", "Raft", "ReportReader", "SMTP", "Settings", "Tables", "Tenants", logging,
                 nio, "NodeAPI", "Storage",
             ]),
@@ -448,7 +449,8 @@ let package = Package(
             [
                 "Primitives", "Settings", "SMTP", "Tables", "QueueModel", "MailQueue", "API",
                 "MailPolicy", "NodeAPI", "Cluster", "Directories", "HTTPServer", "Tenants",
-                "Operations", "ControlPlane", "Management", hummingbird, hummingbirdCore, nio,
+                "Operations", "ControlPlane", "Management", "OpenSSL", hummingbird, hummingbirdCore,
+                nio,
                 nioPosix, logging,
             ]),
         .testTarget(

@@ -36,6 +36,8 @@ package struct Settings: Hashable, Sendable {
     package var pools: [Pool] = []
     /// First match wins.
     package var accounts: [Account] = []
+    package var apiKeys: [APIKey] = []
+    package var domains: [Domain] = []
     package var dns = DNS()
     package var dkim = DKIM()
     package var history = History()

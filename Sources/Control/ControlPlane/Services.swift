@@ -76,10 +76,11 @@ package final class Services: Sendable {
         self.accounts = AccountService(
             node, settings, accounts: accounts, keys: keys, queue: self.queue,
             webhooks: self.webhooks)
-        self.domains = DomainService(node, self.tokens)
+        self.domains = DomainService(node, settings, self.tokens)
         self.keys = KeyService(
-            node, admission: admission, accounts: accounts, keys: keys, webhooks: self.webhooks)
-        self.declarations = Declarations(node, settings, kinds: [])
+            node, settings, accounts: accounts, keys: keys, webhooks: self.webhooks)
+        self.declarations = Declarations(
+            node, settings, kinds: [DeclaredKeys(node), DeclaredDomains(self.domains)])
         self.suppression = SuppressionService(node, accounts: accounts)
         self.messages = MessageService(
             node, settings, admission: admission, accounts: accounts, keys: keys,
@@ -132,6 +133,8 @@ package final class Services: Sendable {
     package func reload(_ settings: Settings) {
         self.accountDirectory.use(settings)
         self.accounts.use(settings)
+        self.keys.use(settings)
+        self.domains.use(settings)
         self.declarations.use(settings)
         self.queue.use(settings)
         self.history.use(settings)

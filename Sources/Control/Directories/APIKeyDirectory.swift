@@ -108,17 +108,17 @@ package final class APIKeyDirectory: Sendable {
         }
     }
 
-    /// Returns the key with this id, even if the key is revoked or expired.
+    /// Returns the key with this id, even if the key is revoked, disabled or expired.
     package subscript(id: String) -> APIKey? {
         let key = RowKey(id)
         let (rows, logged) = self.known.withLock { ($0.applied, $0.unapplied[key]) }
         guard let rows else { return nil }
-        return logged?.revokedAt != nil ? logged : rows[key] ?? logged
+        return logged?.isWithdrawn == true ? logged : rows[key] ?? logged
     }
 
     /// Whether any key has this secret, even a revoked or expired one.
     func hasKey(withSecret secret: String) -> Bool {
-        let hash = APIKey.hash(ofSecret: secret)
+        let hash = KeyToken.hash(ofSecret: secret)
         return self.known.withLock { $0.hashes.contains(hash) }
     }
 
@@ -126,7 +126,7 @@ package final class APIKeyDirectory: Sendable {
     /// again only after its keys are revoked, so nothing of a later account was read.
     package func refuseRevoked(_ id: String?) throws(NodeError) {
         guard let id else { return }
-        guard let key = self[id], key.revokedAt == nil else { throw .keyRevoked }
+        guard let key = self[id], !key.isWithdrawn else { throw .keyRevoked }
         guard let grant = PlatformGrant.current, case let name = grant.account.name,
             !grant.holds(for: self.accounts.rows?[RowKey(name)])
         else { return }
@@ -177,12 +177,8 @@ package final class APIKeyDirectory: Sendable {
 }
 
 extension APIKey {
-    package static func hash(ofSecret secret: String) -> [UInt8] {
-        SHA256.digest(Array(secret.utf8)).bytes
-    }
-
     /// Compares the secret's hash with the stored hash in constant time.
     package func has(secret: String) -> Bool {
-        Secrets.equal(Self.hash(ofSecret: secret), self.hash)
+        Secrets.equal(KeyToken.hash(ofSecret: secret), self.hash)
     }
 }

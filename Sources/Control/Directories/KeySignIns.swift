@@ -10,6 +10,7 @@ import MailPolicy
 import Networking
 import NodeAPI
 import OpenSSL
+import Primitives
 import QueueModel
 import Synchronization
 import Tables
@@ -49,8 +50,8 @@ final class KeySignIns: Sendable {
     func noteUse(of id: String) { self.keys.uses.note(id) }
 
     func verifier(of id: String) -> StoredPassword {
-        if let known = self.verifiers.withLock({ $0[id] }) { return .hash(known) }
         guard let key = self.keys[id], let sealed = key.secret else { return .none }
+        if let known = self.verifiers.withLock({ $0[id] }) { return .hash(known) }
         // The status already tells the operator which seal key is missing.
         guard let secret = try? self.node.seal.open(sealed, for: APIKey.table, key.key),
             let text = ScramVerifier(

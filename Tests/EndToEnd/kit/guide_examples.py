@@ -6,9 +6,11 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from kit.certificates import Certificate
+from kit.dkim_key import Key
 from kit.system import ROOT
 
-FILES = {"aliases": "sales: bob@example.com\n", "blocked-networks.txt": "192.0.2.99\n", "users": "",
+FILES = {"blog.token": f"phk_PH{'A' * 18}_{'a' * 40}\n", "example.com.dkim": Key().pem.decode(),
+         "aliases": "sales: bob@example.com\n", "blocked-networks.txt": "192.0.2.99\n", "users": "",
          "postfix_domains": "lists.example.com OK\n",
          "postfix_lmtp": "staff@lists.example.com lmtp:[127.0.0.1]:8024\n"}
 CERTIFICATE = Certificate("relay.example.com")

@@ -4,6 +4,7 @@ import Directories
 import Hummingbird
 import HummingbirdCore
 import Management
+import OpenSSL
 import Primitives
 import QueueModel
 import Synchronization
@@ -22,7 +23,7 @@ extension FakeNode {
         let key = edit(
             APIKey(
                 id: token.id, name: "anna", role: role,
-                hash: APIKey.hash(ofSecret: token.secret), secret: nil,
+                hash: KeyToken.hash(ofSecret: token.secret), secret: nil,
                 createdAt: WallTime(milliseconds: 1), createdBy: "root", lifetime: lifetime,
                 account: Role(rawValue: role)?.isForAccounts == true ? "shop" : "", isTest: isTest))
         self.state.withLock {

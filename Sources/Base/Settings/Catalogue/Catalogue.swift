@@ -19,7 +19,7 @@ package enum Catalogue {
         SectionText(watchedTable),
         SectionText(filter), SectionText(delivery), SectionText(tlsOverride),
         SectionText(provider), SectionText(providerRule), SectionText(pool),
-        SectionText(account),
+        SectionText(account), SectionText(apiKey), SectionText(domain),
         SectionText(access),
         SectionText(dns), SectionText(dkim), SectionText(history),
         SectionText(webhook), SectionText(accountWebhooks),

@@ -12,6 +12,8 @@ struct Check {
     var faults: [SettingsFault] = []
     /// Lines of the named files that do not work as they are written, but do not stop the node.
     var warnings: [SettingsFault] = []
+    /// The cluster keeps only a hash of these files, which no other setting could use.
+    private(set) var tokenFiles: Set<String> = []
 
     init(places: Places, faulty: Set<String>, files: FileAccess) {
         self.places = places
@@ -20,6 +22,7 @@ struct Check {
     }
 
     mutating func all(_ settings: inout Settings) {
+        self.tokenFiles = Set(settings.apiKeys.map(\.tokenFile))
         for section in Catalogue.all { section.check(&self, &settings) }
         // These checks compare several sections, which must be complete.
         self.addresses(settings)

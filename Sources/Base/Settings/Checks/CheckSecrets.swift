@@ -130,6 +130,10 @@ extension Check {
     }
 
     mutating func file(_ file: String, _ path: String) -> [UInt8]? {
+        guard !self.tokenFiles.contains(file) || path.hasPrefix("key[") else {
+            self.fault(path, "\(file) is the token_file of a [[key]]", "name another file")
+            return nil
+        }
         do {
             return try self.files.read(file)
         } catch {

@@ -190,6 +190,8 @@ struct Warnings {
             secrets.append(
                 (name, isInline ? self.places[name].file ?? path : pool.proxyPasswordFile))
         }
+        secrets += settings.apiKeys.enumerated().map { ("key[\($0)].token_file", $1.tokenFile) }
+        secrets += settings.domains.enumerated().map { ("domain[\($0)].key_file", $1.keyFile) }
         if !settings.notify.url.isEmpty {
             secrets.append(("notify.url", self.places["notify.url"].file ?? path))
         }

@@ -32,6 +32,12 @@ extension WrittenSetting {
                 let name = first.last == "]" ? first.dropLast() : first
                 let section = StoredNames.stored(table.section).drop { table.isNested && $0 != "." }
                 label = "\(table.isNested ? parent : "")\(section)[\(name)]"
+                // A thousand accounts may each have a key of the same name.
+                if self.name == "key" || self.name == "domain",
+                    let account = table.values.first(where: { $0.key.name == "account" })?.text
+                {
+                    label += "(\(account))"
+                }
                 counts[label, default: 0] += 1
                 if let count = counts[label], count > 1 { label += "#\(count)" }
                 if !table.isNested { parent = label }

@@ -212,7 +212,7 @@ private struct BundleBuilder {
             if isSecret {
                 self.bundle.files[name] = Array(held.utf8)
             } else {
-                self.take(name, value)
+                self.take(name, value, isToken: "\(section).\(key)" == TokenFile.setting)
             }
             self.line(Settings.line(key, MemoryFile.prefix + name), value.place)
         }
@@ -236,13 +236,14 @@ private struct BundleBuilder {
         }
     }
 
-    private mutating func take(_ name: String, _ value: WrittenValue) {
+    private mutating func take(_ name: String, _ value: WrittenValue, isToken: Bool) {
         let isKept = value.reference != nil
         guard self.fileBytes <= SettingsBundle.fileBytesMax,
             !isKept || self.bundle.files[name] == nil
         else { return }
         do {
-            guard let bytes = try self.source(name, isKept) else { return }
+            guard let content = try self.source(name, isKept) else { return }
+            let bytes = isToken ? TokenFile.hashed(content) : content
             let old = self.bundle.files.updateValue(bytes, forKey: name)
             self.fileBytes += bytes.count - (old?.count ?? 0)
             guard self.fileBytes > SettingsBundle.fileBytesMax else { return }

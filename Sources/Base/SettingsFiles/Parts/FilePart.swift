@@ -161,8 +161,10 @@ extension FilePart {
         self.entries = entries
         // An unreadable file is a fault only if its entry applies, and `Check` then reports it.
         let read = { (path: String) in try? access.read(path) }
+        let tokenFiles = Set(self.namedFiles.filter { $0.key == TokenFile.setting }.map(\.path))
         for (key, path) in self.namedFiles where self.files[path] == nil {
-            self.files[path] = read(path)
+            self.files[path] =
+                tokenFiles.contains(path) ? read(path).map(TokenFile.hashed) : read(path)
             guard key == "alias.file" else { continue }
             // The same holds for an alias file.
             let aliases = try? AliasFile(path, domains: [""], files: access)

@@ -14,7 +14,7 @@ import Settings
 /// The files of credentials in one table, and the values that say who receives them.
 private struct CredentialUse: Hashable {
     private static let receiverKeys: Set<String> = [
-        "via", "user", "url", "proxies", "oauth_token_url", "oauth_client_id",
+        "via", "user", "url", "proxies", "oauth_token_url", "oauth_client_id", "selector",
     ]
 
     let section: String

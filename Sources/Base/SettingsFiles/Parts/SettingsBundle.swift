@@ -36,7 +36,8 @@ package struct SettingsBundle: Hashable, Sendable {
     private static let plainFileBytesMax = 64 << 10
     /// Settings with these suffixes refer to a certificate, a private key or a secret.
     private static let credentialEndings = [
-        "certificate", "ca", "key", "password_file", "secret_file", "token_file", "url_file",
+        "certificate", "ca", "key", "key_file", "password_file", "secret_file", "token_file",
+        "url_file",
     ]
 
     /// The settings as canonical TOML, with the names of `StoredNames`. A value "cluster:NAME"

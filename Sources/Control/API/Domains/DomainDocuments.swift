@@ -114,6 +114,8 @@ package struct DomainDocument: Document {
     package var domain = ""
     package var account: String?
     package var isVerified = false
+    package var isDeclared = false
+    package var isDisabled = false
     package var verifiedUntil: String?
     package var dmarc: String?
     package var records: [Record] = []
@@ -129,6 +131,10 @@ package struct DomainDocument: Document {
         visitor.visit(
             "verified", &self.isVerified,
             "The record of the cluster's RSA key fits, or an operator vouches for it.")
+        visitor.visit("declared", &self.isDeclared, "A `[[domain]]` of the settings declares it.")
+        visitor.visit(
+            "disabled", &self.isDisabled,
+            "Its `[[domain]]` was removed, so the account's domain does not count as verified.")
         visitor.visitIfPresent(
             "verified_until", &self.verifiedUntil,
             "The record of an account's domain has gone. Publish it again before this time.")

@@ -64,6 +64,7 @@ package struct KeyDocument: Document {
     package var stream: String?
     package var networks: [String] = []
     package var state = ""
+    package var isDeclared = false
     package var created = ""
     package var createdBy = ""
     package var expires: String?
@@ -80,7 +81,10 @@ package struct KeyDocument: Document {
         visitor.visit("test", &self.isTest)
         visitor.visit("stream", &self.stream, "Null: each message decides.")
         visitor.visit("networks", &self.networks, "An empty list permits all networks.")
-        visitor.visit("state", &self.state, "`active`, `expired` or `revoked`.")
+        visitor.visit(
+            "state", &self.state,
+            "`active`, `expired`, `revoked`, or `disabled` if its `[[key]]` was removed.")
+        visitor.visit("declared", &self.isDeclared, "A `[[key]]` of the settings declares it.")
         visitor.visit("created", &self.created)
         visitor.visit("created_by", &self.createdBy)
         visitor.visit("expires", &self.expires)

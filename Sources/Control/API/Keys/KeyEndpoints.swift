@@ -27,7 +27,8 @@ extension API {
         testKeys: .testDataOnly(APIError(.forbidden, "a test key sees only test keys")),
         summary: "Lists keys, in the order of their ids.", query: KeysQuery.self,
         answer: KeysDocument.self, errors: [.noSuchAccount] + .ofReading,
-        details: "A key is listed for 30 days after it has expired or was revoked.")
+        details: "A key is listed for 30 days after it has expired or was revoked. A key that "
+            + "the settings have declared is listed forever.")
 
     package static let updateKey = HTTPEndpoint(
         .patch, "/v1/keys/{id}", name: "updateKey", topic: "Keys and audit",
@@ -35,7 +36,7 @@ extension API {
         testKeys: .testDataOnly(APIError(.forbidden, "a test key changes only test keys")),
         summary: "Changes the networks from which a key works.", parameters: KeyPath.self,
         request: KeyChange.self, answer: UpdatedKeyDocument.self,
-        errors: [.noSuchKey] + .ofChanging,
+        errors: [.noSuchKey, .fromFile] + .ofChanging,
         details: """
             Give either `networks` or `all_networks`. A key that is limited to networks can grant \
             only those networks or parts of them. A key cannot change itself, and a key that has \

@@ -27,6 +27,7 @@ extension APIKey {
         switch self.state(at: SystemClock.wallTime()) {
         case .active: return
         case .revoked: throw APIError(.unauthorized, "the key \(self.name) is revoked")
+        case .disabled: throw APIError(.unauthorized, "the key \(self.name) is disabled")
         case .expired: throw APIError(.unauthorized, "the key \(self.name) has expired")
         }
     }
@@ -47,9 +48,16 @@ extension Call {
 
     /// Throws if the caller has an API key that is no longer valid.
     package func checkKey() throws(APIError) {
-        guard let id = self.caller.key?.id else { return }
-        guard let key = self.node.key(id) else { throw APIError(.unauthorized, "the key is gone") }
+        guard let given = self.caller.key else { return }
+        guard let key = self.node.key(given.id) else {
+            throw APIError(.unauthorized, "the key is gone")
+        }
         try self.node.check(key)
+        // The settings can give a declared key other rights.
+        guard key.role == given.role, key.account == given.account, key.isTest == given.isTest
+        else {
+            throw APIError(.unauthorized, "the key \(key.name) has changed; repeat the request")
+        }
         try self.checkGrant()
     }
 

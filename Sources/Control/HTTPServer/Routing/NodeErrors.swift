@@ -41,7 +41,7 @@ extension NodeError: APIErrorConvertible {
         case .noSuchProvider(let name):
             APIError(.noSuchProvider, "no provider or domain is named \(name)")
         case .noSuchAccount(let name): APIError(.noSuchAccount, "no account is named \(name)")
-        case .keyRevoked: APIError(.unauthorized, "the key is revoked")
+        case .keyRevoked: APIError(.unauthorized, "the key is revoked or disabled")
         case .conflict(let reason): APIError(.conflict, reason)
         case .badAddress(let text): .invalid("\(text.debugDescription) is not an address")
         }

@@ -42,7 +42,7 @@ extension RouteList<DomainService> {
                 throw APIError(.forbidden, "to remove a domain needs the role admin")
             }
             return try await call.audit("domain removed", auditFacts(of: domain, owner)) {
-                try await service.remove(domain, for: owner, audit: $0)
+                try await service.remove(domain, for: owner, isConfined: call.isConfined, audit: $0)
             }
         }
         return routes

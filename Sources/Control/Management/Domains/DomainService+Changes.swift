@@ -6,11 +6,14 @@
 package import API
 import Cluster
 import DKIM
+import Directories
 import Networking
 import NodeAPI
 import OpenSSL
 import Primitives
 package import QueueModel
+import Settings
+import Synchronization
 import Tables
 
 enum DomainChange {
@@ -24,12 +27,7 @@ extension DomainService {
     package func add(
         _ request: AddDomainRequest, for account: String?, isConfined: Bool, audit: AuditRow
     ) async throws -> DomainDocument {
-        let name = try Self.name(request.domain)
-        guard account == nil || !PublicSuffixes.contain(name) else {
-            throw APIError.invalid(
-                "domain \(name) is a public suffix; name your own domain, as in example.\(name)")
-        }
-        let wanted = try RequestedDKIMKey(request.key, of: name, for: account)
+        let wanted = try RequestedDKIMKey(adding: request.domain, request.key, for: account)
         var kinds: [PublicKey.Kind] = [.rsa]
         if request.addsEd25519 == true || wanted.kind == .ed25519 { kinds.append(.ed25519) }
         return try await self.giveKeys(
@@ -74,11 +72,13 @@ extension DomainService {
         }
     }
 
-    package func remove(_ name: String, for account: String?, audit: AuditRow) async throws
+    package func remove(_ name: String, for account: String?, isConfined: Bool, audit: AuditRow)
+        async throws
         -> DomainDocument
     {
         let wanted = try RequestedDKIMKey(DomainKeyRequest(), of: try Self.name(name), for: account)
-        let row = try await self.change(wanted, .remove, audit: audit) { row in
+        let row = try await self.change(wanted, .remove, isConfined: isConfined, audit: audit) {
+            row in
             row.retire(at: SystemClock.wallTime()) { _ in true }
         }
         await self.node.waitUntilPeersApply()
@@ -95,7 +95,7 @@ extension DomainService {
         try await self.gate.enter(wanted.account, isConfined: isConfined)
         var row: SigningDomain
         do {
-            row = try await self.change(wanted, command, audit: audit, edit)
+            row = try await self.change(wanted, command, isConfined: isConfined, audit: audit, edit)
             await self.gate.leave(wanted.account)
         } catch {
             await self.gate.leave(wanted.account)
@@ -114,7 +114,7 @@ extension DomainService {
 
     /// A row that `edit` leaves without keys is deleted.
     private func change(
-        _ wanted: RequestedDKIMKey, _ command: DomainChange, audit: AuditRow,
+        _ wanted: RequestedDKIMKey, _ command: DomainChange, isConfined: Bool, audit: AuditRow,
         _ edit: (inout SigningDomain) async throws -> Void
     ) async throws -> SigningDomain {
         let name = wanted.domain
@@ -132,6 +132,7 @@ extension DomainService {
             var row = found?.row ?? SigningDomain(name, account: account ?? "")
             try await self.mendLostKeys(of: &row, with: wanted.secret.asArray)
             try await edit(&row)
+            if let found { try self.checkDeclaration(of: found.row, &row, isConfined: isConfined) }
             let condition: TableBatch.Condition = .unchanged(found)
             if row.keys.isEmpty {
                 batch.delete(SigningDomain.self, key, if: condition)
@@ -147,8 +148,38 @@ extension DomainService {
         throw APIError(.conflict, "\(name) is being changed by others; nothing changed. Try again")
     }
 
-    private func insert(
-        _ kind: PublicKey.Kind, _ wanted: RequestedDKIMKey, into row: inout SigningDomain
+    /// Refuses a command that would remove a declared domain, or replace its declared key.
+    private func checkDeclaration(
+        of old: SigningDomain, _ new: inout SigningDomain, isConfined: Bool
+    ) throws(APIError) {
+        if old.provenance == .undeclared, !new.keys.isEmpty {
+            guard !isConfined else {
+                throw APIError(
+                    .forbidden, "the operator has disabled \(old.name); remove it, and add it again"
+                )
+            }
+            new.provenance = .command
+        }
+        guard old.provenance == .declared else { return }
+        let settings = self.settings.withLock { $0 }
+        let index = settings.domains.firstIndex {
+            $0.name == old.name && $0.account ?? "" == old.account
+        }
+        let isPinned = index.map { settings.domains[$0].selector != nil } ?? true
+        let hasNewKey = new.keys.contains { key in
+            !old.keys.contains { $0.selector == key.selector && $0.publicKey == key.publicKey }
+        }
+        guard new.keys.isEmpty || isPinned && hasNewKey else { return }
+        // An account does not learn the operator's paths.
+        throw .declared(
+            "the domain \(old.name)", at: "domain[\(index ?? -1)]",
+            in: isConfined ? Settings() : settings)
+    }
+
+    /// - Parameter mayReuseSelector: the new key waits until the record at that name is replaced.
+    func insert(
+        _ kind: PublicKey.Kind, _ wanted: RequestedDKIMKey, into row: inout SigningDomain,
+        mayReuseSelector: Bool = false
     ) async throws {
         let now = row.timeOfNewKey(at: SystemClock.wallTime())
         let name = try wanted.name(for: kind, at: now)
@@ -157,7 +188,7 @@ extension DomainService {
         let isTaken =
             staying.contains { $0.selector == name.selector }
             || (brought == nil && row.retired.contains { $0.selector == name.selector })
-        guard !isTaken else {
+        guard !isTaken || mayReuseSelector else {
             throw APIError.invalid("the record \(name.recordName) is in use; name another selector")
         }
         let keyring = try await self.node.seal.keyring()

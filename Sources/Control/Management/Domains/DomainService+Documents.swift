@@ -13,7 +13,10 @@ extension DomainService {
         -> DomainDocument
     {
         var document = DomainDocument()
-        (document.domain, document.isVerified) = (row.name, row.isVerified)
+        document.domain = row.name
+        document.isVerified = row.isVerified && !row.isDisabled
+        document.isDeclared = row.provenance == .declared
+        document.isDisabled = row.isDisabled
         document.records = row.keys.compactMap { key in
             guard let known = key.known(in: row.name) else { return nil }
             var record = DomainDocument.Record()

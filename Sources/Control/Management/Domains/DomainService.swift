@@ -46,11 +46,16 @@ package final class DomainService: SESDomains {
     let node: NodeAccess
     let tokens: ReportTokens
     let gate = DomainGate()
+    /// Commands must not change what these settings declare.
+    let settings: Mutex<Settings>
     private let parts = Mutex<Parts?>(nil)
 
-    package init(_ node: NodeAccess, _ tokens: ReportTokens) {
+    package init(_ node: NodeAccess, _ settings: Settings, _ tokens: ReportTokens) {
         (self.node, self.tokens) = (node, tokens)
+        self.settings = Mutex(settings)
     }
+
+    package func use(_ settings: Settings) { self.settings.withLock { $0 = settings } }
 
     /// Call once, before the node starts.
     package func start(_ settings: Settings, resolver: Resolver, signer: some KeyFileObserver) async

@@ -13,7 +13,7 @@ struct RequestedDKIMKey {
     let isVouched: Bool
     /// Nil: one is made.
     private(set) var secret: SigningKey?
-    private var name: KeyName?
+    private(set) var name: KeyName?
 
     init(_ request: DomainKeyRequest, of domain: String, for account: String?)
         throws(APIError)
@@ -33,6 +33,17 @@ struct RequestedDKIMKey {
         } catch {
             throw .invalid("private_key \(error)")
         }
+    }
+
+    /// Also checks that the owner may add the domain.
+    init(adding domain: String, _ request: DomainKeyRequest, for account: String?) throws(APIError)
+    {
+        let name = try DomainService.name(domain)
+        guard account == nil || !PublicSuffixes.contain(name) else {
+            throw .invalid(
+                "domain \(name) is a public suffix; name your own domain, as in example.\(name)")
+        }
+        try self.init(request, of: name, for: account)
     }
 
     private static func name(_ domain: String, _ selector: String) throws(APIError) -> KeyName {

@@ -7,16 +7,21 @@
 
 import API
 import Cluster
+import Directories
 import HTTPServer
 import Logging
 import Networking
 import Primitives
 import QueueModel
+import Settings
+import Synchronization
 import Tables
 
 extension KeyService {
     /// A key that is limited to networks passes its limit on, whatever its role is.
-    func networks(_ texts: [String]?, grantedBy maker: APIKey?) async throws -> [AddressRange] {
+    static func networks(_ texts: [String]?, grantedBy maker: APIKey?) throws(APIError)
+        -> [AddressRange]
+    {
         let outer = maker?.networks ?? []
         guard let texts else { return outer }
         // An unset variable in a script must not give a key for all networks.
@@ -47,11 +52,12 @@ extension KeyService {
             throw APIError.invalid("give either networks or all_networks")
         }
         try Self.check(call, mayChange: found.row)
+        if found.row.provenance == .declared { throw self.refusal(ofDeclared: found.row, call) }
         let maker = call.caller.key
         guard change.networks != nil || maker?.networks.isEmpty != false else {
             throw APIError(.forbidden, "the key that you use is limited to networks itself")
         }
-        let key = found.row.limited(to: try await self.networks(change.networks, grantedBy: maker))
+        let key = found.row.limited(to: try Self.networks(change.networks, grantedBy: maker))
         if key.networks == found.row.networks {
             call.changedNothing()
         } else {
@@ -69,6 +75,15 @@ extension KeyService {
         answer.key = self.document(of: key, for: call.account)
         answer.unconfirmed = await self.unconfirmedNodes(call)
         return answer
+    }
+
+    private func refusal(ofDeclared key: APIKey, _ call: Call) -> APIError {
+        // An account does not learn the operator's paths.
+        let settings = call.isConfined ? Settings() : self.settings.withLock { $0 }
+        let index = settings.apiKeys.firstIndex {
+            $0.name == key.name && $0.account ?? "" == key.account
+        }
+        return .declared("the key \(key.name)", at: "key[\(index ?? -1)]", in: settings)
     }
 
     private static func check(_ call: Call, mayChange key: APIKey) throws(APIError) {

@@ -1,14 +1,13 @@
 // KeyRoutes.swift - makes, lists, changes and revokes keys, and tells a caller its own rights.
 
 import API
-import Admission
 import Cluster
 import Directories
 package import HTTPServer
 import Logging
-import MailPolicy
 import Networking
 import NodeAPI
+import OpenSSL
 import Primitives
 import QueueModel
 import SMTP
@@ -95,19 +94,6 @@ extension KeyService {
         return stream
     }
 
-    /// An account must not gain another user's exemption from the access rules by giving a key that
-    /// user's name. An account that has a key of the name can still replace that key.
-    private func checkName(_ name: String, chosenBy account: String) throws(APIError) {
-        guard self.admission.rules.policy.access.favours(user: name) else { return }
-        let isSuccessor = self.keys.all(of: account).contains {
-            $0.revokedAt == nil && $0.name.lowercased() == name.lowercased()
-        }
-        guard isSuccessor else {
-            throw .invalid(
-                "name is reserved by an access rule; choose another, or ask the operator")
-        }
-    }
-
     fileprivate func createKey(_ call: Call, _ given: KeyRequest) async throws -> NewKeyDocument {
         let request = try call.narrowed(given)
         let (role, lifetime) = try request.check()
@@ -116,10 +102,9 @@ extension KeyService {
             throw APIError.invalid("name is the id of another key; say whose key it is")
         }
         let stream = try self.stream(of: request)
-        let networks = try await self.networks(request.networks, grantedBy: call.caller.key)
+        let networks = try Self.networks(request.networks, grantedBy: call.caller.key)
         let account = request.account ?? ""
         let ended = account.isEmpty ? [] : try await self.room(call, in: account)
-        if let own = call.account { try self.checkName(request.name, chosenBy: own) }
         let (token, by) = (KeyToken.random(), await call.caller.name)
         var facts: Logger.Metadata = [
             "id": "\(token.id)", "name": "\(request.name)", "role": "\(role.rawValue)",
@@ -221,7 +206,7 @@ extension Call {
 }
 
 extension KeyRequest {
-    fileprivate func check() throws(APIError) -> (role: Role, lifetime: Duration?) {
+    func check() throws(APIError) -> (role: Role, lifetime: Duration?) {
         guard self.name.utf8.count <= APIKey.nameBytesMax,
             !self.name.allSatisfy(\.isWhitespace),
             !self.name.hasControlCharacter
@@ -265,6 +250,7 @@ extension KeyDocument {
         self.networks = key.networks.map(\.description)
         self.state = key.state(at: SystemClock.wallTime()).rawValue
         (self.created, self.createdBy) = (key.createdAt.rfc3339, key.createdBy)
+        self.isDeclared = key.provenance == .declared && key.revokedAt == nil
         (self.expires, self.revoked) = (key.expiresAt?.rfc3339, key.revokedAt?.rfc3339)
     }
 }

@@ -10,8 +10,7 @@
 // 100 rows has 3 active and 97 revoked keys. The batch that stores its next key deletes the oldest
 // of the revoked keys.
 
-package import API
-package import Admission
+import API
 package import Cluster
 package import Directories
 import Networking
@@ -19,31 +18,31 @@ import OpenSSL
 import Primitives
 import QueueModel
 import SMTP
+package import Settings
+import Synchronization
 import Tables
 package import Tenants
 
-extension KeyToken {
-    package static func random() -> KeyToken { KeyToken(drawing: Secrets.randomWord) }
-}
-
 package final class KeyService: Sendable {
-
     let node: NodeAccess
     let accounts: ClusterAccounts
     let keys: APIKeyDirectory
-    let admission: AdmissionService
     let webhooks: WebhookService
+    /// A refusal names the place of a key's declaration.
+    let settings: Mutex<Settings>
 
     package init(
-        _ node: NodeAccess, admission: AdmissionService, accounts: ClusterAccounts,
+        _ node: NodeAccess, _ settings: Settings, accounts: ClusterAccounts,
         keys: APIKeyDirectory, webhooks: WebhookService
     ) {
         self.node = node
-        self.admission = admission
+        self.settings = Mutex(settings)
         self.accounts = accounts
         self.keys = keys
         self.webhooks = webhooks
     }
+
+    package func use(_ settings: Settings) { self.settings.withLock { $0 = settings } }
 
     func createKey(
         _ token: KeyToken, name: String, role: Role, lifetime: Duration?, by: String,
@@ -54,15 +53,13 @@ package final class KeyService: Sendable {
             Array(token.secret.utf8), for: APIKey.table, RowKey(token.id))
         let key = APIKey(
             id: token.id, name: name, role: role.rawValue,
-            hash: APIKey.hash(ofSecret: token.secret), secret: secret,
+            hash: KeyToken.hash(ofSecret: token.secret), secret: secret,
             createdAt: SystemClock.wallTime(), createdBy: by, lifetime: lifetime, account: account,
             isTest: isTest, stream: stream, networks: networks)
         var batch = TableBatch()
         for id in ended { batch.delete(APIKey.self, RowKey(id)) }
         batch.put(key, if: .absent)
-        if role == .platform {
-            batch.put(Platform(name: name.lowercased()), if: .absent, else: .skip)
-        }
+        batch.putPlatform(of: key)
         do throws(NodeError) {
             try await self.node.tables.commit(batch, audit: audit)
         } catch {
@@ -78,10 +75,11 @@ package final class KeyService: Sendable {
         return key
     }
 
-    /// Returns the revoked and expired keys, the oldest first.
+    /// Returns the revoked and expired keys whose rows may be deleted, the oldest first.
     private func endedKeys(among keys: [APIKey]) -> [APIKey] {
         let now = SystemClock.wallTime()
-        return keys.filter { $0.state(at: now) != .active }.sorted { $0.createdAt < $1.createdAt }
+        return keys.filter { $0.state(at: now) != .active && $0.provenance == .command }
+            .sorted { $0.createdAt < $1.createdAt }
     }
 
     /// Returns the key's newest committed row, after this node has caught up with the leader.
@@ -98,10 +96,8 @@ package final class KeyService: Sendable {
 
     func isLastAdmin(_ key: APIKey) -> Bool {
         let now = SystemClock.wallTime()
-        func isAdmin(_ key: APIKey) -> Bool {
-            key.role == Role.admin.rawValue && key.state(at: now) == .active
-        }
-        return isAdmin(key) && !self.keys.all.contains { $0.id != key.id && isAdmin($0) }
+        return key.isAdmin(at: now)
+            && !self.keys.all.contains { $0.id != key.id && $0.isAdmin(at: now) }
     }
 
     /// Makes room for one more key of the account. A key that has ended keeps its row for a while.
@@ -112,11 +108,28 @@ package final class KeyService: Sendable {
     func roomForKey(of account: String, isOwnRequest: Bool) throws(APIError) -> [String] {
         let isScarce = isOwnRequest && self.keys.count > APIKey.table.rowsMax / 2
         let limit = isScarce ? APIKey.assuredPerAccount : APIKey.perAccount
-        let keys = self.keys.all(of: account)
+        // The rows of declared keys are never deleted, so those that have ended do not count.
+        let keys = self.keys.all(of: account).filter {
+            $0.provenance == .command || !$0.isWithdrawn
+        }
         let ended = self.endedKeys(among: keys)
         guard keys.count - ended.count < limit else {
             throw APIError(.keyLimit, "the account has \(limit) active keys; revoke one first")
         }
         return ended.prefix(max(0, keys.count + 1 - limit)).map(\.id)
+    }
+}
+
+extension APIKey {
+    func isAdmin(at now: WallTime) -> Bool {
+        self.role == Role.admin.rawValue && self.state(at: now) == .active
+    }
+}
+
+extension TableBatch {
+    /// A platform exists from its first key on.
+    mutating func putPlatform(of key: APIKey) {
+        guard key.role == Role.platform.rawValue else { return }
+        self.put(Platform(name: key.name.lowercased()), if: .absent, else: .skip)
     }
 }

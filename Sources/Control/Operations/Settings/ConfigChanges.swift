@@ -342,7 +342,11 @@ extension ConfigService {
         _ given: SettingsBundle, over present: SettingsBundle?, _ plan: inout ConfigPlan
     ) -> SettingsBundle {
         var bundle = given
-        bundle.files = given.files.filter { present?.files[$0.key] != $0.value }
+        for (name, bytes) in given.files {
+            guard let stored = present?.files[name] else { continue }
+            let content = TokenFile.content(bytes, replacing: stored)
+            bundle.files[name] = content == stored ? nil : content
+        }
         for row in plan.earlier.dropLast().reversed() where !bundle.files.isEmpty {
             // A version whose secrets are lost has nothing to compare.
             guard let old = try? self.bundle(of: row, needsParts: false) else { continue }

@@ -363,10 +363,10 @@ package actor InputSubmitter {
     /// Submits each certificate and secret that has changed, and no other edit of the files.
     private func renewSecrets() async {
         guard self.isRunning, case .lastSubmission(let last) = self.basis else { return }
-        let found = last.credentials.filter { FileAccess.isRegular($0.path) }.map {
+        let found = last.credentials.filter { FileAccess.isRegular($0.path) }.map { path, stored in
             (
-                path: $0.path, used: ReadFiles.Content.success($0.content),
-                now: ReadFiles.read($0.path)
+                path: path, used: ReadFiles.Content.success(stored),
+                now: ReadFiles.read(path).map { TokenFile.content($0, replacing: stored) }
             )
         }
         if found.allSatisfy({ $0.used == $0.now }) {
@@ -386,9 +386,8 @@ package actor InputSubmitter {
         else { return false }
         for (path, content) in secrets { inputs.replace(path, with: content) }
         // All other files count as they are in use, so that a faulty one holds up no secret.
-        let access = inputs.contents.reduce(await self.reloader.current.files) {
-            $0.replacing($1.key, with: .success($1.value))
-        }.access
+        let contents = inputs.contents.map { ($0.key, ReadFiles.Content.success($0.value)) }
+        let access = await self.reloader.current.files.replacing(contents).access
         let submission = Submission(
             NodeFiles(self.reloader.path, machine: machine, access), inputs: inputs,
             basis: self.basis)

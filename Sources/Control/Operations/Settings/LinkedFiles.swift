@@ -71,6 +71,12 @@ struct LinkedFiles: Sendable {
         // A version that cannot be opened is reported by itself.
         guard let newest = versions.last, let files = try? self.config.bundle(of: newest).files
         else { return [] }
+        var bases = [newest.number: files]
+        for row in versions
+        where bases[row.number] == nil && links.contains(where: { $0.version == row.number }) {
+            // A version that cannot be opened proves nothing.
+            bases[row.number] = try? self.config.bundle(of: row, needsParts: false).files
+        }
         var edits: [Edit] = []
         for link in links where link.version <= newest.number {
             guard let stored = files[link.name] else {
@@ -78,13 +84,12 @@ struct LinkedFiles: Sendable {
                 continue
             }
             let content = self.content(of: link, logs: logs)
+                .map { TokenFile.content($0, replacing: stored) }
             let isSame =
-                content.map { WrittenSetting.hash(ofContent: $0) }
-                == WrittenSetting.hash(ofContent: stored)
-            let row = versions.first { $0.number == link.version }
-            // A version that cannot be opened proves nothing.
-            let base = row.flatMap { try? self.config.bundle(of: $0) }
-            let isFromHere = base?.files[link.name] == stored
+                content == stored
+                || content.map { WrittenSetting.hash(ofContent: $0) }
+                    == WrittenSetting.hash(ofContent: stored)
+            let isFromHere = bases[link.version]?[link.name] == stored
             if link.version < newest.number, isFromHere || isSame {
                 self.move(link, to: newest.number)
             }

@@ -132,7 +132,7 @@ package struct LoadedSettings: Sendable {
     /// The same settings, but for the content of one of the machine's files.
     func replacing(_ file: String, with content: ReadFiles.Content) throws(SettingsRefusal) -> Self
     {
-        let files = self.files.replacing(file, with: content)
+        let files = self.files.replacing([(file, content)])
         guard let bundle else { return try Self(alone: self.own.path, files: files) }
         let own = NodeFiles(self.own.path, machine: self.own.machine, files.access)
         return try Self(own, files, over: bundle, of: self.version)

@@ -61,12 +61,12 @@ final class ReadFiles: Sendable {
             }
     }
 
-    func replacing(_ path: String, with content: Content) -> ReadFiles {
+    func replacing(_ contents: [(path: String, content: Content)]) -> ReadFiles {
         let state = self.state.withLock { $0 }
         let copy = ReadFiles()
         copy.state.withLock {
             $0 = state
-            $0.contents[path] = content
+            for (path, content) in contents { $0.contents[path] = content }
         }
         return copy
     }

@@ -41,6 +41,12 @@ extension Dialect {
                 guard !key.account.isEmpty, key.state(at: SystemClock.wallTime()) == .active else {
                     throw SESError(.unknownKey, "the key has ended, or is not an account's")
                 }
+                guard key.provenance == .command else {
+                    throw SESError(
+                        .unknownKey,
+                        "this key is declared in the settings, so the cluster has only its hash "
+                            + "and cannot check a signature; use a key from posthouse key create")
+                }
                 return call.jsonMessageBytes
             },
             verify: { call, key, body in try service.verify(call, key, body) },

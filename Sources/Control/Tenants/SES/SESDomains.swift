@@ -12,6 +12,6 @@ package protocol SESDomains: Sendable {
         _ request: AddDomainRequest, for account: String?, isConfined: Bool, audit: AuditRow
     ) async throws -> DomainDocument
     func remove(
-        _ name: String, for account: String?, audit: AuditRow
+        _ name: String, for account: String?, isConfined: Bool, audit: AuditRow
     ) async throws -> DomainDocument
 }

@@ -88,7 +88,7 @@ extension SESService {
     func deleteIdentity(_ call: Call) async throws -> JSON {
         let domain = try call.domainInPath()
         _ = try await call.audit("domain removed", call.facts(domain)) {
-            try await self.domains.remove(domain, for: call.ownAccount, audit: $0)
+            try await self.domains.remove(domain, for: call.ownAccount, isConfined: true, audit: $0)
         }
         return [:]
     }

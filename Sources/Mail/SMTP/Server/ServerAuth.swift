@@ -108,6 +108,7 @@ extension ServerSession {
             self.phase = .exchange(.delegated)
             self.sayChallenge(Base64.encode(bytes), into: &out)
         case .failed: self.refuse(.authFailed, into: &out)
+        case .keyWithoutScram: self.refuse(.keyWithoutScram, into: &out)
         case .unavailable: self.refuse(.authUnavailable, into: &out)
         case .tooMany: self.end(.tooManyAuthFailures, into: &out)
         }

@@ -24,7 +24,7 @@ package enum ServerReply: UInt8, Hashable, Sendable, CaseIterable {
     case pipeliningHidden
     case notImplemented, helloFirst, mailFirst, recipientFirst, nestedMail, noValidRecipients
     case chunkingBegun, tlsActive, tlsNotOffered, authTwice, authInTransaction, transactionFailed
-    case mechanismUnknown, authRequired, tlsRequired, authNeedsTLS, authFailed
+    case mechanismUnknown, authRequired, tlsRequired, authNeedsTLS, authFailed, keyWithoutScram
     case tooLarge, loneDot, loop, relayDenied, routedAddress, utf8Needed, earlyTalker,
         wrongProtocol
     case xclientDenied, xclientSyntax, headerTooLarge, authIgnored
@@ -101,6 +101,7 @@ package enum ServerReply: UInt8, Hashable, Sendable, CaseIterable {
         case .tlsRequired: "530 5.7.0 Send STARTTLS first"
         case .authNeedsTLS: "538 5.7.11 Encryption required for this mechanism"
         case .authFailed: "535 5.7.8 Authentication failed"
+        case .keyWithoutScram: "535 5.7.8 A declared API key cannot use SCRAM; use PLAIN or LOGIN"
         case .tooLarge: "552 5.3.4 Message too large"
         case .loneDot: "550 5.5.2 A dot alone on its line must stand between CR LF and CR LF"
         case .loop: "554 5.4.6 Too many Received fields: the message loops"

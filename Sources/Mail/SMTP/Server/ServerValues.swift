@@ -93,6 +93,8 @@ package enum AuthDecision: Equatable, Sendable {
     /// Send this to the client, and wait for its response.
     case challenge([UInt8])
     case failed
+    /// SCRAM needs a secret, and the cluster has only the hash of this API key.
+    case keyWithoutScram
     /// Nothing could be checked: 454.
     case unavailable
     /// Too many failures from this client: reply 421 and close.
@@ -103,6 +105,7 @@ package enum AuthDecision: Equatable, Sendable {
         switch self {
         case .user, .ignored, .challenge: nil
         case .failed: .authFailed
+        case .keyWithoutScram: .keyWithoutScram
         case .unavailable: .authUnavailable
         case .tooMany: .tooManyAuthFailures
         }

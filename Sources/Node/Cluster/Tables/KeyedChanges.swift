@@ -21,7 +21,7 @@ import QueueModel
 package import Tables
 
 extension TableService {
-    /// The key's row changes only with its revocation, or with a new seal key.
+    /// The key's row rarely changes.
     private static let keyAttemptsMax = 3
 
     /// - Parameter keyID: the caller's API key, or an empty string if the caller has none.
@@ -61,7 +61,7 @@ extension TableService {
             try await self.access.readBarrier()
             found = try await self.row(APIKey.self, RowKey(id))
         }
-        guard let found, found.row.revokedAt == nil else { throw .keyRevoked }
+        guard let found, !found.row.isWithdrawn else { throw .keyRevoked }
         return found
     }
 }

@@ -101,7 +101,8 @@ struct DomainList: APICommand {
                 let records = domain.records.filter(\.isKey)
                 let stored: [[String]] = records.map { record in
                     let place = files.first { $0.selector == record.selector }?.place ?? "cluster"
-                    return [domain.domain, record.selector, record.state, record.dns, place]
+                    let state = domain.isDisabled ? "disabled" : record.state
+                    return [domain.domain, record.selector, state, record.dns, place]
                 }
                 let unstored = files.filter { !records.map(\.selector).contains($0.selector) }
                 return stored

@@ -56,6 +56,8 @@ extension DomainDocument {
         let state =
             self.hasLostKey ? "its key is lost" : self.isVerified ? "verified" : "not verified"
         var lines = ["\(self.domain): \(state)"]
+        if self.isDeclared { lines.append("it is declared in the settings") }
+        if self.isDisabled { lines.append("it is disabled, because its [[domain]] was removed") }
         if let end = self.verifiedUntil {
             lines.append("its record has gone; publish it again before \(end.prefix(16))Z")
         }

@@ -3,12 +3,15 @@
 import API
 package import ArgumentParser
 import CommandIO
+import OpenSSL
 import Primitives
 
 package struct KeyCommand: ParsableCommand {
     package static let configuration = CommandConfiguration(
         commandName: "key", abstract: "Manage API keys for people and programs.",
-        subcommands: [KeyCreate.self, KeyList.self, KeyUpdate.self, KeyRevoke.self])
+        subcommands: [
+            KeyCreate.self, KeyGenerate.self, KeyList.self, KeyUpdate.self, KeyRevoke.self,
+        ])
     package init() {}
 }
 
@@ -86,6 +89,24 @@ struct KeyCreate: APICommand {
                 "Its owner runs: posthouse login https://NODE:8680 (posthouse ca show prints the "
                     + "fingerprint that it asks about)")
         }
+    }
+}
+
+struct KeyGenerate: CLICommand {
+    static let configuration = CommandConfiguration(
+        commandName: "generate", abstract: "Print a new token for the token_file of a [[key]].",
+        discussion: "The command needs no node. The token works once the settings declare it.")
+    @Option(name: [.short, .customLong("output")], help: "The output format: table or json.")
+    var output = OutputFormat.table
+
+    func perform(_ terminal: Terminal) {
+        let token = KeyToken.random()
+        let json: JSON = [
+            "schema": "posthouse.token/1", "id": .text(token.id), "token": .text(token.text),
+        ]
+        terminal.write(
+            (self.output == .table ? token.text : String(decoding: json.bytes, as: UTF8.self))
+                + "\n")
     }
 }
 
@@ -313,6 +334,7 @@ extension KeyCommand: CommandWithExamples {
             "Give a colleague read-only access.", "key create anna --role read --expires 90d"),
         CommandExample(
             "Allow an application to send mail.", "key create shop --role send --account shop"),
+        CommandExample("Print a token for a key in the settings.", "key generate"),
         CommandExample("List the API keys.", "key list"),
         CommandExample("Limit an API key to a network.", "key update shop --network 192.0.2.0/24"),
         CommandExample("Revoke an API key.", "key revoke anna"),

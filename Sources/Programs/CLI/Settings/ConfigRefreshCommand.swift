@@ -91,7 +91,9 @@ struct ConfigRefreshCommand: APICommand {
         var bundle = SettingsBundle(text: text)
         var unknown: [String] = []
         let uploaded = UploadedFiles(terminal)
-        let credentials = try bundle.fileNames(onlyCredentials: true)
+        var read: [String] = []
+        defer { if !self.change.dryRun { uploaded.add(read) } }
+        let credentials = Set(try bundle.fileNames(onlyCredentials: true))
         let wanted = try self.paths.map(SetupFiles.absolute).map(UploadedFiles.parts)
         let folder = try self.dir.map(SetupFiles.absolute)
         for name in try bundle.fileNames(onlyCredentials: wanted.isEmpty) {
@@ -110,7 +112,7 @@ struct ConfigRefreshCommand: APICommand {
             }
             if isNamed || uploaded.contains(path) || isInFolder && Self.isPEM(path) {
                 bundle.files[name] = try Self.content(of: path, terminal)
-                if !self.change.dryRun { uploaded.add([path]) }
+                read.append(path)
             } else if SetupFiles.exists(path) || errno == EACCES {
                 unknown.append(path)
             } else {

@@ -78,8 +78,10 @@ extension ConfigChange {
             try bundle.pathsOfReadFiles(base: base), version: version,
             settings: self.server.node.nodeConfig ?? terminal.settingsFile)
         guard !unlinked.isEmpty else { return }
+        let more = unlinked.count > 5 ? " and \(unlinked.count - 5) more files" : ""
+        let names = unlinked.prefix(5).joined(separator: ", ") + more
         terminal.tell(
-            "note: a reload does not read \(Human.safe(unlinked.joined(separator: ", "))) again; "
+            "note: a reload does not read \(Human.safe(names)) again; "
                 + "after an edit, run posthouse config refresh FILE")
     }
 }

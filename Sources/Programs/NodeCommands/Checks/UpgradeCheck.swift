@@ -5,6 +5,7 @@
 
 import API
 import CLI
+import Primitives
 import QueueModel
 import Settings
 

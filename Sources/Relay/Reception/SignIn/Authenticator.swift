@@ -184,6 +184,7 @@ final class Authenticator: Sendable {
     ) -> AuthDecision {
         guard credential.stored != .sealed else { return .unavailable }
         if let refusal = self.obstacle(.init(scram.user, address), at: now) { return refusal }
+        if credential.key != nil, credential.stored == .none { return .keyWithoutScram }
         // An unknown user gets the same salt each time and on every node, like a known one.
         let other = credential.decoy ?? ""
         let model = ScramVerifier(text: other)

@@ -2,6 +2,7 @@
 //
 // Format    the keys, and then the retired ones, each list behind its count. Times are wall times
 //           in ms. Then `dmarc`, in an account's row; and `returnRecord`, if it is known.
+//           A row that the settings have declared always has `returnRecord`, and then three more.
 //           Only `secret` is sealed: all else is meant for the DNS.
 // See       DKIM/Rotation.swift (how a row changes); Docs/Internals/Secrets.md#dkim.
 
@@ -64,6 +65,14 @@ package struct SigningDomain: Equatable, Sendable {
     package var dmarc = Record.unknown
     /// Whether its own return domain leads to this cluster.
     package var returnRecord = Record.unknown
+    package var provenance = Provenance.command
+    /// A digest of the key and the selector that the settings have last declared.
+    package var declaredDigest: [UInt8] = []
+    /// The settings have vouched for the key.
+    package var isDeclaredVerified = false
+
+    /// The account may send no new mail from the domain. The operator's domain goes on signing.
+    package var isDisabled: Bool { self.provenance == .undeclared && !self.account.isEmpty }
 
     package init(_ name: String, account: String = "") {
         (self.name, self.account) = (name, account)
@@ -106,7 +115,12 @@ extension SigningDomain: SealedRow {
             writer.u64(UInt64(key.since.milliseconds))
         }
         if !self.account.isEmpty { writer.u8(self.dmarc.rawValue) }
-        if self.returnRecord != .unknown { writer.u8(self.returnRecord.rawValue) }
+        guard self.returnRecord != .unknown || self.provenance != .command else { return }
+        writer.u8(self.returnRecord.rawValue)
+        guard self.provenance != .command else { return }
+        writer.u8(self.provenance.rawValue)
+        writer.blob(self.declaredDigest)
+        writer.bool(self.isDeclaredVerified)
     }
 
     package init(key: inout KeyReader, from reader: inout ByteReader) throws(CodecError) {
@@ -129,6 +143,10 @@ extension SigningDomain: SealedRow {
         }
         if !account.isEmpty { self.dmarc = try reader.tag("record") }
         if reader.remaining > 0 { self.returnRecord = try reader.tag("record") }
+        guard reader.remaining > 0 else { return }
+        self.provenance = try reader.tag("provenance")
+        self.declaredDigest = try reader.blob(atMost: 32)
+        self.isDeclaredVerified = try reader.bool()
     }
 
     private static func time(_ reader: inout ByteReader) throws(CodecError) -> WallTime {

@@ -17,14 +17,24 @@ package struct VerifiedDomains: Sendable {
     }
 
     private let rows: ResidentRows<SigningDomain>
+    private var includesDisabled = false
 
     package init(_ rows: ResidentRows<SigningDomain>) { self.rows = rows }
+
+    /// The mail that was accepted before a domain was disabled is still signed and sent.
+    package var forQueuedMail: Self {
+        var domains = self
+        domains.includesDisabled = true
+        return domains
+    }
 
     /// - Parameter domain: in lower case and A-labels.
     package func standing(of domain: Substring, for account: String) -> Standing {
         var (rest, standing) = (domain, Standing.unclaimed)
         while !account.isEmpty, let dot = rest.utf8.firstIndex(of: UInt8(ascii: ".")) {
-            if let row = self.rows[SigningDomain.key(String(rest), account: account)] {
+            if let row = self.rows[SigningDomain.key(String(rest), account: account)],
+                self.includesDisabled || !row.isDisabled
+            {
                 if row.isVerified { return .verified(row) }
                 if standing == .unclaimed { standing = .unverified(row.name) }
             }

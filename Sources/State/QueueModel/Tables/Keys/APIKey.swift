@@ -2,7 +2,8 @@
 //
 // Order     a key is made once and revoked once. Its id is never used again.
 // Why       a key that has ended stays for `tombstoneLifetime`. A node without a leader can then
-//           tell it from a key that it has not heard of yet.
+//           tell it from a key that it has not heard of yet. A key that the settings have
+//           declared stays forever, because an old settings file may still have its revoked token.
 // See       Docs/Internals/Access.md.
 
 package import Primitives
@@ -18,7 +19,7 @@ package struct APIKey: Hashable, Sendable {
     private static let formerAccount = "(deleted)"
     private static let tombstoneLifetime = Duration.seconds(30 * 86_400)
 
-    package enum State: String, Sendable { case active, expired, revoked }
+    package enum State: String, Sendable { case active, expired, revoked, disabled }
 
     package let id: String
     package let name: String
@@ -35,12 +36,13 @@ package struct APIKey: Hashable, Sendable {
     package private(set) var networks: [AddressRange] = []
     /// SHA-256 of the secret. It needs no salt, since the secret is long and random.
     package let hash: [UInt8]
-    /// For signatures, which a hash cannot check. Nil once the key is revoked.
+    /// For signatures, which a hash cannot check. Nil once the key is revoked or declared.
     package private(set) var secret: Sealed?
     package let createdAt: WallTime
     package let createdBy: String
     package let lifetime: Duration?
     package private(set) var revokedAt: WallTime?
+    package var provenance = Provenance.command
     /// When the row is removed.
     package private(set) var expiry: QueueTime?
 
@@ -58,8 +60,12 @@ package struct APIKey: Hashable, Sendable {
 
     package var expiresAt: WallTime? { self.lifetime.map { self.createdAt + $0 } }
 
+    /// The key is revoked or disabled, which needs no clock to tell.
+    package var isWithdrawn: Bool { self.revokedAt != nil || self.provenance == .undeclared }
+
     package func state(at now: WallTime) -> State {
         if self.revokedAt != nil { return .revoked }
+        if self.provenance == .undeclared { return .disabled }
         return self.expiresAt.map { now < $0 } ?? true ? .active : .expired
     }
 
@@ -96,9 +102,21 @@ extension APIKey: SealedRow {
     package var evictionOrder: QueueTime? { self.revokedAt == nil ? nil : self.expiry }
 
     package func stored(over old: Self?, in entry: EntryStamp) -> Self? {
-        guard old?.revokedAt == nil || self.revokedAt != nil && self.account == Self.formerAccount
-        else { return nil }
         var row = self
+        if let old, old.revokedAt != nil,
+            self.revokedAt == nil || self.account != Self.formerAccount
+        {
+            // The declaration of a revoked token only makes its row permanent.
+            guard old.provenance == .command, self.provenance != .command else { return nil }
+            row = old
+            row.provenance = self.provenance
+        }
+        // A revocation may have read the row before it was declared.
+        if row.provenance == .command { row.provenance = old?.provenance ?? .command }
+        guard row.provenance == .command else {
+            row.expiry = nil
+            return row
+        }
         let rest = self.revokedAt == nil ? self.lifetime : .zero
         row.expiry = rest.map { entry.time + $0 + Self.tombstoneLifetime }
         // New networks do not make the key younger. No row below level 6 has networks.
@@ -119,9 +137,10 @@ extension APIKey: SealedRow {
         writer.optional(self.revokedAt) { $0.varint(UInt64(max(0, $1.milliseconds))) }
         writer.optional(self.expiry) { $0.time($1) }
         // A program without this feature cannot decode the row, and so cannot ignore the limit.
-        guard !self.networks.isEmpty else { return }
+        guard !self.networks.isEmpty || self.provenance != .command else { return }
         writer.varint(self.networks.count)
         for network in self.networks { writer.string(network.description) }
+        if self.provenance != .command { writer.u8(self.provenance.rawValue) }
     }
 
     package init(key: inout KeyReader, from reader: inout ByteReader) throws(CodecError) {
@@ -149,5 +168,6 @@ extension APIKey: SealedRow {
             }
             self.networks.append(network)
         }
+        if reader.remaining > 0 { self.provenance = try reader.tag("provenance") }
     }
 }

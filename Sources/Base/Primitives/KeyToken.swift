@@ -43,3 +43,30 @@ package struct KeyToken: Equatable, Sendable {
             && text.utf8.allSatisfy { (0x41...0x5A).contains($0) || (0x32...0x37).contains($0) }
     }
 }
+
+/// What the settings keep of a token: enough to verify the token, but not to use it.
+///
+/// Its text is the id, `:sha256:`, and the hash in Base64.
+package struct HashedToken: Hashable, Sendable {
+    private static let hashBytes = 32
+
+    package let id: String
+    /// SHA-256 of the secret.
+    package let hash: [UInt8]
+
+    package init(id: String, hash: [UInt8]) {
+        self.id = id
+        self.hash = hash
+    }
+
+    package init?(_ text: String) {
+        let parts = text.utf8.split(separator: UInt8(ascii: ":"))
+        guard parts.count == 3, parts[1].elementsEqual("sha256".utf8),
+            let hash = Base64.decode(parts[2]), hash.count == Self.hashBytes
+        else { return nil }
+        self.init(id: String(decoding: parts[0], as: UTF8.self), hash: hash)
+        guard KeyToken.isID(self.id) else { return nil }
+    }
+
+    package var text: String { "\(self.id):sha256:\(Base64.text(self.hash))" }
+}

@@ -1,0 +1,1 @@
+"""Keys and domains that the settings declare."""
