@@ -18,6 +18,8 @@ package struct RuleSubject: Sendable {
     /// The client is nil if a load balancer hides its address.
     package var client: NetworkPattern?
     package var user: UserPattern?
+    /// The id of the user's API key, if an account may have chosen the key's name.
+    package var accountKeyID: String?
     package var from: AddressPattern?
     package var to: AddressPattern?
     package var wayIn = SubmissionMethod.smtp
@@ -92,7 +94,7 @@ package final class MailRule: Sendable {
                 || self.settings.listeners.contains(where: {
                     subject.listener?.isSame(as: $0) == true
                 }),
-            self.clients.contains(subject.client), self.users.contains(subject.user),
+            self.clients.contains(subject.client), self.matchesUser(of: subject),
             self.from.contains(subject.from), self.to.contains(subject.to),
             self.domains.contains(subject.to),
             self.selector.matches(subject.mail, ignoring: subject.ignored),
@@ -105,6 +107,25 @@ package final class MailRule: Sendable {
         // A refusal gives a sender nothing, so it need not name the sender's account.
         return self.settings.action == .refuse && !subject.mail.isIncoming
             ? self.selector.identifiesUser(of: subject.mail) : self.selector.maySteer(subject.mail)
+    }
+
+    private func matchesUser(of subject: RuleSubject) -> Bool {
+        guard self.settings.action == .table else {
+            return self.matchesUser(of: subject, for: self.settings.action)
+        }
+        // The caller asks again when it has the action of the table's row.
+        return self.matchesUser(of: subject, for: .accept)
+            || self.matchesUser(of: subject, for: .refuse)
+    }
+
+    /// An account chooses the names of its keys. So only the id lets such a key be accepted, or be
+    /// excepted from a refusal or a hold.
+    package func matchesUser(of subject: RuleSubject, for action: Settings.Access.Action) -> Bool {
+        guard self.settings.users.isStated, let user = subject.user, let id = subject.accountKeyID
+        else { return self.users.contains(subject.user) }
+        return action == .accept
+            ? self.users.contains(UserPattern(user: id), unlessExcepting: user)
+            : self.users.contains(user, unlessExcepting: UserPattern(user: id))
     }
 
     /// "posthouse.toml:12", and the lines of its files that have matched: "…, blocked.txt:17".

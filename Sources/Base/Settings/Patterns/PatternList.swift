@@ -78,8 +78,13 @@ package struct PatternSet<Pattern: RulePattern>: Sendable {
     /// - Parameter subject: nil if the client has no such thing, as a user. It matches no entry.
     package func contains(_ subject: Pattern?) -> Bool {
         guard let subject else { return self.isOpen }
-        return (self.isOpen || self.entry(for: subject) != nil)
-            && (!self.hasExceptions || self.entry(for: subject, isException: true) == nil)
+        return self.contains(subject, unlessExcepting: subject)
+    }
+
+    /// Compares the exceptions with `other`, and all other entries with `subject`.
+    func contains(_ subject: Pattern, unlessExcepting other: Pattern) -> Bool {
+        (self.isOpen || self.entry(for: subject) != nil)
+            && (!self.hasExceptions || self.entry(for: other, isException: true) == nil)
     }
 
     /// Whether it contains all that one entry of another list matches. False if that is unclear.

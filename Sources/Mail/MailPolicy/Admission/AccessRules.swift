@@ -84,18 +84,6 @@ package struct AccessRules: Sendable {
         }
     }
 
-    /// Whether some rule lets a user of this name pass: it accepts the name, or excepts the name
-    /// from a refusal or a hold. An entry `*` is about no particular name.
-    package func favours(user name: String) -> Bool {
-        let user = UserPattern(user: name)
-        return self.lists.lazy.flatMap(\.rules).contains { rule in
-            let isAccepting = rule.settings.action == .accept
-            return rule.settings.users.entries.contains {
-                $0.pattern == user && $0.isException != isAccepting
-            }
-        }
-    }
-
     package var isEmpty: Bool { self.lists.isEmpty }
 
     /// Whether the rules list this very recipient, which therefore counts as known.
@@ -124,9 +112,11 @@ package struct AccessRules: Sendable {
         for list in self.lists {
             var ofRow: Ruling?
             let found = list.first(subject) { rule in
-                let ruling = self.ruling(ofTableIn: rule.settings, subject, principal)
-                ofRow = ruling ?? ofRow
-                return ruling != nil
+                guard let ruling = self.ruling(ofTableIn: rule.settings, subject, principal),
+                    rule.matchesUser(of: subject, for: ruling.action)
+                else { return false }
+                ofRow = ruling
+                return true
             }
             guard let rule = found else { continue }
             var ruling = Ruling(
@@ -196,6 +186,9 @@ package struct AccessRules: Sendable {
         subject.wayIn = principal.wayIn
         subject.client = principal.address.map { NetworkPattern($0) }
         subject.user = principal.userPattern
+        if principal.keyAccount != nil, !principal.isHiddenOperator {
+            subject.accountKeyID = principal.key?.id
+        }
         subject.listener = principal.listener?.settings.address
         return subject
     }

@@ -21,7 +21,7 @@ def conditions(key_id: str, port: int) -> list[tuple[dict[str, object], set[str]
         ({}, ALL), ({"users": ["App"]}, WITH_KEY), ({"users": [key_id]}, WITH_KEY),
         ({"users": [*"abcde", key_id]}, WITH_KEY), ({"users": [local_user]}, {"sendmail"}),
         ({"users": ["*"]}, ALL), ({"users": ["other"]}, set()),
-        ({"users": ["*", "!app"]}, {"sendmail"}), ({"users": [f"!{key_id}"]}, {"sendmail"}),
+        ({"users": ["*", "!app"]}, ALL), ({"users": [f"!{key_id}"]}, {"sendmail"}),
         ({"clients": [LOOPBACK]}, ALL), ({"clients": ["192.0.2.0/24"]}, set()),
         ({"users": ["app"], "clients": ["!192.0.2.0/24"]}, WITH_KEY),
         ({"from": [APP]}, ALL), ({"from": ["*@other.test"]}, set()),
@@ -76,16 +76,35 @@ def test_each_condition_on_each_way_in(rig: SESRig) -> None:
                 rig.check(f"a hold with {options}", "hold" in said, said)
     twin = {"name": key["id"].lower(), "role": "send", "account": "shop"}
     rig.refused(node.request("/v1/keys", twin), 400, "id of another key")
-    with rig.case("an account cannot take a name that a rule favours"):
-        node.settings["access"] = [{"users": ["billing", "app"], "do": "accept"},
-                                   {"users": ["*", "!cron", "limited"], "do": "hold"}]
-        node.reload()
-        manager = {"Authorization": f"Bearer {rig.manager['token']}"}
-        for name in ("Billing", "cron"):
-            rig.refused(request(node.api, "/v1/keys", {"name": name, "role": "send"}, manager),
-                        400, "reserved")
-        for name in ("app", "limited"):
-            answer = request(node.api, "/v1/keys", {"name": name, "role": "send"}, manager)
-            rig.check(f"a key named {name}", answer.status < 300, answer.text)
-        node.ask("key create billing --role send --account shop")
     node.command("queue", "drop", "--all", "--yes")
+
+
+def test_a_name_grants_nothing_to_an_accounts_key(rig: SESRig) -> None:
+    node = rig.relay
+    rig.open_shop()
+    key, operator = rig.sender, node.ask("key create app --role operate")
+    refuse = {"users": ["*"], "do": "refuse"}
+    by_table = {"users": ["app"], "do": "table"}
+    for name, row in (("good", "OK"), ("bad", "REJECT")):
+        node.command("table", "load", name, "-", content=f"{APP} {row}\n")
+    # Each list of rules, and whether the account's key and the operator's key pass.
+    for rules, expected in (
+            ([{"users": ["app"], "do": "accept"}, refuse], [False, True]),
+            ([{"users": [key["id"]], "do": "accept"}, refuse], [True, False]),
+            ([{"users": ["*", "!app"], "do": "accept"}, refuse], [False, False]),
+            ([{"users": ["!app"], "do": "refuse"}], [False, True]),
+            ([{"users": [f"!{key['id']}"], "do": "refuse"}], [True, False]),
+            ([by_table | {"from_table": "good"}, refuse], [False, True]),
+            ([by_table | {"from_table": "bad"}], [False, False]),
+            ([{"users": ["app"], "do": "refuse"}], [False, False])):
+        node.settings["access"] = rules
+        node.reload()
+        passes = []
+        for caller in (key, operator):
+            to = rig.recipient()
+            answer = node.request("/v1/messages", {"from": APP, "to": [to], "text": "Hello."},
+                                  {"Authorization": f"Bearer {caller['token']}"})
+            passes.append(answer.status < 300)
+            if passes[-1]:
+                rig.arrived(to)
+        rig.equal(f"who passes {rules}", passes, expected)
