@@ -18,7 +18,7 @@ extension DKIMKeyStore {
                 ? "its header is too large" : "it needs one From field, with one domain"
             throw .forbidden("the message cannot be signed: \(why)")
         }
-        let domains = self.stored.map { VerifiedDomains($0.domains) }
+        let domains = self.stored.map { VerifiedDomains($0.domains).forQueuedMail }
         let own = domains?.standing(of: domain[...], for: account) ?? .unclaimed
         if case .verified(let row) = own { return row.accountSigners }
         let managed = self.stored?.account(named: account)
