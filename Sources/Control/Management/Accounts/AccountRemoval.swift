@@ -237,10 +237,13 @@ extension AccountService {
     }
 
     private func revokeKeys(of account: Versioned<AccountRow>) async throws(NodeError) {
-        var batch = TableBatch()
-        for key in self.keys.all(of: account.row.name) {
-            batch.put(key.revoked(at: SystemClock.wallTime(), leavingAccount: true))
+        // The rows of declared keys are never deleted, so they may not fit into one batch.
+        for keys in self.keys.all(of: account.row.name).slices(of: TableBatch.changesMax / 2) {
+            var batch = TableBatch()
+            for key in keys {
+                batch.put(key.revoked(at: SystemClock.wallTime(), leavingAccount: true))
+            }
+            try await self.commit(batch, whileRemoving: account)
         }
-        try await self.commit(batch, whileRemoving: account)
     }
 }
