@@ -75,10 +75,12 @@ package final class Services: Sendable {
         self.webhooks = WebhookService(node, accounts: accounts, history: self.history)
         self.accounts = AccountService(
             node, accounts: accounts, keys: keys, queue: self.queue, webhooks: self.webhooks)
-        self.domains = DomainService(node, self.tokens)
+        self.domains = DomainService(node, settings, self.tokens)
         self.keys = KeyService(
-            node, admission: admission, accounts: accounts, keys: keys, webhooks: self.webhooks)
-        self.declarations = Declarations(node, settings, kinds: [self.accounts])
+            node, settings, accounts: accounts, keys: keys, webhooks: self.webhooks)
+        self.declarations = Declarations(
+            node, settings,
+            kinds: [self.accounts, DeclaredKeys(node), DeclaredDomains(self.domains)])
         self.suppression = SuppressionService(node, accounts: accounts)
         self.messages = MessageService(
             node, settings, admission: admission, accounts: accounts, keys: keys,
@@ -130,6 +132,8 @@ package final class Services: Sendable {
 
     package func reload(_ settings: Settings) {
         self.accountDirectory.use(settings)
+        self.keys.use(settings)
+        self.domains.use(settings)
         self.declarations.use(settings)
         self.queue.use(settings)
         self.history.use(settings)
