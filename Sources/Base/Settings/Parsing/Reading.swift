@@ -6,7 +6,7 @@
 // Build     `@_semantics` compiles a generic function once, and not for each type that uses it.
 
 /// One file that is valid TOML.
-package struct SettingsDocument {
+package struct SettingsDocument: Sendable {
     /// Nil: the main file.
     package var file: String?
     package var entries: [RawNode.Entry]
@@ -38,7 +38,7 @@ extension SettingsDocument {
     }
 }
 
-package struct Reading {
+package struct Reading: Sendable {
     /// A table as one file has it.
     struct Table {
         var document: SettingsDocument
@@ -208,6 +208,7 @@ package struct Reading {
         _ tables: [Table], _ section: Section<T>, as path: String
     ) -> T {
         var value = T()
+        var stated: Set<Int> = []
         self.places.written[path] = tables.first?.place
         for table in tables {
             guard case .table(let entries) = table.node else {
@@ -224,14 +225,25 @@ package struct Reading {
                 let place = table.document.place("\(table.path).\(entry.key)")
                 let keyPath = "\(path).\(entry.key)"
                 let adds = table.document.addsToDefaults || self.places.written[keyPath] != nil
-                self.read(entry, at: place, adds: adds, section, as: keyPath, into: &value)
+                guard let index = section.keys.indices.first(where: { section.keys[$0].name == entry.key })
+                else {
+                    self.fault(
+                        keyPath, place, "unknown key \(section.name).\(entry.key)",
+                        Self.remedy(forKey: entry.key, in: section))
+                    continue
+                }
+                stated.insert(index)
+                self.read(
+                    entry.value, of: section.keys[index], at: place, adds: adds, section.name,
+                    as: keyPath, into: &value)
             }
         }
-        if self.isLayer { self.record(value, section, as: path) }
+        if self.isLayer { self.record(value, section, keys: stated, as: path) }
         if self.faulty.contains(path) || self.isLayer && !section.isArray { return value }
         let joins = path == "cluster" && self.places.written["cluster.join"] != nil
-        for key in section.keys
-        where key.preset == nil && self.places.written["\(path).\(key.name)"] == nil {
+        for index in section.keys.indices
+        where section.keys[index].preset == nil && !stated.contains(index) {
+            let key = section.keys[index]
             if joins, Settings.Cluster.keysOfJoin.contains(key.name) { continue }
             self.fault(
                 "\(path).\(key.name)", self.places[path], "\(section.name).\(key.name) is missing",
@@ -241,8 +253,11 @@ package struct Reading {
     }
 
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
-    private mutating func record<T>(_ table: T, _ section: Section<T>, as path: String) {
-        let values = section.keys.compactMap { key -> WrittenValue? in
+    private mutating func record<T>(
+        _ table: T, _ section: Section<T>, keys: Set<Int>, as path: String
+    ) {
+        let values = keys.sorted().compactMap { index -> WrittenValue? in
+            let key = section.keys[index]
             let path = "\(path).\(key.name)"
             guard let place = self.places.written[path] else { return nil }
             var described = SectionText.KeyText(key)
@@ -256,30 +271,25 @@ package struct Reading {
 
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     private mutating func read<T>(
-        _ entry: RawNode.Entry, at place: Place, adds: Bool, _ section: Section<T>, as path: String,
-        into value: inout T
+        _ node: RawNode, of key: Key<T>, at place: Place, adds: Bool, _ section: String,
+        as path: String, into value: inout T
     ) {
-        guard let key = section.keys.first(where: { $0.name == entry.key }) else {
-            return self.fault(
-                path, place, "unknown key \(section.name).\(entry.key)",
-                Self.remedy(forKey: entry.key, in: section))
-        }
         self.places.written[path] = place
-        let isSecret = key.content.resolved(for: entry.value) == .secret
-        if self.isLayer, case .text(let text) = entry.value {
+        let isSecret = key.content.resolved(for: node) == .secret
+        if self.isLayer, case .text(let text) = node {
             self.texts[path] = text
             if isSecret, text.hasPrefix(WrittenValue.secretPrefix) { return }
         }
         do {
-            let earlier = value
-            try key.read(entry.value, &value)
-            for index in key.add?(adds ? earlier : nil, &value) ?? 0..<0 {
+            let earlier = adds && key.add != nil ? value : nil
+            try key.read(node, &value)
+            for index in key.add?(earlier, &value) ?? 0..<0 {
                 self.places.written["\(path)[\(index)]"] = place
             }
         } catch {
             // Faults reach logs and the status.
             let what = isSecret ? error.whatWithoutValue : error.what
-            self.fault(path, place, "\(section.name).\(key.name): \(what)", error.remedy)
+            self.fault(path, place, "\(section).\(key.name): \(what)", error.remedy)
         }
     }
 

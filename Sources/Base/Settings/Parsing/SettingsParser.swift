@@ -61,7 +61,12 @@ package enum SettingsParser {
     package static func written(
         in documents: [SettingsDocument], path: String
     ) throws(SettingsFaults) -> [WrittenSetting] {
-        let reading = Reading(documents, mainFile: path, isLayer: true)
+        try Self.written(in: Reading(documents, mainFile: path, isLayer: true), path: path)
+    }
+
+    package static func written(in reading: Reading, path: String) throws(SettingsFaults)
+        -> [WrittenSetting]
+    {
         guard reading.faults.isEmpty else {
             throw SettingsFaults(path: path, faults: reading.faults)
         }

@@ -13,6 +13,9 @@ package enum StoredNames {
         ("site", "provider"), ("brake.reporting_sites", "brake.reporting_providers"),
     ]
 
+    /// The tables that have a stored name, key or value.
+    private static let tables = ["site", "provider", "brake"]
+
     /// Translates a path such as `site["yahoo"].rate`, and returns any other path unchanged.
     package static func current(_ path: String) -> String {
         Self.all.reduce(path) { Self.replacing($1.stored, with: $1.current, in: $0) }
@@ -40,7 +43,8 @@ package enum StoredNames {
     }
 
     package static func stored(key: String, of table: String) -> String {
-        Self.lastPart(of: Self.stored("\(table).\(key)"))
+        guard Self.tables.contains(where: table.hasPrefix) else { return key }
+        return Self.lastPart(of: Self.stored("\(table).\(key)"))
     }
 
     /// Translates a text as a node prints it, without inline tables. Line numbers do not change.
@@ -67,6 +71,7 @@ package enum StoredNames {
                 continue
             }
             let path = "\(table).\(name)"
+            guard Self.tables.contains(where: (table.isEmpty ? name : table).hasPrefix) else { continue }
             replace(Self.lastPart(of: path), with: Self.lastPart(of: Self.current(path)), in: head)
             let value = String(decoding: bytes[statement.value], as: UTF8.self)
             replace(value, with: Self.current(value: value, of: path), in: statement.value)

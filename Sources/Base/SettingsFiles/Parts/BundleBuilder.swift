@@ -62,7 +62,7 @@ extension SettingsBundle {
     ///   settings.
     package func completed(from current: SettingsBundle?) throws(SettingsFaults) -> SettingsBundle {
         let path = Self.name(ofVersion: nil)
-        let settings = try SettingsParser.written(in: [self.document(version: nil)], path: path)
+        let settings = try self.writtenSettings()
         let faults = settings.filter { $0.owner == .machine }.map {
             $0.place.fault("\($0.name) belongs to one machine", "set it in that node's own file")
         }

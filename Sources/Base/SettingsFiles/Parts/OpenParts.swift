@@ -32,7 +32,10 @@ struct OpenParts {
         let files = bundle.parts ?? FileParts()
         self.parts = [Part(document: commands, content: FilePart(files: bundle.files))]
         guard !files.isEmpty else { return }
-        let stated = Dictionary(PartEntry.all(in: commands).map { ($0.identity, $0) }) { first, _ in
+        let sections = Set(files.parts.values.flatMap(\.entries).map(\.section))
+        var rivals = commands
+        rivals.entries.removeAll { !sections.contains($0.key) }
+        let stated = Dictionary(PartEntry.all(in: rivals).map { ($0.identity, $0) }) { first, _ in
             first
         }
         var seen: Set<PartEntry> = []

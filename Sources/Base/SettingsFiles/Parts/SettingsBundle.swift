@@ -186,16 +186,23 @@ package struct SettingsBundle: Hashable, Sendable {
     /// Parses `text`. Errors refer to the lines of `text` for a stored version, and otherwise to
     /// the lines of the operator's files.
     func document(version: UInt64?) throws(SettingsFaults) -> SettingsDocument {
+        var document = try self.parsed(version: version).document
+        document.file = Self.name(ofVersion: version)
+        if version != nil { document.storedSources = [] }
+        return document
+    }
+
+    private func parsed(version: UInt64?) throws(SettingsFaults) -> ParsedCommands {
         let name = Self.name(ofVersion: version)
         do {
-            var document = try SettingsParser.document(
-                StoredNames.current(toml: self.text), file: name)
-            document.storedSources = version == nil ? self.sources : []
-            return document
+            return try ParsedCommands.of(self, file: name)
         } catch {
             throw SettingsFaults(path: name, faults: [error])
         }
     }
+
+    /// This is nil if the text cannot be read, which loading the bundle reports.
+    var commands: Reading? { try? self.parsed(version: nil).reading }
 
     /// The paths of the files that `text` names, as the operator wrote them.
     ///
@@ -222,7 +229,7 @@ package struct SettingsBundle: Hashable, Sendable {
     /// What the commands' part states.
     func writtenSettings() throws(SettingsFaults) -> [WrittenSetting] {
         try SettingsParser.written(
-            in: [self.document(version: nil)], path: Self.name(ofVersion: nil))
+            in: self.parsed(version: nil).reading, path: Self.name(ofVersion: nil))
     }
 
     /// Returns this earlier version, to be stored again after `newest`.
@@ -239,17 +246,11 @@ package struct SettingsBundle: Hashable, Sendable {
 }
 
 extension SettingsBundle {
-    package var emptyConditions: [EmptyCondition] {
-        // Loading the bundle reports a text that cannot be read.
-        guard let document = try? self.document(version: nil) else { return [] }
-        return Reading([document], mainFile: "", isLayer: true).emptyConditions
-    }
+    package var emptyConditions: [EmptyCondition] { self.commands?.emptyConditions ?? [] }
 
     /// Lists the keys and forms that the bundle uses, on a node that has the given settings.
     package func features(on node: Settings) -> [SettingsFeature] {
-        // Loading the bundle reports a text that cannot be read.
-        guard let document = try? self.document(version: nil) else { return [] }
-        let layer = Reading([document], mainFile: "", isLayer: true)
+        guard let layer = self.commands else { return [] }
         return Catalogue.all.flatMap { $0.features(layer, node) }
     }
 }

@@ -42,13 +42,17 @@ package struct SettingsDifference: Hashable, Sendable {
                     Change(key: "alias", note: "an included file changed", file: name))
             }
         }
+        let mayOpen = self.changes.contains { Self.relayingTables.contains(where: $0.key.hasPrefix) }
         // What this release cannot read is left out. Loading the bundle reports it.
-        guard !self.isEmpty, let was = try? Self.settingsWithoutRules(old),
+        guard mayOpen, let was = try? Self.settingsWithoutRules(old),
             // The same holds for the new settings.
             let now = try? Self.settingsWithoutRules(new)
         else { return }
         self.relaying(was, now)
     }
+
+    /// The tables that `relaying` reads.
+    private static let relayingTables = ["relay", "listener", "alias"]
 
     /// The files may have 200,000 access rules, and `relaying` reads none.
     private static func settingsWithoutRules(_ bundle: SettingsBundle) throws(SettingsFaults)
@@ -69,22 +73,20 @@ package struct SettingsDifference: Hashable, Sendable {
 
         init(commandsOf bundle: SettingsBundle) {
             // What this release cannot read is left out. Loading the bundle reports it.
-            guard let document = try? bundle.document(version: nil) else { return }
-            self.add(document, bundle.content)
+            guard let reading = bundle.commands else { return }
+            self.add(reading, bundle.content)
         }
 
         init(_ part: FilePart, without settings: Set<String>) {
             let entries = part.entries.filter { !settings.contains($0.setting) }
-            self.add(PartEntry.document(of: entries, file: nil)) { value in
+            let document = PartEntry.document(of: entries, file: nil)
+            self.add(Reading([document], mainFile: "", isLayer: true)) { value in
                 value.held.flatMap { value.key.content == .file ? part.files[$0] : Array($0.utf8) }
             }
         }
 
-        private mutating func add(
-            _ document: SettingsDocument, _ content: (WrittenValue) -> [UInt8]?
-        ) {
-            for setting in WrittenSetting.all(of: Reading([document], mainFile: "", isLayer: true))
-            {
+        private mutating func add(_ reading: Reading, _ content: (WrittenValue) -> [UInt8]?) {
+            for setting in WrittenSetting.all(of: reading) {
                 self.names.append(setting.name)
                 self.values[setting.name] = setting.shown(content)
             }

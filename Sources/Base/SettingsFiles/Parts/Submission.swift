@@ -248,9 +248,13 @@ extension SettingsBundle {
         -> [String]
     {
         guard self.parts?.isEmpty == false, self.text != old.text else { return [] }
-        let before = PartEntry.all(in: try old.openCommands(version: nil))
-        let after = PartEntry.all(in: try self.openCommands(version: nil))
-        return try self.narrowingNotes(from: before, to: after, mainFile: mainFile)
+        func keys(of bundle: SettingsBundle) throws(SettingsFaults) -> [PartEntry] {
+            var document = try bundle.document(version: nil)
+            // Repeated tables have no lists that files add to.
+            document.entries.removeAll { CatalogueIndex.shared.sections[$0.key]?.isArray == true }
+            return PartEntry.all(in: document)
+        }
+        return try self.narrowingNotes(from: keys(of: old), to: keys(of: self), mainFile: mainFile)
     }
 
     fileprivate func narrowingNotes(from old: [PartEntry], to new: [PartEntry], mainFile: String)

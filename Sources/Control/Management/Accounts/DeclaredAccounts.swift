@@ -136,5 +136,8 @@ extension DeclarationPlan {
 }
 
 extension Settings {
-    fileprivate func declaresPlatform(_ name: String) -> Bool { false }  // MERGE
+    /// A platform's first key creates the platform.
+    fileprivate func declaresPlatform(_ name: String) -> Bool {
+        self.apiKeys.contains { $0.role == Role.platform.rawValue && $0.name.lowercased() == name }
+    }
 }

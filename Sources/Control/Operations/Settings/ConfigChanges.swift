@@ -136,8 +136,10 @@ extension ConfigService {
         let own = try? await self.reloader.combined(with: bundle).settings
         if let own { try self.checkNewFiles(in: bundle, own.warnings, plan.earlier) }
         let settings = await self.settings
-        let inUse = (present ?? SettingsBundle()).features(on: settings)
-        try await self.checkLevel(of: bundle.features(on: own ?? settings), known: inUse)
+        if await self.node.peekLevel() < FeatureLevel.newest {
+            let inUse = (present ?? SettingsBundle()).features(on: settings)
+            try await self.checkLevel(of: bundle.features(on: own ?? settings), known: inUse)
+        }
         // A file may name a table that its node loads next.
         if let own, !isForced, change.submission == nil {
             try Self.checkTables(of: own, over: settings)
@@ -146,6 +148,12 @@ extension ConfigService {
         plan.document.nodes = try await self.check(
             staged, isFirst: plan.earlier.isEmpty, isForced: isForced,
             filesOver: change.submission == nil ? nil : present ?? SettingsBundle())
+        if own == nil, !settings.apiKeys.isEmpty || bundle.text.contains("[[key]]") {
+            throw APIError(
+                .badSettings,
+                "this node cannot load the settings, so it cannot check their API keys; send them "
+                    + "to a node that accepts them. Nothing was stored.")
+        }
         let known = Set(settings.warnings.map(\.what))
         plan.document.warnings += (own?.warnings ?? []).filter { !known.contains($0.what) }
             .map { $0.text(in: self.reloader.path) }

@@ -171,27 +171,34 @@ struct ConfigChange: ParsableArguments {
     var base: UInt64?
 
     @discardableResult
-    func run(_ terminal: Terminal, _ call: Call) throws(CommandFailure) -> ConfigChangeDocument {
+    func run(
+        _ terminal: Terminal, needsPreview: Bool = true, _ call: Call) throws(CommandFailure) -> ConfigChangeDocument {
         let api = APISession(self.server, terminal)
         let client = try api.client
         var options = ConfigChangeOptions()
-        (options.dryRun, options.base, options.force) = (true, self.base, self.force ? true : nil)
-        let checked = try call(client, options)
-        let preview = ConfigReport(checked.value)
-        if self.dryRun || checked.value.isUnchanged {
-            api.show(checked) { _ in preview.difference + preview.verdicts }
-            if self.dryRun, !checked.value.isUnchanged { terminal.tell("dry run: nothing stored") }
-            return checked.value
+        options.base = self.base
+        options.force = self.force ? true : nil
+        // Without a question, the one request that stores the change can also describe it.
+        options.dryRun = self.dryRun || !self.yes || needsPreview ? true : nil
+        var stored = try call(client, options)
+        let checked = stored.value
+        let preview = ConfigReport(checked)
+        if self.dryRun || checked.isUnchanged {
+            api.show(stored) { _ in preview.difference + preview.verdicts }
+            if self.dryRun, !checked.isUnchanged { terminal.tell("dry run: nothing stored") }
+            return checked
         }
         self.tell(preview.difference + (self.yes ? "" : preview.verdicts), terminal)
         if !self.yes {
-            let warning = checked.value.opensRelaying.isEmpty ? "" : ", and open relaying"
+            let warning = checked.opensRelaying.isEmpty ? "" : ", and open relaying"
             try terminal.confirm(
                 "store this for all nodes\(warning)?", declined: "nothing stored",
                 hint: "add --yes to store this")
         }
-        (options.dryRun, options.base) = (nil, checked.value.base)
-        let stored = try call(client, options)
+        if options.dryRun == true {
+            (options.dryRun, options.base) = (nil, checked.base)
+            stored = try call(client, options)
+        }
         let result = ConfigReport(stored.value)
         api.show(stored) { _ in result.verdicts }
         guard result.refusing.isEmpty else {

@@ -57,7 +57,8 @@ extension ConfigChange {
         }
         var request = ConfigApplyRequest()
         request.bundle = Base64.text(bundle.encoded)
-        return try self.run(terminal) { client, options throws(CommandFailure) in
+        return try self.run(terminal, needsPreview: review != nil) {
+            client, options throws(CommandFailure) in
             request.options = options
             let answer = try client.call(API.applyConfig, body: request)
             if options.dryRun == true { try review?(answer.value) }

@@ -23,7 +23,7 @@ extension DKIMKeyStore {
         guard let account = origin.account else { return nil }
         if origin.isCustomer { return try self.keys(of: account, for: author) }
         guard case .success(let author) = author, let domain = author.domain, let stored,
-            case .verified(let row) = VerifiedDomains(stored.domains)
+            case .verified(let row) = VerifiedDomains(stored.domains).forQueuedMail
                 .standing(of: domain[...], for: account)
         else { return nil }
         return row.accountSigners

@@ -20,7 +20,10 @@ class DeclaringRig(Rig):
 
     def apply(self, *accounts: Table, options: str = "--yes") -> subprocess.CompletedProcess[str]:
         (file := self.folder / "cluster.toml").write_text(toml({"account": list(accounts)}))
-        return self.relay.run("config", "apply", str(file), options)
+        ended = self.relay.run("config", "apply", str(file), options)
+        # The warnings are a part of the difference.
+        ended.stderr += ended.stdout
+        return ended
 
     def offer(self, client: str, sender: str = "a@bank.test", to: str = "") -> Reply:
         with Client(self.relay.port, client) as session:
@@ -153,7 +156,7 @@ def test_only_an_admin_sets_conditions_and_commands_come_first(rig: DeclaringRig
     rig.contains("the refusal", str(rig.offer(PLANT)), "account rest")
     node.command("account", "update", "shop", "--networks", PLANT)
     rig.contains("the refusal", str(rig.offer(PLANT)), "not verified for account shop")
-    trial = node.offline("check", "relay", "--client", PLANT, "a@bank.test", "x@far.test")
+    trial = node.offline("check", "relay", "--from", PLANT, "a@bank.test", "x@far.test")
     rig.contains("check relay", trial.stdout, "account shop", "not verified")
     rig.exits(node.call("account delete shop --yes"), 0, f"unrestricted: {PLANT}")
 
