@@ -256,8 +256,6 @@ package struct HTTPFailure: Error, Equatable, Sendable {
 
     package let reason: String
     package let kind: Kind
-    /// TLS has failed after its handshake, so the server may have received the request.
-    package var followsHandshake = false
     /// An upload has begun, so no other address may be tried.
     var followsUpload = false
 

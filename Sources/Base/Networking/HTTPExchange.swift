@@ -173,9 +173,7 @@ final class HTTPExchange: ChannelInboundHandler {
                 case .handshakeTimedOut: .timedOut
                 case .handshakeCutOff, .notBegun, .unexpected: .closed
                 }
-            var result = HTTPFailure(failure.detail, kind: kind)
-            if case .broken = failure { result.followsHandshake = true }
-            return result
+            return HTTPFailure(failure.detail, kind: kind)
         case HTTPParserError.invalidEOFState where self.response != nil,
             is IOError where self.response != nil:
             return self.ended

@@ -79,7 +79,8 @@ package final class Services: Sendable {
         self.domains = DomainService(node, self.tokens)
         self.keys = KeyService(
             node, admission: admission, accounts: accounts, keys: keys, webhooks: self.webhooks)
-        self.declarations = Declarations(node, settings, kinds: [])
+        self.declarations = Declarations(
+            node, settings, kinds: [WebhookDeclarations(self.webhooks)])
         self.suppression = SuppressionService(node, accounts: accounts)
         self.messages = MessageService(
             node, settings, admission: admission, accounts: accounts, keys: keys,

@@ -1,4 +1,4 @@
-// WebhookEngineTests.swift - the accounts' webhooks under faults, with the real tables.
+// WebhookEngineTests.swift - webhooks under faults, with the real tables.
 
 import Primitives
 import QueueModel
@@ -16,7 +16,7 @@ private struct Scene {
     var history: [Event] = []
     var index: UInt64 = 0
     var now = Instant(nanoseconds: 0)
-    var engine = WebhookEngine<AccountWebhook>(
+    var engine = WebhookEngine(
         head: EventPosition(index: 0), now: Instant(nanoseconds: 0), perLane: 1)
     var writer = WebhookWatermarkWriter()
     var confirmed: [String: [UInt64]] = [:]
@@ -44,7 +44,7 @@ private struct Scene {
 
     mutating func elect(perLane: Int = 8, bytesMax: Int = 64 << 20) {
         let watermark = self.saved.watermark?.position
-        self.engine = WebhookEngine<AccountWebhook>(
+        self.engine = WebhookEngine(
             head: watermark ?? EventPosition(index: 1), now: self.now, perLane: perLane,
             bytesMax: bytesMax)
         for hook in self.tables.rows(AccountWebhook.self, at: .zero).all() {
@@ -77,16 +77,16 @@ private struct Scene {
     }
 
     /// A second passes. Returns the jobs that may begin.
-    mutating func pass() -> [WebhookEngine<AccountWebhook>.Job] {
+    mutating func pass() -> [WebhookEngine.Job] {
         self.now = self.now + .seconds(1)
         self.engine.take(self.page(after: self.engine.head))
         self.engine.advance(to: self.now)
-        var jobs: [WebhookEngine<AccountWebhook>.Job] = []
+        var jobs: [WebhookEngine.Job] = []
         while let job = self.engine.nextJob() { jobs.append(job) }
         return jobs
     }
 
-    mutating func answer(_ job: WebhookEngine<AccountWebhook>.Job, status: Int) {
+    mutating func answer(_ job: WebhookEngine.Job, status: Int) {
         if case .read(let after, let limit) = self.engine.step(of: job) {
             self.reads += 1
             self.engine.take(self.page(after: after, of: job.hook.account, limit: limit), for: job)
@@ -114,11 +114,11 @@ private struct Scene {
     }
 }
 
-@Suite("The engine with accounts' webhooks") struct WebhookEngineTests {
+@Suite("The engine of webhooks") struct WebhookEngineTests {
     @Test(arguments: 1...30 as ClosedRange<UInt64>)
     func `no event is skipped, whatever fails`(_ seed: UInt64) {
         var (scene, dice) = (Scene(accounts: 4, each: 2), Generator(seed: seed))
-        var (open, late) = ([WebhookEngine<AccountWebhook>.Job](), [TableBatch]())
+        var (open, late) = ([WebhookEngine.Job](), [TableBatch]())
         for _ in 0..<150 {
             for _ in 0..<dice.below(4) { scene.happen(to: dice.below(4)) }
             open += scene.pass()
@@ -187,6 +187,25 @@ private struct Scene {
         #expect(hanging.count { $0 == "a2" } == 10)
         scene.happen(to: 0)
         #expect(scene.pass().map(\.hook.account) == Array(repeating: "a0", count: 10))
+    }
+
+    @Test func `the operator's webhook has its own lane, and after 410 awaits a reload`() throws {
+        var scene = Scene(accounts: 1, perLane: 1)
+        let hook = AccountWebhook(
+            account: "", slot: 0, id: "own", createdAt: WallTime(milliseconds: 1),
+            secret: Sealed(dataKey: 0, bytes: []))
+        scene.apply(TableBatch(put: hook))
+        scene.elect(perLane: 1)
+        _ = scene.pass()
+        scene.happen(to: 0)
+        let jobs = scene.pass()
+        #expect(jobs.map(\.hook.id) == ["0", "own"])
+        scene.answer(try #require(jobs.last), status: 410)
+        scene.happen(to: 7)
+        for _ in 0..<1000 { #expect(scene.pass().isEmpty) }
+        scene.engine.retryAll()
+        for job in scene.pass() { scene.answer(job, status: 200) }
+        #expect(scene.confirmed["own"] == scene.history.map(\.index))
     }
 
     @Test func `events that wait take bounded memory`() {

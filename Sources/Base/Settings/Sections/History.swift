@@ -16,16 +16,25 @@ extension Settings {
     }
 
     package struct Webhook: SettingsTable {
+        /// The limit holds for the operator, and for each account.
         package static let countMax = 16
 
         /// Never empty once the settings are checked.
         package var name = ""
+        /// The table states no name, so `name` changes with the URL.
+        package var isUnnamed = false
+        /// Empty: the webhook is the operator's.
+        package var account = ""
         package var url = WebURL()
         package var secretFile = ""
         /// One for each line of `secretFile`.
         package var secrets: [[UInt8]] = []
         /// Empty: all.
         package var events: [EventKind] = []
+        package var tags: [String] = []
+        package var lists: [String] = []
+        package var streams: [String] = []
+        package var domains: [String] = []
         package var format = WebhookFormat.posthouse
         /// Event ids.
         package var skip: [String] = []
@@ -114,7 +123,32 @@ extension Catalogue {
         name: "webhook", storage: .many(\.webhooks), identity: ["name"],
         check: { $0.webhooks(&$1) },
         text: "An HTTP endpoint that receives events; see Docs/Guides/Webhooks.md.",
-        keys: webhookKeys, synonyms: ["secret": "secret_file"])
+        keys: webhookKeys + webhookSelectionKeys, synonyms: ["secret": "secret_file"])
+
+    private static var webhookSelectionKeys: [Key<Settings.Webhook>] {
+        func list(_ name: String, like example: String) -> Kind<[String]> {
+            .list(of: .plain(name, like: "\"\(example)\""), name: "list of \(name)s")
+        }
+        let keys: [Key<Settings.Webhook>] = [
+            Key(
+                "account", .throttleName(), \.account,
+                "The account whose events are sent. Without it, the events of all mail are sent."
+            ).shown(as: "\"shop\""),
+            Key(
+                "tags", list("tag", like: "order"), \.tags,
+                "Selects mail with one of these tags, each NAME or NAME=VALUE."),
+            Key(
+                "lists", list("name", like: "news"), \.lists,
+                "Selects mail for one of these mailing lists."),
+            Key(
+                "streams", list("stream", like: "bulk"), \.streams,
+                "Selects mail in one of these streams: transactional, bulk or test."),
+            Key(
+                "domains", list("domain", like: "shop.example"), \.domains,
+                "Selects mail whose envelope sender is in or below one of these domains."),
+        ]
+        return keys.map { $0.since(.v7) }
+    }
 
     private static var webhookKeys: [Key<Settings.Webhook>] {
         let example = "\"https://app.example/hooks/mail\""
@@ -161,8 +195,8 @@ extension Catalogue {
             ),
             Key(
                 "name", name, \.name,
-                "The webhook's name in logs and metrics. The cluster stores the webhook's "
-                    + "progress under this name. If empty, the name is derived from the URL."),
+                "The webhook's name in logs and metrics. A webhook with a new name starts "
+                    + "without the waiting events. If empty, the name is derived from the URL."),
             Key(
                 "batch", .integer(1...500), \.batch,
                 "The maximum number of events per request."),
@@ -179,10 +213,11 @@ extension Catalogue {
 
 extension Check {
     mutating func webhooks(_ settings: inout Settings) {
-        if settings.webhooks.count > Settings.Webhook.countMax {
+        let count = Dictionary(grouping: settings.webhooks, by: \.account).values.map(\.count).max()
+        if let count, count > Settings.Webhook.countMax {
             self.fault(
                 "webhook",
-                "\(settings.webhooks.count) webhooks, \(Settings.Webhook.countMax) are allowed",
+                "\(count) webhooks of one owner, \(Settings.Webhook.countMax) are allowed",
                 "leave some out")
         }
         if !settings.webhooks.isEmpty, !settings.history.enabled {
@@ -205,7 +240,8 @@ extension Check {
         if webhook.name.isEmpty {
             // The path may hold a token, so it is not shown.
             var hash = StableHash()
-            hash.add(webhook.url.description)
+            hash.add(webhook.account + webhook.url.description)
+            webhook.isUnnamed = true
             webhook.name = "\(webhook.url.server.host.prefix(50))-\(Base32.text(hash.value >> 34))"
         }
         if let objection = webhook.format.objection(to: webhook.events) {

@@ -69,8 +69,10 @@ struct PartEntry: Hashable, Sendable {
             if !self.isOfAdditiveList { values = [] }
         } else if let keys = CatalogueIndex.shared.sections[self.section]?.identifyingKeys {
             values = keys.map { self.value[$0] }
-            // A webhook without a name is named after its URL.
-            if self.section == "webhook", values == [nil] { values.append(self.value["url"]) }
+            // A webhook without a name is named after its URL and its account.
+            if self.section == "webhook", values == [nil] {
+                values += [self.value["url"], self.value["account"]]
+            }
         }
         return Identity(setting: self.setting, values: values)
     }

@@ -1,4 +1,4 @@
-// WebhookDocuments.swift - the requests and answers about the webhooks of accounts.
+// WebhookDocuments.swift - the requests and answers about webhooks.
 
 package struct WebhookPath: Document {
     package var id = ""
@@ -79,8 +79,8 @@ package struct NewWebhookRequest: Document {
     package mutating func visitMembers(_ visitor: inout MemberVisitor) {
         visitor.visitIfPresent(
             "account", &self.account,
-            "Operators must give it. If a platform leaves it out, the webhook gets the events "
-                + "of all the platform's accounts.")
+            "If an admin leaves it out, the webhook gets the events of all mail. If a platform "
+                + "leaves it out, the webhook gets the events of all the platform's accounts.")
         visitor.visitRequired("url", &self.url, "Where events are posted.")
         self.options.visitOptions(&visitor)
     }
@@ -127,6 +127,7 @@ package struct WebhookSkip: Document {
 package struct WebhookDocument: Document {
     package var id = ""
     package var account = ""
+    package var name: String?
     package var url = ""
     package var description = ""
     package var kinds: [String] = []
@@ -152,7 +153,10 @@ package struct WebhookDocument: Document {
     package mutating func visitMembers(_ visitor: inout MemberVisitor) {
         visitor.visitSchema("posthouse.webhook/1")
         visitor.visit("id", &self.id)
-        visitor.visit("account", &self.account, "`platform:NAME` for a platform's own webhook.")
+        visitor.visit(
+            "account", &self.account,
+            "`platform:NAME` for a platform's own webhook, and empty for the operator's.")
+        visitor.visit("name", &self.name, "The name of its `[[webhook]]`, if it is declared.")
         visitor.visit(
             "url", &self.url, "Only the roles manage, platform and admin see its path and query.")
         visitor.visit("description", &self.description)

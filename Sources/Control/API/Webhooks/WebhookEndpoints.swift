@@ -1,4 +1,4 @@
-// WebhookEndpoints.swift - the endpoints for the webhooks of accounts.
+// WebhookEndpoints.swift - the endpoints for webhooks.
 
 extension API {
     private static let webhookTopic = "Webhooks"
@@ -8,18 +8,18 @@ extension API {
         permission: .operateAccount, isForAccounts: true, spansAccounts: true,
         summary: "Makes a webhook.",
         request: NewWebhookRequest.self, answer: WebhookDocument.self,
-        errors: [.noSuchAccount] + .ofChanging,
+        errors: [.noSuchAccount, .webhookExists] + .ofChanging,
         details: """
             The [webhook](../Guides/Webhooks.md) gets its account's events from now on. Only this \
-            answer has its secret.
+            answer has its secret. Creating, changing or testing a webhook without an account \
+            needs the permission `administer`.
             """)
 
     package static let listWebhooks = HTTPEndpoint(
         .get, "/v1/webhooks", name: "listWebhooks", topic: webhookTopic, permission: .readAccount,
         isForAccounts: true, spansAccounts: true, summary: "Lists webhooks.",
         query: WebhooksQuery.self,
-        answer: WebhooksDocument.self, errors: [.noSuchAccount] + .ofReading,
-        details: "Those of the settings are not listed.")
+        answer: WebhooksDocument.self, errors: [.noSuchAccount] + .ofReading)
 
     package static let showWebhook = HTTPEndpoint(
         .get, "/v1/webhooks/{id}", name: "showWebhook", topic: webhookTopic,
@@ -33,7 +33,7 @@ extension API {
         permission: .operateAccount, isForAccounts: true, spansAccounts: true,
         summary: "Changes, disables or enables a webhook.", parameters: WebhookPath.self,
         request: WebhookChange.self, answer: WebhookDocument.self,
-        errors: [.noSuchWebhook] + .ofChanging,
+        errors: [.noSuchWebhook, .fromFile] + .ofChanging,
         details: "What is left out stays as it is. A webhook that waits for a retry is tried now.")
 
     package static let deleteWebhook = HTTPEndpoint(
@@ -41,14 +41,14 @@ extension API {
         permission: .operateAccount, isForAccounts: true, spansAccounts: true,
         summary: "Deletes a webhook.",
         parameters: WebhookPath.self, answer: WebhookDocument.self,
-        errors: [.noSuchWebhook] + .ofChanging)
+        errors: [.noSuchWebhook, .fromFile] + .ofChanging)
 
     package static let rotateWebhook = HTTPEndpoint(
         .post, "/v1/webhooks/{id}/rotate", name: "rotateWebhook", topic: webhookTopic,
         permission: .operateAccount, isForAccounts: true, spansAccounts: true,
         summary: "Gives a webhook a new secret.",
         parameters: WebhookPath.self, request: WebhookRotation.self, answer: WebhookDocument.self,
-        errors: [.noSuchWebhook] + .ofChanging)
+        errors: [.noSuchWebhook, .fromFile] + .ofChanging)
 
     package static let testWebhook = HTTPEndpoint(
         .post, "/v1/webhooks/{id}/test", name: "testWebhook", topic: webhookTopic,
@@ -86,4 +86,6 @@ extension API {
 
 extension ErrorCode {
     package static let noSuchWebhook = Self("no_such_webhook", 404, "No webhook has this id.")
+    package static let webhookExists = Self(
+        "webhook_exists", 409, "A webhook of the same owner posts the same events to this URL.")
 }

@@ -42,9 +42,13 @@ extension Call {
         APIError(.noSuchAccount, "this key has no account of that name")
     }
 
-    /// A platform's unset variable must not turn a request for one account into one for all.
+    /// An unset variable must not turn a request for one account into one for all.
     func refuseNullAccount(in body: JSON) throws(APIError) {
-        guard self.caller.platformAccess != nil, self.endpoint.spansAccounts,
+        let mayMeanAll =
+            self.caller.platformAccess == nil
+            ? self.endpoint.name == API.createWebhook.declaration.name && self.defaultAccount == nil
+            : self.endpoint.spansAccounts
+        guard mayMeanAll,
             body["account"]?.isNull == true, self.headers[Self.accountField] == nil,
             self.request.uri.queryParameters["account"] == nil
         else { return }

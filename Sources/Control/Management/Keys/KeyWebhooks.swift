@@ -31,6 +31,7 @@ extension KeyService {
         let platform = key.role == Role.platform.rawValue ? key.name.lowercased() : nil
         return try await self.settle(hooks, by: authors, call, stolen: isStolen ? key.id : nil) {
             owner in
+            if owner.isEmpty { return isStolen && key.role == Role.admin.rawValue }
             guard let platform else { return isStolen }
             let isOwn =
                 owner == Platform.owner(platform)
@@ -66,7 +67,7 @@ extension KeyService {
         return answer
     }
 
-    /// - Parameter account: nil for the webhooks of all accounts and platforms.
+    /// - Parameter account: nil for all webhooks.
     private func enabledWebhooks(of account: String?) async throws -> [AccountWebhook] {
         try await self.node.lastKnownRows(AccountWebhook.self)
             .all(prefix: account.map { RowKey($0) } ?? RowKey()).filter { $0.state == .enabled }

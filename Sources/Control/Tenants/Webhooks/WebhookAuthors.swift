@@ -7,6 +7,9 @@
 // For example, a webhook has the revision 2, so it was created and then changed twice. If the log
 // has only two entries about it, the third may have been the thief's change of the URL.
 //
+// A `[[webhook]]` gets its URL from the settings. Its row names the versions that may have set the
+// URL or a secret, and the audit log tells which keys have stored those versions.
+//
 // The suspect key answers for all keys that stem from it, including those that have ended. When
 // an account leaves a platform, the keys of platforms are the suspects.
 
@@ -42,6 +45,8 @@ package struct WebhookAuthors: Sendable {
     /// What has happened before this time is not the suspect key's doing.
     private let start: Int64
     private var trails: [String: Trail] = [:]
+    /// The key that has stored each version of the settings.
+    private var versionAuthors: [(version: UInt64, keyID: String)] = []
     /// By the id of a key. The creator is "" if no key has created it.
     private var origins: [String: (creator: String, time: WallTime)] = [:]
 
@@ -87,6 +92,11 @@ package struct WebhookAuthors: Sendable {
             self.origins[id] = (row.keyID, row.time)
             self.note(key: id, name: fact("name"), role: fact("role"))
         }
+        if row.summary == "settings changed by an operator",
+            let base = fact("base").flatMap({ UInt64($0) })
+        {
+            self.versionAuthors.append((base + 1, row.keyID))
+        }
         // Other entries name a webhook without changing it, such as those of its tests.
         guard row.summary.hasPrefix("webhook"), let id = fact("id") else { return }
         self.trails[id]?.entries += 1
@@ -98,6 +108,13 @@ package struct WebhookAuthors: Sendable {
     }
 
     package func finding(for hook: AccountWebhook) -> Finding {
+        if let declaration = hook.declaration {
+            let isSuspect = self.versionAuthors.contains {
+                declaration.firstVersion <= $0.version && $0.version <= declaration.lastVersion
+                    && self.finding(forKey: $0.keyID) == .suspect
+            }
+            return isSuspect ? .suspect : .clear
+        }
         let trail = self.trails[hook.id] ?? Trail()
         let findings = trail.authors.map { self.finding(forKey: $0) }
         if findings.contains(.suspect) { return .suspect }

@@ -1,4 +1,4 @@
-// WebhookChanges.swift - finds, makes and changes the webhooks of accounts.
+// WebhookChanges.swift - finds, creates and changes webhooks.
 //
 // Order     each change is a compare-and-set, and is repeated if another came first.
 
@@ -6,9 +6,11 @@ import API
 import Cluster
 import Directories
 import History
+import MailQueue
 import Networking
 import Primitives
 import QueueModel
+import Settings
 import Tables
 
 extension WebhookService {
@@ -17,14 +19,28 @@ extension WebhookService {
     private static let tooManyRaces = APIError(
         .conflict, "too many other changes came first; try again")
 
-    /// - Parameter account: nil: any account's, which takes time in proportion to their number.
+    /// Returns the webhook with its declared values.
+    ///
+    /// - Parameter account: nil: any owner's, which takes time in proportion to their number.
     func webhook(_ id: String, of account: String?) async throws -> AccountWebhook {
         let rows = try await self.node.lastKnownRows(AccountWebhook.self)
         let prefix = account.map { RowKey($0) } ?? RowKey()
-        guard let hook = rows.all(prefix: prefix).first(where: { $0.id == id }) else {
-            throw Self.noSuchWebhook
+        let all = try await self.unstored(of: account) + rows.all(prefix: prefix)
+        guard let hook = all.first(where: { $0.id == id }) else { throw Self.noSuchWebhook }
+        return self.declared.resolved(hook)
+    }
+
+    /// Returns the operator's webhooks that have no row until the upgrade is finalized.
+    func unstored(of account: String?) async throws -> [AccountWebhook] {
+        guard account == nil else { return [] }
+        return try await self.node.readLastKnown { [declared] queue, _ in
+            declared.unstored(in: queue).rows
         }
-        return hook
+    }
+
+    func requireLevel(forOwner name: String) async throws {
+        guard name.isEmpty, await self.node.peekLevel() < FeatureLevel.declarations else { return }
+        throw NodeError.notFinalized
     }
 
     /// - Parameter fill: sets what the request has asked for.
@@ -34,36 +50,59 @@ extension WebhookService {
     ) async throws -> AccountWebhook {
         guard self.node.history != nil else { throw HistoryFailure.off }
         try await self.node.readBarrier()
+        try await self.requireLevel(forOwner: name)
         for _ in 0..<Self.webhookRacesMax {
-            guard var batch = try await self.node.batch(forRowsOf: name) else {
-                throw APIError(.noSuchAccount, "the cluster keeps no account of that name")
-            }
-            let taken = try await self.node.readRows(AccountWebhook.self)
-                .all(prefix: RowKey(name)).map(\.slot)
-            guard let slot = (0..<AccountWebhook.slotsMax).first(where: { !taken.contains($0) })
-            else {
-                throw APIError(
-                    .conflict, "an account can have \(AccountWebhook.slotsMax) webhooks; delete one"
-                )
-            }
+            var batch = try await self.batch(forRowsOf: name)
+            let rows = try await self.node.readRows(AccountWebhook.self)
+            let keys = (0..<AccountWebhook.slotsMax).map { AccountWebhook.key(name, slot: $0) }
+            let free = keys.firstIndex { rows[$0] == nil }
+            let slot = free ?? 0
             let sealed = try await self.node.seal.seal(
-                secret, for: AccountWebhook.table, AccountWebhook.key(name, slot: slot))
+                secret, for: AccountWebhook.table, keys[slot])
             var hook = AccountWebhook(
                 account: name, slot: slot, id: id, createdAt: SystemClock.wallTime(), secret: sealed
             )
             try await fill(&hook)
+            let others = rows.all(prefix: RowKey(name)).map(self.declared.resolved)
+            if let twin = others.first(where: hook.duplicates) {
+                throw APIError(
+                    .webhookExists, "the webhook \(twin.id) already posts these events to this URL")
+            }
+            guard free != nil else {
+                throw APIError(
+                    .conflict, "an account can have \(AccountWebhook.slotsMax) webhooks; delete one"
+                )
+            }
+            // A concurrent request may have found another slot free.
+            for key in keys where key != hook.key {
+                if let found = rows.versioned(key) {
+                    batch.require(found)
+                } else {
+                    batch.delete(AccountWebhook.self, key, if: .absent)
+                }
+            }
             batch.put(hook, if: .absent)
             if try await self.commitUnlessConflict(batch, audit) { return hook }
         }
         throw Self.tooManyRaces
     }
 
-    /// - Parameter edit: returns nil to delete the webhook.
+    /// Returns the start of a batch that adds a webhook, and fails if its account is deleted.
+    func batch(forRowsOf name: String) async throws -> TableBatch {
+        if name.isEmpty { return TableBatch() }
+        guard let batch = try await self.node.batch(forRowsOf: name) else {
+            throw APIError(.noSuchAccount, "the cluster keeps no account of that name")
+        }
+        return batch
+    }
+
+    /// - Parameter edit: gets the row without its declared values. Nil deletes the webhook.
     /// - Returns: the webhook as it is stored, or as it was before its deletion.
     func changeWebhook(
         _ hook: AccountWebhook, audit: AuditRow,
         edit: (AccountWebhook) async throws -> AccountWebhook?
     ) async throws -> AccountWebhook {
+        try await self.requireLevel(forOwner: hook.account)
         for _ in 0..<Self.webhookRacesMax {
             guard let found = try await self.node.tables.row(AccountWebhook.self, hook.key),
                 found.row.id == hook.id
@@ -116,9 +155,7 @@ extension WebhookService {
     func replayStart(of hook: AccountWebhook, since time: WallTime) async throws
         -> EventPosition
     {
-        guard let scope = self.accounts.scope(ofOwner: hook.account) else {
-            throw Self.noSuchWebhook
-        }
+        guard let scope = self.scope(of: hook) else { throw Self.noSuchWebhook }
         var filter = EventFilter()
         filter.confine(to: scope)
         filter.since = time
@@ -129,5 +166,30 @@ extension WebhookService {
             .page
         let saved = try await self.progress(of: [hook])[0].position
         return WebhookItem.all(of: page).map(\.before).reduce(min(saved, page.next), min)
+    }
+
+    /// Returns where a new `[[webhook]]` begins, or nil if the history cannot be read now.
+    func firstPosition(of entry: DeclaredWebhooks.Entry) async -> EventPosition? {
+        var filter = EventFilter()
+        filter.since = entry.declaredAt
+        do {
+            let page = try await self.history.events(.oldest, filter, limit: 1, wait: .zero).page
+            return page.events.first.map { EventPosition(index: $0.index - 1) } ?? page.next
+        } catch {
+            return nil  // the history logs its faults
+        }
+    }
+}
+
+extension AccountWebhook {
+    /// Whether both post the same events to the same URL, however these are spelled or ordered.
+    func duplicates(_ other: Self) -> Bool {
+        func sets(_ filter: WebhookFilter) -> [Set<String>] {
+            [filter.kinds, filter.tags, filter.lists, filter.streams, filter.domains].map {
+                Set($0)
+            }
+        }
+        return WebURL(self.url) == WebURL(other.url)
+            && sets(self.selection) == sets(other.selection)
     }
 }

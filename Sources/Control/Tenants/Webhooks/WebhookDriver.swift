@@ -18,30 +18,23 @@
 import History
 import Networking
 import Primitives
+import QueueModel
 
-actor WebhookDriver<Store: WebhookStore, Transport: WebhookTransport>
-where Store.Hook == Transport.Hook {
-    private typealias Engine = WebhookEngine<Store.Hook>
-
+actor WebhookDriver {
     private let pollInterval = Duration.milliseconds(250)
-    private let initialStore: Store
-    private let transport: Transport
+    private let initialStore: WebhookStore
+    private let transport: WebhookTransport
     /// Positions move this often without events too, so that they stay within `history.keep`.
     private var idleInterval: Duration
     /// Each leadership has its own engine.
-    private var engine: Engine?
+    private var engine: WebhookEngine?
     private var isLeading = false
-    /// New requests wait while this is true. If a save hung while requests continued, the next
-    /// leader would repeat all those requests.
-    private var holdsJobs = false
-    /// This task sleeps between two polls. Cancelling it brings the next poll forward.
-    private var pause: Task<Bool, Never>?
     private var jobs: [UInt64: Task<Void, Never>] = [:]
     private var jobCount: UInt64 = 0
     /// All events in the engine were read at this `erasureVersion` of the transport.
     private var erasureVersion = 0
 
-    init(store: Store, transport: Transport, idleInterval: Duration) {
+    init(store: WebhookStore, transport: WebhookTransport, idleInterval: Duration) {
         self.initialStore = store
         self.transport = transport
         self.idleInterval = idleInterval
@@ -62,7 +55,7 @@ where Store.Hook == Transport.Hook {
         } while await Periodic.wait(self.pollInterval)
     }
 
-    private func lead(_ store: inout Store) async {
+    private func lead(_ store: inout WebhookStore) async {
         self.isLeading = true
         while let head = self.engine?.head, let accounts = self.engine?.accounts,
             case let version = self.forgetErasedEvents(),
@@ -77,13 +70,14 @@ where Store.Hook == Transport.Hook {
             self.engine?.advance(to: SystemClock.bootTime())
             self.startJobs(update.cluster)
             await self.save(to: &store, isLast: false)
-            if update.isFinished || Task.isCancelled { break }
-            self.startJobs(update.cluster)
-            if !update.hasMore { await self.waitForNextPoll() }
+            if update.isFinished { break }
+            if !update.hasMore { _ = await Periodic.wait(self.pollInterval) }
             if Task.isCancelled { break }
         }
         self.isLeading = false
-        await self.stopJobs()
+        for job in self.jobs.values { job.cancel() }
+        // A job's outcome must not reach the next leadership, which has other turns.
+        self.jobs = [:]
         if await store.prepareLastSave() { await self.save(to: &store, isLast: true) }
         self.engine = nil
     }
@@ -98,30 +92,17 @@ where Store.Hook == Transport.Hook {
         return version
     }
 
-    private func waitForNextPoll() async {
-        let pause = Task { await Periodic.wait(self.pollInterval) }
-        self.pause = pause
-        _ = await withTaskCancellationHandler {
-            await pause.value
-        } onCancel: {
-            pause.cancel()
-        }
-    }
-
-    private func save(to store: inout Store, isLast: Bool) async {
+    private func save(to store: inout WebhookStore, isLast: Bool) async {
         guard var engine = self.engine.take() else { return }
         let changes = store.changes(of: &engine, idleInterval: self.idleInterval, isLast: isLast)
         self.engine = consume engine
-        guard let changes else { return }
-        self.holdsJobs = Store.Hook.policy.drainsRequests
-        await store.save(changes)
-        self.holdsJobs = false
+        if let changes { await store.save(changes) }
     }
 
     // MARK: Jobs.
 
     private func startJobs(_ cluster: ClusterID) {
-        while self.isLeading, !self.holdsJobs, let job = self.engine?.nextJob() {
+        while self.isLeading, let job = self.engine?.nextJob() {
             self.jobCount += 1
             let number = self.jobCount
             self.jobs[number] = Task {
@@ -130,41 +111,17 @@ where Store.Hook == Transport.Hook {
                     let next = self.engine?.end(job, outcome, now: SystemClock.bootTime())
                 else { return }
                 if case .attempted(_, let attempt, _) = outcome {
-                    self.transport.report(attempt, next: next)
-                }
-                // The leadership may have ended. The position must be saved before the next leader
-                // reads it.
-                if case .postponed = outcome, Store.Hook.policy.drainsRequests {
-                    self.pause?.cancel()
+                    self.transport.report(attempt, of: job.hook, next: next)
                 }
                 self.startJobs(cluster)
             }
         }
     }
 
-    private func stopJobs() async {
-        let open = Array(self.jobs.values)
-        if Store.Hook.policy.drainsRequests {
-            await withTaskCancellationHandler {
-                for job in open { await job.value }
-            } onCancel: {
-                for job in open { job.cancel() }
-            }
-        } else {
-            for job in open { job.cancel() }
-        }
-        // A job's outcome must not reach the next leadership, which has other turns.
-        self.jobs = [:]
-    }
-
-    private func perform(_ job: Engine.Job, _ cluster: ClusterID) async -> WebhookOutcome {
-        if job.delay > .zero {
-            guard await Periodic.wait(job.delay) else { return .postponed }
-        }
+    private func perform(_ job: WebhookEngine.Job, _ cluster: ClusterID) async -> WebhookOutcome {
         let version = self.forgetErasedEvents()
         if case .read(let position, let limit) = self.engine?.step(of: job) {
-            let cursor = EventCursor(cluster: cluster, position: position)
-            let page = await self.transport.read(after: cursor, limit: limit, for: job.hook)
+            let page = await self.transport.read(after: position, limit: limit, for: job.hook)
             guard let page, !Task.isCancelled else { return .postponed }
             guard version == self.forgetErasedEvents() else { return .nothing }
             self.engine?.take(page, for: job)

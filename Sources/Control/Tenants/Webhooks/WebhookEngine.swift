@@ -1,9 +1,9 @@
 // WebhookEngine.swift - decides which events each webhook receives next, and when.
 //
 // A cluster can have thousands of webhooks, so they cannot all poll the event history. The leader
-// reads the history once for the webhooks of all accounts; this is the "shared pass". The engine
-// appends each event to the buffer (`WebhookStream`) of every webhook whose account and filters
-// match. A webhook without events has no task, timer or log entry.
+// reads the history once for all webhooks; this is the "shared pass". The engine appends each event
+// to the buffer (`WebhookStream`) of every webhook whose owner and filters match. A webhook without
+// events has no task, timer or log entry.
 //
 // A webhook with waiting events gets a "job", which posts one batch. Each webhook has at most one
 // job at a time, so its events stay in order. For example, `take` receives a bounce of the account
@@ -17,7 +17,7 @@
 // The engine has no clock and does no I/O; `WebhookDriver` runs the jobs. An engine lasts for one
 // leadership, and `rows` returns the progress that must be stored for the next leader.
 //
-// See       WebhookRetry; WebhookPolicy; Docs/Internals/History.md#webhooks.
+// See       WebhookRetry; Docs/Internals/History.md#webhooks.
 
 import History
 import Networking
@@ -25,15 +25,15 @@ import Primitives
 import QueueModel
 import Tables
 
-struct WebhookEngine<Hook: WebhookSubscription> {
+struct WebhookEngine {
     /// After a longer wait the batch is read again, which shows whether it has left the history.
     private static var bufferedWaitMax: Duration { .seconds(30) }
+    /// The end of a wait is rounded up to a multiple of this.
+    private static var timerResolution: Duration { .milliseconds(250) }
 
     struct Job: Sendable {
         let turn: WebhookScheduler.Turn
-        let hook: Hook
-        /// The driver waits this long before the first step.
-        let delay: Duration
+        let hook: AccountWebhook
     }
 
     enum Step: Sendable {
@@ -43,14 +43,14 @@ struct WebhookEngine<Hook: WebhookSubscription> {
 
     /// The pass has handed out all events up to here.
     private(set) var head: EventPosition
-    /// These accounts have a webhook.
+    /// These owners have a webhook. The empty name stands for the operator.
     private(set) var accounts: Set<String> = []
     /// This is the total size of all streams' items.
     private(set) var bytes = 0
     /// This is the position of the last event that was offered to a webhook.
     private(set) var lastGiven = EventPosition(index: 0)
     /// The dictionary is iterated only in the order of its keys.
-    private var streams: [RowKey: WebhookStream<Hook>] = [:]
+    private var streams: [RowKey: WebhookStream] = [:]
     private var keys: [String: [RowKey]] = [:]
     private var scheduler: WebhookScheduler
     private var timers: [Int64: [RowKey]] = [:]
@@ -67,11 +67,11 @@ struct WebhookEngine<Hook: WebhookSubscription> {
     }
 
     private static func tick(at time: Instant) -> Int64 {
-        time.nanoseconds / Hook.policy.timerResolution.inNanoseconds
+        time.nanoseconds / Self.timerResolution.inNanoseconds
     }
 
     /// Changes a stream, and queues it if it has work then.
-    private mutating func change(_ key: RowKey, _ body: (inout WebhookStream<Hook>) -> Void) {
+    private mutating func change(_ key: RowKey, _ body: (inout WebhookStream) -> Void) {
         guard let index = self.streams.index(forKey: key) else { return }
         let before = self.streams.values[index].bytes
         body(&self.streams.values[index])
@@ -79,17 +79,20 @@ struct WebhookEngine<Hook: WebhookSubscription> {
         self.bytes += stream.bytes - before
         self.unsaved.insert(key)
         guard stream.phase == .idle, stream.hasWork, stream.hook.isEnabled else { return }
-        self.scheduler.add(.init(key: key, account: stream.hook.account, lane: stream.lane))
+        let lane = stream.hook.isOperators ? .operators : stream.lane
+        self.scheduler.add(.init(key: key, account: stream.hook.account, lane: lane))
         self.streams.values[index].phase = .queued
     }
 
     // MARK: Webhooks.
 
     /// A webhook is new or has changed. Call it before `take` gets a page that reaches its epoch.
-    mutating func use(_ hook: Hook, at position: EventPosition, saved: WebhookProgress? = nil) {
+    mutating func use(
+        _ hook: AccountWebhook, at position: EventPosition, saved: WebhookProgress? = nil
+    ) {
         let key = hook.key
         let head = self.head
-        let fresh = WebhookStream<Hook>(hook, saved, at: position, head: head)
+        let fresh = WebhookStream(hook, saved, at: position, head: head)
         if self.streams[key]?.hook.id != hook.id {
             self.remove(key)
             self.streams[key] = fresh
@@ -116,7 +119,7 @@ struct WebhookEngine<Hook: WebhookSubscription> {
             stream.hook = hook
             stream.retry = HTTPBackoff()
             stream.phase = old.phase
-            if case .waiting = old.phase { stream.phase = .idle }
+            stream.endWait()
         }
     }
 
@@ -133,11 +136,12 @@ struct WebhookEngine<Hook: WebhookSubscription> {
 
     // MARK: Events and time.
 
-    /// Returns the webhooks of an account and of its platform.
+    /// Returns the webhooks of an account, of its platform and of the operator.
     private func hooks(ofAccount name: String, _ scope: AccountScope?) -> [RowKey] {
-        let own = self.keys[name] ?? []
-        guard let platform = scope?.platformOwner(ofAccount: name) else { return own }
-        return own + (self.keys[platform] ?? [])
+        let operators = self.keys[""] ?? []
+        guard !name.isEmpty else { return operators }
+        let platforms = scope?.platformOwner(ofAccount: name).flatMap { self.keys[$0] } ?? []
+        return (self.keys[name] ?? []) + platforms + operators
     }
 
     private func hooks(affectedBy gap: Gap, _ scope: AccountScope?) -> [RowKey] {
@@ -175,7 +179,7 @@ struct WebhookEngine<Hook: WebhookSubscription> {
     mutating func advance(to now: Instant) {
         while self.lastTick < Self.tick(at: now) {
             self.lastTick += 1
-            let over = WebhookStream<Hook>.Phase.waiting(self.lastTick)
+            let over = WebhookStream.Phase.waiting(self.lastTick)
             for key in self.timers.removeValue(forKey: self.lastTick) ?? [] {
                 self.change(key) { if $0.phase == over { $0.phase = .idle } }
             }
@@ -184,8 +188,8 @@ struct WebhookEngine<Hook: WebhookSubscription> {
 
     /// Ends all waits, since the settings have changed.
     mutating func retryAll() {
-        for key in self.timers.values.joined().sorted() {
-            self.change(key) { if case .waiting = $0.phase { $0.phase = .idle } }
+        for key in self.timers.values.joined().sorted() + (self.keys[""] ?? []) {
+            self.change(key) { $0.endWait() }
         }
         self.timers = [:]
     }
@@ -204,7 +208,7 @@ struct WebhookEngine<Hook: WebhookSubscription> {
         while let turn = self.scheduler.next() {
             if let stream = self.streams[turn.key], stream.phase == .queued {
                 self.streams[turn.key]?.phase = .busy
-                return Job(turn: turn, hook: stream.hook, delay: stream.delay)
+                return Job(turn: turn, hook: stream.hook)
             }
             self.scheduler.end(turn)
         }
@@ -242,7 +246,7 @@ struct WebhookEngine<Hook: WebhookSubscription> {
             let tick = max(Self.tick(at: now + wait), self.lastTick) + 1
             self.timers[tick, default: []].append(key)
             self.change(key) { $0.phase = .waiting(tick) }
-            if Hook.policy.batching == .fromSharedPass, isCrowded || wait > Self.bufferedWaitMax {
+            if isCrowded || wait > Self.bufferedWaitMax {
                 self.change(key) { $0.dropBuffer() }
             }
         }
@@ -251,7 +255,9 @@ struct WebhookEngine<Hook: WebhookSubscription> {
 
     // MARK: Saving.
 
-    func stream(_ key: RowKey) -> WebhookStream<Hook>? { self.streams[key] }
+    func stream(_ key: RowKey) -> WebhookStream? { self.streams[key] }
+
+    var operatorsStreams: [WebhookStream] { (self.keys[""] ?? []).compactMap { self.streams[$0] } }
 
     /// The rows as they must be with `watermark`, for the webhooks that may need a change.
     /// An empty row is to be deleted. If they are not stored, give their keys to `noteUnsaved`.

@@ -12,8 +12,6 @@ import SMTP
 import Settings
 
 struct WebhookRequest: Sendable {
-    private static let formatHeadersMax = 16
-
     /// A function of the body, so a retry has the same one.
     let id: String
     let body: [UInt8]
@@ -58,28 +56,6 @@ struct WebhookRequest: Sendable {
         WebhookAttempt(
             time: time, requestID: self.id, events: self.eventIDs.count,
             eventID: self.eventIDs.count == 1 ? self.eventIDs.first : nil)
-    }
-
-    /// Writes the request for another node. The event ids stay with the leader.
-    func encode(into writer: inout ByteWriter) {
-        writer.string(self.id)
-        writer.blob(self.body)
-        writer.varint(self.formatHeaders.count)
-        for (name, value) in self.formatHeaders {
-            writer.string(name)
-            writer.string(value)
-        }
-    }
-
-    init(from reader: inout ByteReader) throws(CodecError) {
-        self.id = try reader.string()
-        self.body = try reader.blob()
-        self.eventIDs = []
-        var headers: [(String, String)] = []
-        for _ in 0..<(try reader.count(atMost: Self.formatHeadersMax)) {
-            headers.append((try reader.string(), try reader.string()))
-        }
-        self.formatHeaders = headers
     }
 
     func post(to url: WebURL, signedWith secrets: [[UInt8]], basicAuth: [UInt8]?, at time: WallTime)

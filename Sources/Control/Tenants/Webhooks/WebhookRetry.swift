@@ -2,8 +2,8 @@
 //
 // An endpoint's outage must not lose events. So a failed batch is retried until the endpoint
 // confirms it, with no limit on the attempts. `HTTPBackoff` computes each wait, and takes
-// `Retry-After` into account. The status 410 suspends a webhook whose policy has
-// `suspendsWhenGone`.
+// `Retry-After` into account. The status 410 suspends the operator's webhook until a
+// reload. Any other webhook is disabled by the transport.
 //
 // The batch itself may be the cause of the failure. It is halved at once after the status 413, and
 // from the third refusal on if the response may concern the content. For example, an endpoint
@@ -22,7 +22,7 @@ import QueueModel
 enum WebhookNextJob: Equatable {
     case atOnce
     case after(Duration)
-    /// Only a new engine tries again: after a reload, a restart or an election.
+    /// The next attempt follows a reload, a change of the webhook, a restart or an election.
     case afterReload
 }
 
@@ -30,13 +30,14 @@ extension WebhookStream {
     /// An endpoint that takes this long to confirm counts as unhealthy.
     private static var slowAnswer: Duration { .seconds(5) }
     private static var refusalsToHalve: Int { 3 }
+    /// The wait while this node cannot read events or sign them.
+    private static var postponedWait: Duration { .seconds(1) }
 
     /// - Parameter hook: the webhook as it was when the job began.
-    mutating func decide(after outcome: WebhookOutcome, of hook: Hook) -> WebhookNextJob {
-        self.delay = .zero
+    mutating func decide(after outcome: WebhookOutcome, of hook: AccountWebhook) -> WebhookNextJob {
         switch outcome {
         case .nothing: return .atOnce
-        case .postponed: return .after(Hook.policy.postponedWait)
+        case .postponed: return .after(Self.postponedWait)
         case .hidden(let position):
             self.confirm(upTo: position)
             return .atOnce
@@ -44,7 +45,6 @@ extension WebhookStream {
             self.lane = attempt.duration < Self.slowAnswer ? .healthy : .unhealthy
             self.confirm(upTo: page.next)
             self.limit.noteConfirmed()
-            if page.isAtEnd { self.delay = Hook.policy.gatherDelay }
             return .atOnce
         case .attempted(let page, let attempt, let random):
             // A changed webhook is tried again at once.
@@ -68,7 +68,10 @@ extension WebhookStream {
         self.failedBatch = (page.next, page.isAtEnd, page.events.count + page.gaps.count)
         self.progress.failingSince = self.progress.failingSince ?? attempt.time
         self.progress.failure = attempt.failure
-        if attempt.status == 410, Hook.policy.suspendsWhenGone { return .afterReload }
+        if attempt.status == 410, self.hook.isOperators {
+            self.failedBatch = nil
+            return .afterReload
+        }
         let answeredAt = attempt.time + attempt.duration
         return .after(
             self.retry.wait(retryAfter: attempt.retryAfter, now: answeredAt, random: random))
@@ -76,15 +79,10 @@ extension WebhookStream {
 
     /// Halves the batch, or returns false if the batch cannot be smaller.
     private mutating func halve(_ page: EventPage) -> Bool {
-        // The limit of a page does not count its gaps.
-        let count = page.events.count + (Self.postsWholePages ? 0 : page.gaps.count)
+        let count = page.events.count + page.gaps.count
         guard count > 1 else { return false }
         self.limit.noteTooLarge(events: count)
         self.failedBatch = nil
-        if Self.postsWholePages {
-            self.dropBuffer()
-            self.retry = HTTPBackoff()
-        }
         return true
     }
 }

@@ -1,4 +1,4 @@
-// WebhookRoutes.swift - the webhooks of accounts.
+// WebhookRoutes.swift - the handlers of the endpoints for webhooks.
 //
 // Never     writes a URL's user or path into the audit log, since they may hold secrets.
 // Rule      each change of a webhook has one audit entry, whose summary begins with "webhook". The
@@ -34,19 +34,23 @@ extension RouteList<WebhookService> {
         routes.add(API.updateWebhook) { service, call, input in
             try await service.change(call, input.parameters, "webhook changed", url: input.body.url)
             { old in
+                if input.body.setsDeclaredValue { try service.refuseIfDeclared(old) }
                 var hook = old
                 try await input.body.apply(to: &hook, service)
                 return hook
             }
         }
         routes.add(API.deleteWebhook) { service, call, input in
-            try await service.change(call, input.parameters, "webhook deleted") { _ in nil }
+            try await service.change(call, input.parameters, "webhook deleted") { old in
+                if service.declared.entry(of: old) != nil { try service.refuseIfDeclared(old) }
+                return nil
+            }
         }
         routes.add(API.rotateWebhook) { service, call, input in
             try await service.rotateWebhook(call, input.parameters, input.body)
         }
         routes.add(API.testWebhook) { service, call, input in
-            var attempt = try await service.test(service.webhook(call, input.parameters))
+            var attempt = try await service.test(service.webhookToOperate(call, input.parameters))
             if await !call.seesWebhookURLs { attempt.answer = nil }
             return attempt
         }
@@ -84,10 +88,26 @@ private struct WebhookSecret {
 }
 
 extension WebhookService {
-
     fileprivate func webhook(_ call: Call, _ path: WebhookPath) async throws -> AccountWebhook {
         await self.node.readBarrierIfClustered()
         return try await self.webhook(path.id, of: call.account)
+    }
+
+    fileprivate func webhookToOperate(_ call: Call, _ path: WebhookPath) async throws
+        -> AccountWebhook
+    {
+        let hook = try await self.webhook(call, path)
+        if hook.isOperators { try await call.requireAdminForWebhook() }
+        return hook
+    }
+
+    fileprivate func refuseIfDeclared(_ hook: AccountWebhook) throws(APIError) {
+        guard let name = hook.declaration?.name else { return }
+        let declared = self.declared
+        guard let entry = declared.entry(of: hook), let settings = declared.settings else {
+            throw APIError(.fromFile, "the settings no longer declare the webhook \(name)")
+        }
+        throw .declared("the webhook \(name)", at: entry.path, in: settings)
     }
 
     private static func facts(_ id: String, _ account: String, _ url: String?) -> Logger.Metadata {
@@ -100,10 +120,11 @@ extension WebhookService {
         -> WebhookDocument
     {
         let named = request.account ?? call.defaultAccount
-        guard let account = try call.account(named: named)?.lowercased() else {
-            throw APIError.invalid(
-                "account is missing; for all mail, use [[webhook]] in the settings")
+        let account = try call.account(named: named)?.lowercased() ?? ""
+        guard named != "" else {
+            throw APIError.invalid("account is empty; name an account, or leave it out")
         }
+        if account.isEmpty { try await call.requireAdminForWebhook() }
         var options = request.options
         options.url = request.url
         let (id, secret) = ("wh_" + Base32.text(Secrets.randomWord() | 1 << 63), WebhookSecret())
@@ -122,7 +143,7 @@ extension WebhookService {
         _ call: Call, _ path: WebhookPath, _ message: Logger.Message, url: String? = nil,
         edit: (AccountWebhook) async throws -> AccountWebhook?
     ) async throws -> WebhookDocument {
-        let old = try await self.webhook(call, path)
+        let old = try await self.webhookToOperate(call, path)
         let hook = try await call.audit(message, Self.facts(old.id, old.account, url)) { row in
             try await self.changeWebhook(old, audit: row, edit: edit)
         }
@@ -159,7 +180,7 @@ extension WebhookService {
     fileprivate func skipEvent(_ call: Call, _ path: WebhookPath, _ request: WebhookSkip)
         async throws -> WebhookDocument
     {
-        let old = try await self.webhook(call, path)
+        let old = try await self.webhookToOperate(call, path)
         let id = try await self.eventToSkip(request.eventID, of: old)
         var facts = Self.facts(old.id, old.account, nil)
         facts["event_id"] = .string(id)
@@ -180,6 +201,7 @@ extension WebhookService {
         let secret = WebhookSecret()
         let overlap = request.overlapMilliseconds ?? WebhookRotation.usualOverlapMilliseconds
         var answer = try await self.change(call, path, "webhook's secret rotated") { old in
+            try self.refuseIfDeclared(old)
             var hook = old
             hook.oldSecret = overlap > 0 ? old.secret : nil
             hook.oldSecretEnd = SystemClock.wallTime() + .milliseconds(overlap)
@@ -200,19 +222,24 @@ extension WebhookService {
             try await self.accounts.require(account)
         }
         let after = try query.after.map { text throws(APIError) in
-            guard let end = text.lastIndex(of: ":"), let slot = UInt8(text[end...].dropFirst())
+            guard let end = text.lastIndex(of: ":"), let slot = Int(text[end...].dropFirst()),
+                slot >= 0
             else {
                 throw .invalid("after takes the `next` of a page")
             }
-            return AccountWebhook.key(account ?? String(text[..<end]), slot: Int(slot))
+            return AccountWebhook.key(account ?? String(text[..<end]), slot: slot)
         }
+        let limit = query.limit ?? WebhooksQuery.usualLimit
         let page = try await self.node.tables.page(
             AccountWebhook.self, prefix: account.map { RowKey($0) } ?? RowKey(), after: after,
-            limit: query.limit ?? WebhooksQuery.usualLimit)
+            limit: limit)
+        let unstored = try await self.unstored(of: account).filter { $0.key > after ?? RowKey() }
+        let found = unstored.sorted { $0.key < $1.key } + page.rows.map(\.row)
+        let hooks = Array(found.prefix(limit))
         var answer = WebhooksDocument()
-        answer.webhooks = try await self.documents(of: page.rows.map(\.row), for: call)
-        if page.next != nil {
-            answer.next = page.rows.last.map { "\($0.row.account):\($0.row.slot)" }
+        answer.webhooks = try await self.documents(of: hooks, for: call)
+        if page.next != nil || found.count > limit {
+            answer.next = hooks.last.map { "\($0.account):\($0.slot)" }
         }
         return answer
     }
@@ -221,8 +248,13 @@ extension WebhookService {
         -> [WebhookDocument]
     {
         let seesURLs = await call.seesWebhookURLs
-        return zip(hooks, try await self.progress(of: hooks)).map { hook, progress in
+        let declared = self.declared
+        return zip(hooks, try await self.progress(of: hooks)).map { row, progress in
+            let hook = declared.resolved(row)
             var document = WebhookDocument(hook, progress.row)
+            if declared.entry(of: hook)?.settings.url.basicAuth != nil {
+                document.hasBasicAuth = true
+            }
             if !seesURLs { document.url = hook.maskedURL }
             return document
         }
@@ -235,6 +267,12 @@ extension Call {
     fileprivate var seesWebhookURLs: Bool {
         get async { await self.has(self.isConfined ? .operateAccount : .administer) }
     }
+
+    /// The operator's webhook gets the events of all mail, and may reach any address.
+    fileprivate func requireAdminForWebhook() async throws(APIError) {
+        guard await !self.has(.administer) else { return }
+        throw APIError(.forbidden, "a webhook without an account needs the role admin")
+    }
 }
 
 extension AccountWebhook {
@@ -243,6 +281,14 @@ extension AccountWebhook {
 
 extension WebhookChange {
     private static let basicAuthBytesMax = 1000
+
+    /// A `[[webhook]]` declares all values except the state and the description.
+    fileprivate var setsDeclaredValue: Bool {
+        [self.url, self.format, self.basicAuth].contains { $0 != nil }
+            || [self.kinds, self.tags, self.lists, self.streams, self.domains].contains {
+                $0 != nil
+            }
+    }
 
     fileprivate func apply(to hook: inout AccountWebhook, _ service: WebhookService) async throws {
         try await self.applyEndpoint(to: &hook, service)
@@ -272,7 +318,9 @@ extension WebhookChange {
     {
         let given = self.url.flatMap { WebURL($0, allowsUser: true) }
         if let url {
-            if let why = service.objection(to: url) { throw APIError.invalid("url: \(why)") }
+            if let why = service.objection(to: url, for: hook) {
+                throw APIError.invalid("url: \(why)")
+            }
             // Otherwise whoever may change the URL could have the password sent to them.
             let old = WebURL(hook.url)
             if old?.server != given?.server || old?.isSecure != given?.isSecure {
@@ -298,7 +346,7 @@ extension WebhookChange {
             Array(text.utf8), for: AccountWebhook.table, hook.key)
     }
 
-    private func apply(to filter: inout WebhookFilter) throws(APIError) {
+    func apply(to filter: inout WebhookFilter) throws(APIError) {
         try Self.read("events", self.kinds, "some of \(EventKind.labels)", into: &filter.kinds) {
             EventKind(label: EventKind.replacingTitles(in: $0))?.label
         }
@@ -345,6 +393,7 @@ extension WebhookDocument {
         (self.description, self.created) = (hook.description, hook.createdAt.rfc3339)
         (self.kinds, self.tags) = (hook.filter.kinds, hook.filter.tags)
         (self.lists, self.domains) = (hook.filter.lists, hook.filter.domains)
+        self.name = hook.declaration?.name
         self.streams = hook.filter.streams
         self.format = hook.format.rawValue
         self.hasBasicAuth = hook.basicAuth != nil

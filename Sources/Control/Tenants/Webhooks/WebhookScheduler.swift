@@ -3,7 +3,8 @@
 // An endpoint that hangs occupies a connection until its request times out. With a single pool,
 // enough such endpoints would stop all webhooks. So webhooks wait in three "lanes": healthy,
 // untried, and unhealthy (failing or slow). Each lane is a FIFO queue with its own limit of
-// concurrent "turns". A turn covers reading the events, the DNS lookup and the request.
+// concurrent "turns". A turn covers reading the events, the DNS lookup and the request. The
+// operator's webhooks have a fourth lane, so they never wait for a customer's endpoint.
 //
 // An account has at most `AccountWebhook.slotsMax` turns at once, and at most four in the unhealthy
 // lane. For example, if ten endpoints of one account are known to hang, four are retried at a time.
@@ -24,6 +25,7 @@ struct WebhookScheduler {
         case untried
         /// The last request has failed, or was slow.
         case unhealthy
+        case operators
     }
 
     struct Turn: Equatable, Sendable {

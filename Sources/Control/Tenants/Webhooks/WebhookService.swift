@@ -1,4 +1,4 @@
-// WebhookService.swift - the webhooks of accounts as any node serves them: state, tests, attempts.
+// WebhookService.swift - webhooks as any node serves them: state, tests, attempts.
 //
 // Why       attempts stay in the memory of the node that made them, so a request costs no log
 //           entry. Whoever wants them asks all nodes.
@@ -38,9 +38,9 @@ package final class WebhookService: Sendable {
     let node: NodeAccess
     let accounts: ClusterAccounts
     let history: HistoryService
-    let detours: WebhookDetours
-    private let client = Mutex<AccountWebhookClient?>(nil)
-    private let configuredClients = Mutex<[ConfiguredWebhookClient]>([])
+    let status: OperatorWebhookStatus
+    private let client = Mutex<WebhookClient?>(nil)
+    private let declarations = Mutex<DeclaredWebhooks>(DeclaredWebhooks(nil))
     private let attempts = Mutex(Attempts())
     /// The accounts whose test is under way.
     private let testing = Mutex<Set<String>>([])
@@ -49,8 +49,7 @@ package final class WebhookService: Sendable {
         self.node = node
         self.accounts = accounts
         self.history = history
-        self.detours = WebhookDetours(node)
-        self.detours.serve { await self.postForLeader($0, to: $1) }
+        self.status = OperatorWebhookStatus(node)
         node.serve(.webhookAttempts) { request in
             let id = request.bytes.utf8Text
             var answer = WebhookAttemptsDocument()
@@ -73,7 +72,9 @@ package final class WebhookService: Sendable {
         let own = self.accounts.scope(ofOwner: owner)
         // A masked answer must not tell a customer whom another customer has erased.
         let related = rows.filter { row in
-            guard let holder = ErasingCustomer(text: row.account)?.holder else { return true }
+            guard !owner.isEmpty, let holder = ErasingCustomer(text: row.account)?.holder else {
+                return true
+            }
             if case .account(let account) = holder { return own?.includes(account) == true }
             return holder == own?.holder
                 || holder == .platform(self.accounts.platform(ofAccount: owner))
@@ -88,18 +89,28 @@ package final class WebhookService: Sendable {
         }
     }
 
-    func use(_ client: AccountWebhookClient) { self.client.withLock { $0 = client } }
+    var declared: DeclaredWebhooks { self.declarations.withLock { $0 } }
 
-    func use(_ clients: [ConfiguredWebhookClient]) {
-        self.configuredClients.withLock { $0 = clients }
-        self.detours.forgetConfigured()
+    func use(_ settings: Settings, _ client: WebhookClient) {
+        let declared = DeclaredWebhooks(settings, after: self.declared)
+        self.client.withLock { $0 = client }
+        self.declarations.withLock { $0 = declared }
+        for webhook in settings.webhooks where webhook.account.isEmpty {
+            self.status.register(webhook.name)
+        }
     }
 
-    /// Why an account may not have this URL.
-    func objection(to text: String) -> String? {
+    /// Returns nil if the webhook's account is not active.
+    func scope(of hook: AccountWebhook) -> AccountScope? {
+        hook.isOperators
+            ? self.accounts.scope(of: .operators) : self.accounts.scope(ofOwner: hook.account)
+    }
+
+    /// Why the webhook may not have this URL.
+    func objection(to text: String, for hook: AccountWebhook) -> String? {
         guard let url = WebURL(text, allowsUser: true) else { return Self.fault(ofURL: text) }
-        return (self.client.withLock { $0?.addressPolicy } ?? WebhookAddressPolicy()).objection(
-            to: url)
+        let policy = self.client.withLock { $0?.addressPolicy } ?? WebhookAddressPolicy()
+        return hook.isOperators ? nil : policy.objection(to: url)
     }
 
     private static func fault(ofURL text: String) -> String {
@@ -117,17 +128,11 @@ package final class WebhookService: Sendable {
     func post(_ request: WebhookRequest, to hook: AccountWebhook, isTest: Bool = false) async
         -> WebhookAttempt?
     {
-        guard let client = self.client.withLock({ $0 }) else { return nil }
-        let posted: WebhookAttempt?
-        if isTest {
-            posted = await client.post(request, to: hook)
-        } else {
-            let target = WebhookTarget(hook, timeout: client.addressPolicy.settings.timeout)
-            posted = await self.detours.post(request, to: target) {
-                await client.post(request, to: hook)
-            }
-        }
-        guard var attempt = posted else { return nil }
+        let declared = self.declared.entry(of: hook)?.settings
+        guard let client = self.client.withLock({ $0 }),
+            hook.declaration == nil || declared != nil,
+            var attempt = await client.post(request, to: hook, declared: declared)
+        else { return nil }
         attempt.isTest = isTest
         var kept = attempt
         kept.retryAfter = nil
@@ -141,37 +146,11 @@ package final class WebhookService: Sendable {
         return attempt
     }
 
-    /// Posts the leader's request. The URL, the secrets and the address policy are this node's own,
-    /// so the leader cannot make it reach anything that it would not reach as the leader.
-    ///
-    /// - Returns: nil if this node does not know the webhook as the leader does.
-    private func postForLeader(_ request: WebhookRequest, to target: WebhookTarget) async
-        -> WebhookAttempt?
-    {
-        guard await self.node.state().hasBestSettings else { return nil }
-        guard let account = target.account else {
-            let client = self.configuredClients.withLock { clients in
-                clients.first { WebhookTarget($0.settings).isSame(as: target) }
-            }
-            return await client?.post(request)
-        }
-        guard let client = self.client.withLock({ $0 }) else { return nil }
-        do {
-            let key = AccountWebhook.key(account, slot: target.slot)
-            guard let hook = try await self.node.tables.row(AccountWebhook.self, key)?.row,
-                hook.isEnabled, WebhookTarget(hook, timeout: .zero).isSame(as: target)
-            else { return nil }
-            return await client.post(request, to: hook)
-        } catch {
-            return nil  // The leader tries another node.
-        }
-    }
-
     /// Disables a webhook whose endpoint has answered 410, unless it has changed since.
     func noteGone(_ hook: AccountWebhook) async {
         do {
             guard var found = try await self.node.tables.row(AccountWebhook.self, hook.key),
-                found.row == hook
+                self.declared.resolved(found.row) == hook
             else { return }
             found.row.state = .gone
             let batch = TableBatch(replacing: found, with: found.row)
@@ -186,6 +165,9 @@ package final class WebhookService: Sendable {
 
     /// Posts one event of the kind `test` from this node, whatever the filter and the state.
     package func test(_ hook: AccountWebhook) async throws -> WebhookAttemptDocument {
+        guard hook.declaration == nil || self.declared.entry(of: hook) != nil else {
+            throw APIError.invalid("the settings no longer declare this webhook")
+        }
         let mayBegin = self.testing.withLock {
             $0.count < Self.testsMax && $0.insert(hook.account).inserted
         }
@@ -194,7 +176,7 @@ package final class WebhookService: Sendable {
         let cluster = await self.node.state().cluster
         let position = try await self.progress(of: [hook])[0].position
         var (page, event) = (EventsDocument(), EventDocument())
-        (event.kind, event.account, event.id) = ("test", hook.account, "test")
+        (event.kind, event.account, event.id) = ("test", hook.account.nilIfEmpty, "test")
         (event.cluster, event.time) = (Base32.text(cluster.raw), SystemClock.wallTime().rfc3339)
         event.eventID = "\(event.cluster).\(Base32.text(Secrets.randomWord())).test"
         event.isTest = true

@@ -1,43 +1,28 @@
-// WebhookStore.swift - where a driver finds its webhooks, and saves their positions.
+// WebhookStore.swift - finds the webhooks, reads their shared pass, and saves their positions.
 //
-// See       AccountWebhookStore, ConfiguredWebhookStore.
+// Below `FeatureLevel.declarations`, a `[[webhook]]` has no row. The store then builds the row in
+// memory, and saves its position as a `WebhookPosition`, where release 0.6.0 looks for it.
+//
+// Order     1 A page of the history is read. 2 The table of webhooks is read, so it is at least as
+//           new. 3 The page is handed out. So the watermark never passes an unknown webhook.
+// See       WebhookWatermarkWriter; Docs/Internals/History.md#webhooks.
 
+import Cluster
 import History
+import MailQueue
+import Metrics
+import Networking
+import NodeAPI
 import Primitives
 import QueueModel
+import Raft
+import Settings
 import Tables
 
-protocol WebhookStore: Sendable {
-    associatedtype Hook: WebhookSubscription
-    associatedtype Changes: Sendable
-
-    /// An engine at the saved positions. Nil unless this node leads, and has webhooks to serve.
-    mutating func begin() async -> WebhookEngine<Hook>?
-
-    /// Nil once the leadership of `begin` has ended. The parameters are those of the shared pass.
-    mutating func poll(after head: EventPosition, accounts: Set<String>) async
-        -> WebhookUpdate<Hook>?
-
-    /// What is due to be saved now, if anything.
-    mutating func changes(
-        of engine: inout WebhookEngine<Hook>, idleInterval: Duration, isLast: Bool
-    )
-        -> Changes?
-
-    /// If this fails, later changes make up for it.
-    mutating func save(_ changes: Changes) async
-
-    /// False if this node may no longer save.
-    mutating func prepareLastSave() async -> Bool
-
-    /// This node does not send now, so it reports no lag and no failure.
-    mutating func noteIdle()
-}
-
 /// What has happened since the last poll.
-struct WebhookUpdate<Hook: WebhookSubscription>: Sendable {
+struct WebhookUpdate: Sendable {
     let cluster: ClusterID
-    var changed: [Hook] = []
+    var changed: [AccountWebhook] = []
     var removed: [RowKey] = []
     /// The next page of the shared pass.
     var page: EventPage?
@@ -47,4 +32,188 @@ struct WebhookUpdate<Hook: WebhookSubscription>: Sendable {
     var hasMore = false
     /// No webhook and no saved row is left.
     var isFinished = false
+}
+
+struct WebhookStore {
+    private static let pageEvents = 2000
+    private static let connectionsPerLaneMax = 128
+    private static let commitTimeout = Duration.seconds(2)
+
+    struct Changes: Sendable {
+        let batches: [WebhookWatermarkWriter.Batch]
+        /// Those of the webhooks that have no row.
+        let positions: [WebhookPosition]
+    }
+
+    /// What the node has applied, at one instant.
+    private struct View: Sendable {
+        var state: NodeState
+        var hooks: ResidentRows<AccountWebhook>
+        var digest: UInt64
+        var saved: WebhookWatermarkWriter.Saved
+        var declared: DeclaredWebhooks
+        var unstored: [AccountWebhook]
+        /// These have neither a row nor a position yet.
+        var unstarted: [DeclaredWebhooks.Entry]
+
+        var isEmpty: Bool {
+            self.hooks.first(1).isEmpty && self.unstored.isEmpty && self.saved.isEmpty
+        }
+
+        subscript(key: RowKey) -> AccountWebhook? {
+            self.hooks[key].map(self.declared.resolved) ?? self.unstored.first { $0.key == key }
+        }
+
+        /// The keys of the webhooks that may have been added, changed or removed.
+        func changedKeys(since old: View) -> [RowKey] {
+            var keys = Set(self.unstored.map(\.key)).symmetricDifference(old.unstored.map(\.key))
+            if self.digest != old.digest {
+                keys.formUnion(self.hooks.changedKeys(since: old.hooks))
+            }
+            if self.declared !== old.declared {
+                keys.formUnion((self.declared.entries + old.declared.entries).map(\.key))
+            }
+            return keys.sorted()
+        }
+    }
+
+    private let service: WebhookService
+    private let transport: WebhookTransport
+    /// Nil unless this node leads.
+    private var lastView: View?
+    private var readAt = SystemClock.bootTime()
+    private var writer = WebhookWatermarkWriter()
+    private let failing = Gauge(label: "posthouse_account_webhooks_failing")
+    private let stalled = Gauge(label: "posthouse_account_webhooks_stalled_seconds")
+
+    private var node: NodeAccess { self.service.node }
+
+    init(_ service: WebhookService, transport: WebhookTransport) {
+        self.service = service
+        self.transport = transport
+    }
+
+    /// Nil unless this node leads.
+    private func view() async -> View? {
+        let declared = self.service.declared
+        let view = await self.node.inspect { queue, state -> View? in
+            guard state.webhookTerm != nil else { return nil }
+            let unstored = declared.unstored(in: queue)
+            return View(
+                state: state, hooks: queue.records.tables.rows(AccountWebhook.self, at: state.now),
+                digest: queue.records.tables.digest(of: AccountWebhook.table),
+                saved: WebhookWatermarkWriter.Saved(queue.records.tables, at: state.now),
+                declared: declared, unstored: unstored.rows, unstarted: unstored.unstarted)
+        }
+        for entry in view?.unstarted ?? [] {
+            guard let start = await self.service.firstPosition(of: entry) else { break }
+            await self.commit([WebhookPosition(name: entry.settings.name, position: start)])
+        }
+        return view
+    }
+
+    private func commit(_ positions: [WebhookPosition]) async {
+        var batch = TableBatch()
+        for position in positions { batch.move(position) }
+        do {
+            _ = try await self.node.propose(.change(batch), timeout: Self.commitTimeout)
+        } catch {
+            return  // the next commit covers it
+        }
+    }
+
+    /// Returns an engine at the saved positions, if this node leads and has webhooks to serve.
+    mutating func begin() async -> WebhookEngine? {
+        guard let view = await self.view(), !view.isEmpty else { return nil }
+        self.lastView = view
+        self.readAt = SystemClock.bootTime()
+        self.writer = WebhookWatermarkWriter()
+        let hooks = view.hooks.all().map(view.declared.resolved)
+        let watermark = view.saved.watermark?.position
+        let oldest = EventPosition(index: hooks.map(\.epoch).min() ?? view.state.applied.index)
+        let perLane = min(Self.connectionsPerLaneMax, max(4, FileQuota(deliveries: 1).total / 64))
+        var engine = WebhookEngine(
+            head: max(watermark ?? oldest, oldest), now: self.readAt, perLane: perLane)
+        for hook in hooks {
+            let row = view.saved.rows[hook.key]
+            engine.use(hook, at: hook.position(row, watermark: watermark), saved: row)
+        }
+        for hook in view.unstored {
+            engine.use(hook, at: hook.start, saved: view.saved.rows[hook.key])
+        }
+        return engine
+    }
+
+    /// Returns nil once the leadership of `begin` has ended.
+    ///
+    /// - Parameter accounts: the owners of the engine's webhooks.
+    mutating func poll(after head: EventPosition, accounts: Set<String>) async
+        -> WebhookUpdate?
+    {
+        var filter = EventFilter()
+        if !accounts.contains("") { filter.accounts = accounts }
+        if accounts.contains(where: { Platform.name(ofOwner: $0) != nil }) {
+            filter.scope = self.transport.allAccounts
+        }
+        let page = await self.transport.page(after: head, filter, limit: Self.pageEvents)
+        guard let known = self.lastView, let view = await self.view(),
+            view.state.leadingTerm == known.state.leadingTerm
+        else { return nil }
+        self.lastView = view
+        let now = SystemClock.bootTime()
+        if page != nil { self.readAt = now }
+        self.stalled.record((now - self.readAt).inSeconds)
+
+        var update = WebhookUpdate(cluster: view.state.cluster)
+        let keys = view.changedKeys(since: known)
+        update.changed = keys.compactMap { view[$0] }
+        update.removed = keys.filter { view[$0] == nil }
+        // The page lacks the events of an account that has just made its first webhook.
+        if update.changed.allSatisfy({ accounts.contains($0.account) }) { update.page = page }
+        update.scope = filter.scope
+        update.hasMore = page?.isAtEnd == false
+        update.isFinished = view.isEmpty
+        return update
+    }
+
+    /// Updates the metrics and the status, and returns what is due to be saved.
+    mutating func changes(of engine: inout WebhookEngine, idleInterval: Duration, isLast: Bool)
+        -> Changes?
+    {
+        guard let view = self.lastView else { return nil }
+        let batches = self.writer.batches(
+            &engine, over: view.saved, now: SystemClock.bootTime(), idleInterval: idleInterval,
+            isLast: isLast)
+        self.failing.record(self.writer.failing.count)
+        self.service.status.show(engine.operatorsStreams)
+        guard !batches.isEmpty else { return nil }
+        let positions = view.unstored.compactMap { hook in
+            engine.stream(hook.key).map {
+                WebhookPosition(name: hook.positionName, position: $0.position(head: engine.head))
+            }
+        }
+        return Changes(batches: batches, positions: positions)
+    }
+
+    /// If this fails, later changes make up for it.
+    mutating func save(_ changes: Changes) async {
+        guard let saved = self.lastView?.saved else { return }
+        if !changes.positions.isEmpty { await self.commit(changes.positions) }
+        self.writer.stored(
+            await WebhookWatermarkWriter.store(changes.batches, over: saved, self.node))
+    }
+
+    /// Returns false if this node may no longer save.
+    mutating func prepareLastSave() async -> Bool {
+        self.lastView = await self.view()
+        return self.lastView != nil
+    }
+
+    /// This node does not send now, so it reports no lag and no failure.
+    mutating func noteIdle() {
+        self.service.status.show([])
+        self.lastView = nil
+        self.failing.record(0)
+        self.stalled.record(0)
+    }
 }

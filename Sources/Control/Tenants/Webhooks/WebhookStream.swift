@@ -65,22 +65,32 @@ struct WebhookItem: Equatable, Sendable {
     }
 }
 
-struct WebhookStream<Hook: WebhookSubscription> {
+extension AccountWebhook {
+    var isEnabled: Bool { self.state == .enabled }
+    var batchEventsMax: Int { self.format.hasBatches ? self.batch : 1 }
+
+    var selection: WebhookFilter {
+        guard self.format != .posthouse, self.filter.kinds.isEmpty else { return self.filter }
+        var filter = self.filter
+        filter.kinds = self.format.defaultKinds.map(\.label)
+        return filter
+    }
+}
+
+struct WebhookStream {
     private static var batchBytesMax: Int { 512 << 10 }
     private static var bytesMax: Int { 4 << 20 }
     private static var readEventsMin: Int { 50 }
-    /// A stream that posts whole pages is never live.
-    static var postsWholePages: Bool { Hook.policy.batching == .wholePages }
 
     enum Phase: Equatable {
         case idle, queued, busy
         /// The stream waits until this tick of the engine.
         case waiting(Int64)
-        /// No job follows in this engine.
+        /// The stream waits for a reload, or for a change of its webhook.
         case suspended
     }
 
-    var hook: Hook { didSet { self.filter = EventFilter(self.hook.selection) } }
+    var hook: AccountWebhook { didSet { self.filter = EventFilter(self.hook.selection) } }
     private(set) var filter: EventFilter
     var phase = Phase.idle
     var lane = WebhookScheduler.Lane.untried
@@ -88,8 +98,6 @@ struct WebhookStream<Hook: WebhookSubscription> {
     /// The position in this row is always nil; `position(head:)` computes it.
     var progress: WebhookProgress
     var limit: WebhookBatchLimit
-    /// The next job lets events gather for this long.
-    var delay = Duration.zero
     /// The extent of the batch that has failed, so that a retry has the same body.
     var failedBatch: (next: EventPosition, isAtEnd: Bool, count: Int)?
     /// How often the endpoint has refused batches, and where the last of them ends.
@@ -98,34 +106,27 @@ struct WebhookStream<Hook: WebhookSubscription> {
     private(set) var bytes = 0
     private(set) var isLive: Bool
     private(set) var readTo: EventPosition
-    /// The end of the last batch that was confirmed, or the stream's start.
-    private(set) var lastBatchEnd: EventPosition
-    /// Whether the stream's last own read has reached the end of the history.
-    private var hasReadToEnd = false
     /// This position is valid only while there are items.
     private var confirmed: EventPosition
 
-    init(_ hook: Hook, _ saved: WebhookProgress?, at: EventPosition, head: EventPosition) {
+    init(_ hook: AccountWebhook, _ saved: WebhookProgress?, at: EventPosition, head: EventPosition)
+    {
         self.hook = hook
         self.filter = EventFilter(hook.selection)
         self.progress = WebhookProgress(key: hook.key, epoch: hook.epoch)
         if let saved, saved.epoch == hook.epoch { self.progress = saved }
         self.progress.position = nil
         self.limit = WebhookBatchLimit(eventsMax: hook.batchEventsMax)
-        self.isLive = !Self.postsWholePages && at >= head
+        self.isLive = at >= head
         self.readTo = at
         self.confirmed = at
-        self.lastBatchEnd = at
         if self.progress.failingSince != nil { self.lane = .unhealthy }
     }
 
     var hasWork: Bool { !self.items.isEmpty || !self.isLive }
 
     /// How many events it reads at once. Small batches share a read.
-    var readLimit: Int {
-        self.failedBatch?.count
-            ?? max(self.limit.events, Self.postsWholePages ? 1 : Self.readEventsMin)
-    }
+    var readLimit: Int { self.failedBatch?.count ?? max(self.limit.events, Self.readEventsMin) }
 
     /// The endpoint has confirmed all events up to here.
     func position(head: EventPosition) -> EventPosition {
@@ -149,8 +150,7 @@ struct WebhookStream<Hook: WebhookSubscription> {
     mutating func take(_ page: EventPage, head: EventPosition) {
         for item in WebhookItem.all(of: page) { self.append(item) }
         self.readTo = page.next
-        self.hasReadToEnd = page.isAtEnd
-        self.isLive = !Self.postsWholePages && page.next >= head
+        self.isLive = page.next >= head
         self.noteOldest()
     }
 
@@ -171,8 +171,7 @@ struct WebhookStream<Hook: WebhookSubscription> {
         var count = 0
         let limit = self.failedBatch?.count ?? self.limit.events
         for item in self.items {
-            let isFull = count >= limit || bytes >= Self.batchBytesMax
-            if isFull, !Self.postsWholePages { break }
+            if count >= limit || bytes >= Self.batchBytesMax { break }
             switch item.content {
             case .event(let event): page.events.append(event)
             case .gap(let gap): page.gaps.append(gap)
@@ -180,15 +179,6 @@ struct WebhookStream<Hook: WebhookSubscription> {
             page.next = item.after
             bytes += item.bytes
             count += 1
-        }
-        if Self.postsWholePages {
-            // A failed batch that was read again keeps its body, unless it has lost events.
-            let same = self.failedBatch.flatMap {
-                $0.count == count && page.next <= $0.next ? $0 : nil
-            }
-            page.next = same?.next ?? self.readTo
-            page.isAtEnd = same?.isAtEnd ?? self.hasReadToEnd
-            return page
         }
         page.isAtEnd = self.isLive && count == self.items.count
         if let failedBatch, failedBatch.next == page.next { page.isAtEnd = failedBatch.isAtEnd }
@@ -199,7 +189,6 @@ struct WebhookStream<Hook: WebhookSubscription> {
         self.items.removeAll { $0.after <= position }
         if self.items.isEmpty { self.items = [] }  // frees the memory
         self.bytes = self.items.reduce(0) { $0 + $1.bytes }
-        self.lastBatchEnd = position
         self.confirmed = position
         self.readTo = max(self.readTo, position)
         self.failedBatch = nil
@@ -213,6 +202,13 @@ struct WebhookStream<Hook: WebhookSubscription> {
     private mutating func noteOldest() {
         guard self.isLive || !self.items.isEmpty else { return }
         self.progress.waitingSince = self.items.first?.time
+    }
+
+    mutating func endWait() {
+        switch self.phase {
+        case .waiting, .suspended: self.phase = .idle
+        case .idle, .queued, .busy: break
+        }
     }
 
     /// Gives up the items; they will be read again.

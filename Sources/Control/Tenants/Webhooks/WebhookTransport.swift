@@ -1,93 +1,112 @@
-// WebhookTransport.swift - how a driver reads the events of one webhook, and posts them.
-//
-// See       AccountWebhookTransport, ConfiguredWebhookTransport.
+// WebhookTransport.swift - reads and posts the events that a webhook's owner may see.
 
+import API
+import Cluster
+import Directories
 import History
-import Networking
+import Metrics
 import NodeAPI
+import OpenSSL
 import Primitives
 import QueueModel
 
-protocol WebhookTransport: Sendable {
-    associatedtype Hook: WebhookSubscription
+actor WebhookTransport {
+    private let service: WebhookService
+    /// Webhooks that are behind read one after the other, so the shared pass waits for one at most.
+    private var lastRead: Task<EventPage?, Never>?
+    private let confirmed = Counter(label: "posthouse_account_webhook_events_total")
+    private let failures = Counter(label: "posthouse_account_webhook_failures_total")
+
+    init(_ service: WebhookService) { self.service = service }
 
     /// See `HistoryThread.erasureVersion`.
-    var erasureVersion: Int { get }
+    nonisolated var erasureVersion: Int { self.service.node.history?.erasureVersion ?? 0 }
 
-    /// Nil if this node cannot read now.
-    func read(after cursor: EventCursor, limit: Int, for hook: Hook) async -> EventPage?
+    nonisolated var allAccounts: AccountScope { self.service.accounts.scope(of: .operators) }
+
+    /// Returns nil if the history fails, or has a gap here that a peer may still fill.
+    ///
+    /// - Parameter hook: is nil for the shared pass.
+    nonisolated func page(
+        after position: EventPosition, _ filter: EventFilter, limit: Int,
+        for hook: AccountWebhook? = nil
+    ) async -> EventPage? {
+        var stall: HistoryFailure?
+        defer { self.service.status.noteRead(for: hook, stall: stall) }
+        let lost = await self.service.node.state().lostEvents
+        do {
+            let page = try await self.service.history.ask(after: position.index) {
+                store throws(HistoryFault) in
+                try store.page(after: position, filter, limit: limit, lost: lost)
+            }
+            guard page.isBlocked, page.next == position else { return page }
+            stall = .catchingUp
+        } catch {
+            stall = error
+        }
+        return nil
+    }
+
+    func read(after position: EventPosition, limit: Int, for hook: AccountWebhook) async
+        -> EventPage?
+    {
+        var filter = EventFilter(hook.selection)
+        if let name = Platform.name(ofOwner: hook.account) {
+            filter.confine(to: self.service.accounts.scope(of: .platform(name)))
+        } else if !hook.isOperators {
+            filter.select(self.service.accounts.id(named: hook.account), isConfined: false)
+            filter.accounts = [hook.account]
+        }
+        // The operator's webhooks do not wait for the reads of customers.
+        if hook.isOperators {
+            return await self.page(after: position, filter, limit: limit, for: hook)
+        }
+        let read = Task { [filter, earlier = self.lastRead] in
+            _ = await earlier?.value
+            return await self.page(after: position, filter, limit: limit, for: hook)
+        }
+        self.lastRead = read
+        return await read.value
+    }
 
     /// Makes at most one request.
-    func post(_ page: EventPage, of cluster: ClusterID, to hook: Hook) async -> WebhookOutcome
+    nonisolated func post(_ page: EventPage, of cluster: ClusterID, to hook: AccountWebhook) async
+        -> WebhookOutcome
+    {
+        // The pass may not have seen yet that the account is deleted, or the declaration changed.
+        guard let scope = self.service.scope(of: hook), hook.belongs(to: scope),
+            self.service.declared.resolved(hook) == hook
+        else { return .postponed }
+        var frame = page
+        if !hook.isOperators { frame.events = [] }
+        var body = EventsDocument(frame, of: cluster)
+        if !hook.isOperators {
+            body.events = page.events.compactMap {
+                self.service.history.document(of: $0, for: scope)
+            }
+        } else if !hook.format.hasBatches, !page.gaps.isEmpty {
+            self.service.status.noteUntoldGap(of: hook)
+        }
+        guard
+            let request = WebhookRequest(
+                body, of: page.events, as: hook.format, skipping: hook.skipped)
+        else { return .hidden(upTo: page.next) }
+        guard let attempt = await self.service.post(request, to: hook), !Task.isCancelled
+        else { return .postponed }
+        if attempt.status == 410, !hook.isOperators { await self.service.noteGone(hook) }
+        return .attempted(page, attempt, random: Secrets.randomWord())
+    }
 
     /// Counts and logs an attempt, once the engine has decided what follows it.
-    func report(_ attempt: WebhookAttempt, next: WebhookNextJob)
-}
-
-/// How a job has ended.
-enum WebhookOutcome: Sendable {
-    /// Nothing was to be sent.
-    case nothing
-    /// This node cannot read events or open the secret now.
-    case postponed
-    /// The batch has only what is skipped, or hidden from the account, or unknown to the format.
-    case hidden(upTo: EventPosition)
-    case attempted(EventPage, WebhookAttempt, random: UInt64)
-}
-
-struct WebhookAttempt: Equatable, Sendable {
-    static let answerBytesMax = 256
-
-    var time: WallTime
-    var duration = Duration.zero
-    /// 0: there was no answer.
-    var status = 0
-    /// Empty if the request was confirmed.
-    var failure = ""
-    var answer = ""
-    var retryAfter: String?
-    var requestID = ""
-    var events = 0
-    /// That of the only event.
-    var eventID: String?
-    var isTest = false
-    var reach = Reach.sent
-
-    /// How far the request has got. Raw values are sent to peers.
-    enum Reach: UInt8 {
-        /// The endpoint may have received the request.
-        case sent
-        /// The DNS lookup, the connection or the TLS handshake has failed.
-        case unsent
-        /// The address policy or a lost secret has kept the node from trying.
-        case forbidden
-    }
-
-    /// Whether the request might succeed from another node. A list of allowed addresses, at the
-    /// endpoint or at a proxy, answers 403 or 407.
-    var mayBlameNode: Bool { self.reach != .forbidden && [0, 403, 407].contains(self.status) }
-
-    var isConfirmed: Bool { self.status / 100 == 2 }
-
-    /// Handlers and their firewalls answer so to an event that they cannot take.
-    var mayBlameContent: Bool {
-        [400, 403, 404, 406, 409, 422, 500].contains(self.status) && self.retryAfter == nil
-    }
-
-    mutating func record(_ failure: HTTPFailure) {
-        self.failure = failure.reason
-        switch failure.kind {
-        case .unreachable: self.reach = .unsent
-        case .tls: self.reach = failure.followsHandshake ? .sent : .unsent
-        case .timedOut, .tooLarge, .notHTTP, .closed, .cutShort, .withdrawn, .other: break
+    nonisolated func report(
+        _ attempt: WebhookAttempt, of hook: AccountWebhook, next: WebhookNextJob
+    ) {
+        if hook.isOperators {
+            self.service.status.note(attempt, of: hook, next: next)
+        } else if attempt.isConfirmed {
+            self.confirmed.increment(by: attempt.events)
+        } else {
+            self.failures.increment()
         }
-    }
-
-    mutating func record(_ response: HTTPClient.Response) {
-        self.status = response.status
-        self.retryAfter = response.retryAfter
-        self.answer = response.body.utf8Text
-        let hint = response.status / 100 == 3 ? "; redirects are not followed" : ""
-        if !self.isConfirmed { self.failure = "HTTP status \(response.status)\(hint)" }
     }
 }

@@ -1,4 +1,4 @@
-// WebhookWatermarkWriter.swift - saves the positions of the accounts' webhooks once a second.
+// WebhookWatermarkWriter.swift - saves the positions of all webhooks once a second.
 //
 // A new leader must know up to which event each webhook has been served. Storing every position
 // after every request would flood the replicated log. So all webhooks that keep up share one
@@ -66,7 +66,7 @@ struct WebhookWatermarkWriter {
         }
     }
 
-    /// These webhooks are failing. The set is never iterated.
+    /// These webhooks of accounts and platforms are failing. The set is never iterated.
     private(set) var failing: Set<RowKey> = []
     /// This writer has last seen or stored this stamp. If it is nil, all rows must be compared.
     private var stamp: UInt64?
@@ -75,7 +75,7 @@ struct WebhookWatermarkWriter {
 
     /// Returns the batches to store now, in order. Report the result of storing them to `stored`.
     mutating func batches(
-        _ engine: inout WebhookEngine<AccountWebhook>, over saved: Saved, now: Instant,
+        _ engine: inout WebhookEngine, over saved: Saved, now: Instant,
         idleInterval: Duration,
         isLast: Bool
     ) -> [Batch] {
@@ -91,7 +91,7 @@ struct WebhookWatermarkWriter {
         let old = saved.watermark?.position ?? EventPosition(index: 0)
         let new = isLast ? engine.head : last.head
         let all = engine.rows(for: new)
-        for row in all {
+        for row in all where row.key.owner != RowKey("") {
             if row.failingSince == nil {
                 self.failing.remove(row.key)
             } else {

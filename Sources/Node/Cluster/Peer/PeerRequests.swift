@@ -158,18 +158,6 @@ extension NodeAccess {
         try await self.answer(of: peer, topic, bytes, timeout).get()
     }
 
-    /// Like `ask`, but a node that is connected and no member counts as unreachable.
-    package func askMember(
-        _ peer: NodeName, _ topic: PeerTopic, _ bytes: [UInt8], timeout: Duration
-    ) async -> PeerAnswer {
-        await self.answer(of: peer, topic, bytes, timeout, isSecret: true)
-    }
-
-    /// Returns the other nodes that have a link to this node, in the order of their names.
-    package func linkedPeers() async -> [NodeName] {
-        await self.onLoop { $0.context.directory.peers.filter(\.hasControl).map(\.name).sorted() }
-    }
-
     /// Asks all members at once, this node too.
     ///
     /// - Parameter isSecret: a node that is connected, but no member yet, counts as unreachable.

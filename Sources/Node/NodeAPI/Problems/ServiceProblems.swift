@@ -13,7 +13,6 @@ extension ProblemKind {
         .authFailing,
         .recipientCheckFailing,
         .webhookFailing,
-        .webhookDetour,
         .notifyFailing,
         .sealKeyUnsaved,
     ]
@@ -105,18 +104,9 @@ extension ProblemKind {
             The endpoint of a [webhook](../Guides/Webhooks.md#retries) does not acknowledge any \
             events.
             """,
-        remedy: "repair the endpoint, or correct its [[webhook]]; a reload retries the endpoint at "
-            + "once")
-
-    package static let webhookDetour = ProblemKind(
-        "webhook_detour", .warning, about: .node,
-        meaning: """
-            The leader cannot reach the endpoint of a [webhook](../Guides/Webhooks.md#retries), \
-            and another node sends the events instead.
-            """,
         remedy: """
-            check the firewall and the DNS servers of NODE, and whether the endpoint allows its \
-            address; events are still delivered in the meantime
+            repair the endpoint, correct the webhook's URL, or check the leader's firewall; a \
+            reload retries the endpoint at once
             """)
 
     package static let notifyFailing = ProblemKind(

@@ -288,6 +288,7 @@ package struct AdminClient {
             case 409 where fault.error == ErrorCode.noAuthority.name: .configuration
             case 409 where fault.error == ErrorCode.listNeedsChoice.name: .usage
             case 409 where fault.error == ErrorCode.accessNeedsChoice.name: .usage
+            case 409 where fault.error == ErrorCode.webhookExists.name: .badData
             case 409: .tryAgain
             case 422 where fault.error == ErrorCode.badSettings.name: .configuration
             case 503 where fault.error == ErrorCode.noQuorum.name: .noQuorum

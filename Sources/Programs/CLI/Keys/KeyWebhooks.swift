@@ -85,7 +85,8 @@ struct KeyWebhooks {
                 + (first.isEnabled ? "still enabled:" : "now disabled:"))
         for hook in webhooks.prefix(Self.shownMax) {
             let doubt = hook.isCertain ? "" : " (perhaps; the audit log is incomplete)"
-            terminal.tell(Human.safe("    \(hook.id) of \(hook.account): \(hook.url)") + doubt)
+            let owner = hook.account.isEmpty ? "the operator" : hook.account
+            terminal.tell(Human.safe("    \(hook.id) of \(owner): \(hook.url)") + doubt)
         }
         if webhooks.count > Self.shownMax {
             terminal.tell("    and \(webhooks.count - Self.shownMax) more; see posthouse audit")

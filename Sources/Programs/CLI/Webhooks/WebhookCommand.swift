@@ -1,4 +1,4 @@
-// WebhookCommand.swift - posthouse webhook: the webhooks of accounts.
+// WebhookCommand.swift - posthouse webhook: creates, inspects and changes webhooks.
 
 import API
 package import ArgumentParser
@@ -17,6 +17,8 @@ package struct WebhookCommand: ParsableCommand, CommandWithExamples {
         CommandExample(
             "Create a webhook for failed mail.",
             "webhook create https://shop.example/hooks --account shop --events returned,expired"),
+        CommandExample(
+            "Create a webhook for all mail.", "webhook create https://logs.example/hooks"),
         CommandExample(
             "Post events to a bounce handler that was written for SES.",
             "webhook create https://me:secret@shop.example/ses --account shop --format ses"),
@@ -87,13 +89,15 @@ struct WebhookArgument: ParsableArguments {
 
 struct WebhookCreate: APICommand {
     static let configuration = CommandConfiguration(
-        commandName: "create", abstract: "Create a webhook, and print its secret once.")
+        commandName: "create", abstract: "Create a webhook, and print its secret once.",
+        discussion: "The exit code is 65 if the same webhook exists already.")
     @OptionGroup var server: AdminOptions
     @Argument(help: "The URL to which events are posted.") var url: String
     @Option(
         help: ArgumentHelp(
             "The account whose events are sent. Not needed with that account's own API key. "
-                + "A platform leaves it out to get the events of all its accounts."))
+                + "Without it, an admin gets the events of all mail, and a platform those of all "
+                + "its accounts."))
     var account: String?
     @OptionGroup var options: WebhookOptions
 
@@ -107,7 +111,7 @@ struct WebhookCreate: APICommand {
 
 struct WebhookList: APICommand {
     static let configuration = CommandConfiguration(
-        commandName: "list", abstract: "List the webhooks of accounts.")
+        commandName: "list", abstract: "List webhooks.")
     @OptionGroup var server: AdminOptions
     @Option(help: "Restrict the command to this account.") var account: String?
 
@@ -120,8 +124,10 @@ struct WebhookList: APICommand {
         }
         api.show(document: all) { all in
             Human.table(
-                ["ID", "ACCOUNT", "STATE", "WAITING SINCE", "URL"],
-                rows: all.webhooks.map { [$0.id, $0.account, $0.state, $0.waitingSince, $0.url] })
+                ["ID", "ACCOUNT", "STATE", "WAITING SINCE", "URL", "NAME"],
+                rows: all.webhooks.map {
+                    [$0.id, $0.owner, $0.state, $0.waitingSince, $0.url, $0.name]
+                })
         }
     }
 }
@@ -284,12 +290,14 @@ struct WebhookDelete: APICommand {
 }
 
 extension WebhookDocument {
+    fileprivate var owner: String { self.account.isEmpty ? "(operator)" : self.account }
+
     fileprivate var text: String {
         func joined(_ texts: [String]) -> String? {
             texts.isEmpty ? nil : texts.joined(separator: ", ")
         }
         let lines: [(String, String?)] = [
-            ("id", self.id), ("account", self.account), ("url", self.url),
+            ("id", self.id), ("name", self.name), ("account", self.owner), ("url", self.url),
             ("description", self.description.isEmpty ? nil : self.description),
             ("format", self.format), ("authentication", self.hasBasicAuth ? "Basic" : nil),
             ("events", joined(self.kinds) ?? "the usual ones"), ("tags", joined(self.tags)),

@@ -208,7 +208,7 @@ def account_examples(shop: Application, is_operator: bool) -> dict[str, Table]:
 
     shop.vouch_for("shop.test")
     hook = {"url": f"http://{LOOPBACK}:{free_port()}/", "events": ["expired"]}
-    kept, gone = (named(shop.request("/v1/webhooks", hook)) for _ in range(2))
+    kept, gone = (named(shop.request("/v1/webhooks", hook | {"tags": [tag]})) for tag in "ab")
     tomorrow = datetime.datetime.now(datetime.UTC) + datetime.timedelta(days=1)
     mail = {"from": "ann@shop.test", "to": ["ok@far.test"], "text": "Hello",
             "send_at": tomorrow.isoformat()}

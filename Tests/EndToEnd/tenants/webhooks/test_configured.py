@@ -116,6 +116,8 @@ def test_webhook_leader(rig: HistoryRig) -> None:
     wait_for("a retry", lambda: len(endpoint.answers) <= 998)
     for relay in rig.relays:
         wait_for("the note", lambda: "HTTP status 503" in relay.run("cluster", "status").stdout)
+    wait_for("the saved position",
+             lambda: first.get("/v1/webhooks")["webhooks"][0]["waiting_since"])
     first.kill()
     endpoint.answers = []
     second = rig.leader()

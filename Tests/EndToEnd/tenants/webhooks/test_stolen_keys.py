@@ -23,7 +23,7 @@ def created_by(creator: Application, role: str = "manage") -> Application:
 
 
 def hook_of(app: Application) -> str:
-    return str(succeeded(app.request("/v1/webhooks", HOOK))["id"])
+    return str(succeeded(app.request("/v1/webhooks", {"url": HOOK["url"] + app.id}))["id"])
 
 
 def disabled(node: Node) -> set[str]:

@@ -123,14 +123,14 @@ def test_managing(rig: WebhookRig) -> None:
         rig.refused(shop.request("/v1/webhooks", {"url": url}), 400, words)
     for since in ("2020-01-01T25:00:00", "2999-01-01T00:00:00Z"):
         rig.refused(shop.request(f"{endpoint.path}/replay", {"since": since}), 400, "since")
-    rig.refused(node.request("/v1/webhooks", {"url": endpoint.url}), 400, "account")
     trial = Application(node, "shop", "manage", "--test")
     rig.refused(trial.request(endpoint.path, method="DELETE"), 403, "test key")
     rig.equal("a deletion", [node.call(f"webhook delete {endpoint.id} {flag}").returncode
                              for flag in ("", "--yes", "--yes")], [77, 0, 66])
     with ThreadPoolExecutor(4) as pool:
         statuses = pool.map(
-            lambda _: shop.request("/v1/webhooks", {"url": endpoint.url}).status, range(21))
+            lambda n: shop.request("/v1/webhooks", {"url": f"{endpoint.url}{n}"}).status,
+            range(21))
     rig.equal("the limit", sorted(statuses), [200] * 20 + [409])
     page = shop.get("/v1/webhooks?limit=15")
     rig.equal("the next page", len(shop.get(f"/v1/webhooks?after={page['next']}")["webhooks"]), 5)

@@ -1,6 +1,6 @@
 // Webhooks: their state, their last attempts, a test and a replay.
 
-import { path, post, request } from "../core/api.js";
+import { may, path, post, request } from "../core/api.js";
 import { dialog } from "../core/dialog.js";
 import { fill, h, update } from "../core/dom.js";
 import { count, shellWord, time } from "../core/format.js";
@@ -25,7 +25,7 @@ const FILTERS = [["tags", "Tags", "NAME or NAME=VALUE"], ["lists", "Lists", ""],
 /** @param {any} webhook */
 const kindsText = webhook => webhook.events.join(", ") || "the default events";
 /** @param {any} webhook */
-const placeOf = ({ account, id }) => url(["senders", "account", account, "webhooks", id]);
+const placeOf = ({ account, id }) => url(["senders", ...account ? ["account", account] : [], "webhooks", id]);
 
 /** @param {Owner} owner */
 export function showWebhooks(owner) {
@@ -34,7 +34,7 @@ export function showWebhooks(owner) {
   fill(view.root, owner.top(), card({ title: "Webhooks",
     hint: owner.isPlatform ? "These webhooks receive the events of all the platform's accounts."
       : account ? "Webhooks post the account's events to an application."
-      : "These are the webhooks of all accounts. Webhooks in the settings are not listed.",
+      : "These are the webhooks of all accounts, and those for all mail.",
     actions: account && owner.mayChange && button("Add a webhook", () => create(owner), "main") }, list));
   return view.every(SLOW_MS, async () => {
     const { webhooks, next } =
@@ -42,7 +42,7 @@ export function showWebhooks(owner) {
     update(list, table([
       { title: "URL", kind: "text", cell: one =>
         [one.url, one.description && h("small.quiet.senders-below", one.description)] },
-      ...account ? [] : [{ title: "Account", cell: (/** @type {any} */ one) => one.account }],
+      ...account ? [] : [{ title: "Account", cell: (/** @type {any} */ one) => one.account || "(all mail)" }],
       { title: "State", cell: one => stateBadge(one.state) },
       { title: "Events", cell: kindsText },
       { title: "Last failure", kind: "text", cell: one => one.failure },
@@ -104,18 +104,20 @@ export function showWebhook(owner, id) {
   fill(view.root, content);
   return view.every(PAUSE_MS, async () => {
     const webhook = await view.get(target);
-    if (webhook.account !== owner.account) return location.replace(placeOf(webhook));
+    if (webhook.account !== (owner.account ?? "")) return location.replace(placeOf(webhook));
     const { attempts, complete } = await view.get(`${target}/attempts`);
     const last = attempts.find((/** @type {any} */ one) => !one.test);
     const refused = last && !last.confirmed && !webhook.skipped.includes(last.event_id) && last.event_id;
-    const acts = owner.mayChange ? actions(owner, webhook, target) : undefined;
+    const acts = owner.mayChange && (webhook.account || may("administer"))
+      ? actions(owner, webhook, target) : undefined;
     update(content,
       owner.itemTop("Webhook", { beside: stateBadge(webhook.state), below: webhook.url, actions: acts?.top }),
       h("div.stack", standing(webhook, acts && [acts.enable, " ", refused && acts.skip(refused)])),
       card({ id: "attempts", title: "Last attempts",
         hint: !complete && "A node has not answered, so some may be missing." }, attemptsTable(attempts)),
       card({ id: "members", title: "Settings", actions: acts?.settings }, facts([
-        ["Id", h("code", webhook.id)], ["Description", webhook.description], ["Events", kindsText(webhook)],
+        ["Id", h("code", webhook.id)], ["Name in the settings", webhook.name],
+        ["Description", webhook.description], ["Events", kindsText(webhook)],
         ...FILTERS.map(([name, title]) => /** @type {[string, string]} */ ([title, webhook[name].join(", ")])),
         ["Format", new Map(FORMATS).get(webhook.format)], ["Authentication", webhook.has_basic_auth ? "Basic" : ""],
         ["Skipped events", webhook.skipped.join(", ")],
@@ -153,7 +155,7 @@ const localTime = when =>
   new Date(when - new Date(when).getTimezoneOffset() * 60000).toISOString().slice(0, 16);
 
 /** @param {Owner} owner @param {any} webhook @param {string} target */
-function actions(owner, { id, state }, target) {
+function actions(owner, { id, name, state }, target) {
   const { view } = owner;
   /** @param {Record<string, unknown>} body */
   const patch = body => request("PATCH", target, { body });
@@ -196,8 +198,8 @@ function actions(owner, { id, state }, target) {
     top: [button("Send a test", shown(test), "main"), button("Replay", shown(replay))],
     enable: button(state === "failing" ? "Retry now" : "Enable", shown(() => patch({ enabled: true })), "small"),
     settings: [
-      button("Change", shown(async () => edit("Change the webhook", await view.get(target), patch)), "small"),
-      button("New secret", shown(rotate), "small"),
+      !name && button("Change", shown(async () => edit("Change the webhook", await view.get(target), patch)), "small"),
+      !name && button("New secret", shown(rotate), "small"),
       ["active", "failing"].includes(state) && button("Disable", shown(() => patch({ enabled: false })), "small"),
       button("Delete", remove, "small.danger")],
   };

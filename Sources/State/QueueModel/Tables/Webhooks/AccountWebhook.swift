@@ -1,7 +1,8 @@
-// AccountWebhook.swift - the table of the webhooks that accounts have made.
+// AccountWebhook.swift - the table of the webhooks of accounts, platforms and the operator.
 //
 // Why       the key is the account and one of its `slotsMax` slots, so that requests at several
-//           nodes together cannot pass the account's limit.
+//           nodes together cannot pass the account's limit. The slot of a `[[webhook]]` is
+//           a hash of its name.
 // See       WebhookProgress; Docs/Internals/History.md#webhooks.
 
 package import Primitives
@@ -48,6 +49,36 @@ package struct WebhookFilter: Hashable, Sendable {
     }
 }
 
+/// What a row remembers of its `[[webhook]]`. The URL's path and the secrets stay in the settings.
+package struct WebhookDeclaration: Hashable, Sendable {
+    package var name: String
+    /// The name is derived from the URL, so a new `[[webhook]]` without a name may succeed it.
+    package var isUnnamed = false
+    /// A digest of the URL and the secrets.
+    package var fingerprint: UInt64 = 0
+    /// The versions of the settings that may have chosen the URL or a secret lie in this range.
+    package var firstVersion: UInt64 = 0
+    package var lastVersion: UInt64 = 0
+
+    package init(name: String) { self.name = name }
+
+    fileprivate func encode(into writer: inout ByteWriter) {
+        writer.string(self.name)
+        writer.bool(self.isUnnamed)
+        writer.u64(self.fingerprint)
+        writer.varint(self.firstVersion)
+        writer.varint(self.lastVersion)
+    }
+
+    fileprivate init(from reader: inout ByteReader) throws(CodecError) {
+        self.name = try reader.string(atMost: 255)
+        self.isUnnamed = try reader.bool()
+        self.fingerprint = try reader.u64()
+        self.firstVersion = try reader.varint()
+        self.lastVersion = try reader.varint()
+    }
+}
+
 package struct AccountWebhook: Hashable, Sendable {
     package static let slotsMax = 20
     package static let descriptionBytesMax = 200
@@ -60,7 +91,7 @@ package struct AccountWebhook: Hashable, Sendable {
         case gone
     }
 
-    /// The name of an account, or a platform's `Platform.owner`.
+    /// The name of an account, or a platform's `Platform.owner`. It is empty for the operator.
     package let account: String
     package let slot: Int
     package let id: String
@@ -77,7 +108,11 @@ package struct AccountWebhook: Hashable, Sendable {
     /// `USER:PASSWORD`.
     package var basicAuth: Sealed?
     /// The ids of the events that it does not get, the newest last.
-    package private(set) var skipped: [String] = []
+    package var skipped: [String] = []
+    /// Nil if a command has created the webhook. Any other value needs `FeatureLevel.declarations`.
+    package var declaration: WebhookDeclaration?
+    /// The number of events in a request. It is not stored, since only a declaration changes it.
+    package var batch = 250
     /// The log entry of its creation or last replay. 0: the entry that stores this row.
     package private(set) var epoch: UInt64 = 0
     /// Where the last replay begins.
@@ -94,10 +129,13 @@ package struct AccountWebhook: Hashable, Sendable {
         RowKey(account) + RowKey(number: UInt64(slot))
     }
 
+    /// The operator's webhooks get the events of all mail, and may reach any address.
+    package var isOperators: Bool { self.account.isEmpty }
+
     /// False for a later account of its account's name.
     package func belongs(to scope: AccountScope) -> Bool {
         if case .account(let id) = scope.holder, id.storedIndex >= self.epoch { return false }
-        return scope.owner == self.account
+        return scope.owner ?? "" == self.account
     }
 
     /// Where the events of this epoch begin.
@@ -116,7 +154,7 @@ package struct AccountWebhook: Hashable, Sendable {
     /// Such a row needs `FeatureLevel.webhookOptions`.
     package var hasOptions: Bool {
         self.format != .posthouse || self.basicAuth != nil || !self.skipped.isEmpty
-            || !self.filter.streams.isEmpty
+            || !self.filter.streams.isEmpty || self.declaration != nil
     }
 }
 
@@ -127,11 +165,14 @@ extension AccountWebhook: SealedRow {
 
     package var key: RowKey { Self.key(self.account, slot: self.slot) }
 
-    package var secrets: [Sealed] { [self.secret, self.basicAuth].compactMap { $0 } }
+    package var secrets: [Sealed] {
+        self.declaration == nil ? [self.secret, self.basicAuth].compactMap { $0 } : []
+    }
 
     package var lossNotice: String {
-        "the secret of a webhook of the account \(self.account): its events wait until it has a "
-            + "new one (posthouse webhook rotate \(self.id))"
+        let owner = self.isOperators ? "the operator" : "the account \(self.account)"
+        return "the secret of a webhook of \(owner): its events wait until it has a new one "
+            + "(posthouse webhook rotate \(self.id))"
             + (self.basicAuth == nil ? "" : ", and its password again (posthouse webhook update)")
     }
 
@@ -160,6 +201,7 @@ extension AccountWebhook: SealedRow {
         writer.optional(self.basicAuth) { $1.encode(into: &$0) }
         writer.list(self.skipped)
         writer.string(self.filter.streams.joined(separator: " "))
+        self.declaration?.encode(into: &writer)
     }
 
     package init(key: inout KeyReader, from reader: inout ByteReader) throws(CodecError) {
@@ -187,5 +229,6 @@ extension AccountWebhook: SealedRow {
             self.skipped.append(try reader.string(atMost: Self.eventIDBytesMax))
         }
         self.filter.streams = try reader.string(atMost: 64).split(separator: " ").map { String($0) }
+        if reader.remaining > 0 { self.declaration = try WebhookDeclaration(from: &reader) }
     }
 }

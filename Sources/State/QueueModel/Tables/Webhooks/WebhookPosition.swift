@@ -1,9 +1,11 @@
-// WebhookPosition.swift - the table of the event up to which each webhook's endpoint has confirmed.
+// WebhookPosition.swift - the table of the positions of each `[[webhook]]` that has no row.
+//
+// A `[[webhook]]` has no row below `FeatureLevel.declarations`, and after its removal.
 //
 // Order     a position only moves forward, so a former leader's late command does no harm.
 
 import Primitives
-import Tables
+package import Tables
 
 /// A place in the stream of events. It is the same on all nodes.
 package struct EventPosition: Hashable, Comparable, Sendable {
@@ -82,8 +84,14 @@ extension ClusterRecords {
         guard self.usesTables else { return self.legacy.webhooks[name] }
         return self.row(WebhookRow.self, RowKey(name))?.webhook.position
     }
+}
 
-    package func action(moving webhook: WebhookPosition) -> Command.Action {
-        .change(TableBatch(put: WebhookRow(webhook: webhook)))
+extension TableBatch {
+    package mutating func move(_ webhook: WebhookPosition) {
+        self.put(WebhookRow(webhook: webhook))
+    }
+
+    package mutating func deletePosition(ofWebhook name: String) {
+        self.delete(WebhookRow.self, RowKey(name))
     }
 }

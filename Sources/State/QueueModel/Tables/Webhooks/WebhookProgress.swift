@@ -1,4 +1,4 @@
-// WebhookProgress.swift - how far the accounts' webhooks have come.
+// WebhookProgress.swift - how far the webhooks have come.
 //
 // Rule      one watermark stands for all webhooks that keep up. Only the others have a position.
 // Order     the leader writes both tables, each batch only if the watermark is unchanged.

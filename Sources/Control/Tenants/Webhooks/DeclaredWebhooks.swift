@@ -1,0 +1,130 @@
+// DeclaredWebhooks.swift - adds the values of each `[[webhook]]` to its row.
+//
+// The URL and the secrets of a `[[webhook]]` are sealed in the settings, and need no second copy.
+// So its row stores only what the settings cannot say, such as its state and its skipped events.
+// `resolved` adds the declared values whenever the row is used. For example, a corrected URL
+// applies as soon as the leader has the new settings, and the row keeps its position.
+//
+// See       WebhookDeclarations, which writes the rows; Docs/Internals/History.md#webhooks.
+
+import API
+import MailQueue
+import Networking
+import Primitives
+import QueueModel
+import Settings
+import Tables
+
+final class DeclaredWebhooks: Sendable {
+    struct Entry: Sendable {
+        let settings: Settings.Webhook
+        /// Such as `webhook[3]`.
+        let path: String
+        let filter: WebhookFilter
+        /// When this node has first seen the declaration.
+        let declaredAt: WallTime
+
+        /// The slot is above those of commands, and the same in every cluster.
+        private var slot: Int {
+            var hash = StableHash()
+            hash.add("\(self.settings.account)/\(self.settings.name)")
+            return Int(hash.value >> 4 | 1 << 60)
+        }
+
+        var key: RowKey { AccountWebhook.key(self.settings.account, slot: self.slot) }
+
+        var newRow: AccountWebhook {
+            var row = AccountWebhook(
+                account: self.settings.account, slot: self.slot,
+                id: "wh_" + Base32.text(UInt64(self.slot)), createdAt: self.declaredAt,
+                secret: Sealed(dataKey: 0, bytes: []))
+            row.declaration = WebhookDeclaration(name: self.settings.name)
+            return row
+        }
+    }
+
+    /// Nil until the node has settings.
+    let settings: Settings?
+    let entries: [Entry]
+    /// One text for each declaration that is not among `entries`.
+    let faults: [String]
+    /// Never iterated.
+    private let byName: [String: Entry]
+
+    init(_ settings: Settings?, after earlier: DeclaredWebhooks? = nil) {
+        var entries: [Entry] = []
+        var faults: [String] = []
+        for (index, webhook) in (settings?.webhooks ?? []).enumerated() {
+            do throws(APIError) {
+                let time = earlier?.byName[webhook.name]?.declaredAt ?? SystemClock.wallTime()
+                entries.append(
+                    Entry(
+                        settings: webhook, path: "webhook[\(index)]",
+                        filter: try Self.filter(of: webhook), declaredAt: time))
+            } catch {
+                faults.append("the webhook \(webhook.name): \(error.reason)")
+            }
+        }
+        self.settings = settings
+        self.entries = entries
+        self.faults = faults
+        self.byName = Dictionary(entries.map { ($0.settings.name, $0) }) { first, _ in first }
+    }
+
+    private static func filter(of webhook: Settings.Webhook) throws(APIError) -> WebhookFilter {
+        var change = WebhookChange()
+        change.tags = webhook.tags
+        change.lists = webhook.lists
+        change.streams = webhook.streams
+        change.domains = webhook.domains
+        var filter = WebhookFilter()
+        filter.kinds = webhook.events.map(\.label)
+        try change.apply(to: &filter)
+        return filter
+    }
+
+    func entry(of row: AccountWebhook) -> Entry? {
+        guard let name = row.declaration?.name, let entry = self.byName[name] else { return nil }
+        return entry.settings.account == row.account ? entry : nil
+    }
+
+    /// Returns the row with its declared values. It is disabled if its declaration is gone.
+    func resolved(_ row: AccountWebhook) -> AccountWebhook {
+        var hook = row
+        guard let entry = self.entry(of: row) else {
+            if row.declaration != nil { hook.state = .disabled }
+            return hook
+        }
+        hook.url = entry.settings.url.description
+        hook.filter = entry.filter
+        hook.format = entry.settings.format
+        hook.batch = entry.settings.batch
+        hook.skipped = entry.settings.skip.filter { !row.skipped.contains($0) } + row.skipped
+        return hook
+    }
+
+    /// Returns the rows that cannot be stored at the cluster's level, each at its saved position,
+    /// and the declarations that have no position yet.
+    func unstored(in queue: MailQueue) -> (rows: [AccountWebhook], unstarted: [Entry]) {
+        var result: (rows: [AccountWebhook], unstarted: [Entry]) = ([], [])
+        guard queue.level < FeatureLevel.declarations else { return result }
+        for entry in self.entries where entry.settings.account.isEmpty {
+            var row = entry.newRow
+            guard let position = queue.records.position(ofWebhook: row.positionName) else {
+                result.unstarted.append(entry)
+                continue
+            }
+            row.replay(after: position)
+            result.rows.append(self.resolved(row))
+        }
+        return result
+    }
+}
+
+extension AccountWebhook {
+    /// The webhook's name in logs and metrics.
+    var label: String { self.declaration?.name ?? self.id }
+
+    /// The name of its `WebhookPosition`.
+    var positionName: String { self.isOperators ? self.label : "\(self.account)/\(self.label)" }
+}

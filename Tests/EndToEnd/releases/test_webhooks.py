@@ -1,0 +1,87 @@
+"""A `[[webhook]]` keeps its waiting events through an upgrade, a way back and finalize."""
+
+import pytest
+
+from kit import releases
+from kit.node import Node
+from kit.system import wait_for
+from tenants.history.history_rig import HistoryRig
+from tenants.history.peers import status
+
+pytestmark = pytest.mark.release("0.6.0")
+
+EARLIER = releases.program("0.6.0")
+
+
+def switch(rig: HistoryRig, relay: Node, program: str) -> None:
+    relay.stop()
+    relay.program = program
+    relay.start()
+    rig.leader()
+
+
+def deliver(rig: HistoryRig) -> None:
+    rig.expect_mail(to := rig.recipient())
+    node = rig.leader()
+    node.wait_for_event(id=node.send(to), event="delivered")
+
+
+def test_waiting_events(rig: HistoryRig) -> None:
+    node, endpoint = rig.relay, rig.add_webhook(events=["delivered"])
+    node.program = EARLIER
+    rig.start()
+
+    def let_one_wait() -> None:
+        endpoint.answers, before = [status(503)] * 1000, len(endpoint.requests)
+        deliver(rig)
+        wait_for("a retry", lambda: len(endpoint.requests) > before + 1)
+
+    def receive_all() -> None:
+        endpoint.answers = []
+        deliver(rig)
+        wait_for("all events", lambda: list(endpoint.events) == [
+            event["event_id"] for event in node.events(event="delivered")])
+
+    wait_for("the start of the webhook", lambda: deliver(rig) or endpoint.events)
+    receive_all()
+    for program in (rig.program, EARLIER, rig.program):
+        let_one_wait()
+        switch(rig, node, program)
+        receive_all()
+    let_one_wait()
+    (before,) = node.get("/v1/webhooks")["webhooks"]
+    rig.exits(node.run("webhook", "update", before["id"], "--disable"), 75, "finalize")
+    rig.exits(node.run("webhook", "create", "http://logs.test/"), 75, "finalize")
+    rig.equal("repeats before finalize", endpoint.repeats, 0)
+    node.command("cluster", "finalize", "--yes")
+    wait_for("the row", lambda: node.run("webhook", "update", before["id"], "--enable")
+             .returncode == 0)
+    receive_all()
+    rig.equal("repeats and gaps", (endpoint.repeats, endpoint.gaps), (0, []))
+
+
+def test_either_release_leads(rig: HistoryRig) -> None:
+    """A leader of 0.6.0 that cannot reach the endpoint asks the other nodes to post for it."""
+    rig.cluster()
+    endpoint = rig.add_webhook(events=["delivered"])
+    for relay in rig.relays:
+        relay.program = EARLIER
+    rig.start()
+    wait_for("the start of the webhook", lambda: deliver(rig) or endpoint.events)
+    old = rig.leader()
+    upgraded = [relay for relay in rig.relays if relay is not old]
+    for relay in upgraded:
+        switch(rig, relay, rig.program)
+
+    def lead(relay: Node) -> None:
+        wait_for(f"{relay.name} to lead", lambda: rig.leader() is relay
+                 or relay.run("cluster", "transfer-leader", relay.name) is None)
+
+    lead(old)
+    endpoint.answers = [status(403)] * 3
+    for relay in (old, upgraded[0], old):
+        lead(relay)
+        deliver(rig)
+        last = relay.events(event="delivered")[-1]["event_id"]
+        wait_for(f"the event from {relay.name}", lambda last=last: last in endpoint.events)
+    rig.equal("gaps and false signatures", (endpoint.gaps, endpoint.forged), ([], 0))
