@@ -158,8 +158,7 @@ let package = Package(
         library("Base/MemoryFiles", ["CMemoryFile"]),
         library("Base/Settings", ["Primitives", "MemoryFiles", "CRE2", toml]),
         library(
-            "Base/SettingsFiles", optimization: .off,
-            ["Primitives", "MemoryFiles", "OpenSSL", "Settings"]),
+            "Base/SettingsFiles", ["Primitives", "MemoryFiles", "OpenSSL", "Settings"]),
         library("Base/OpenSSL", ["Primitives", "MemoryFiles", "COpenSSL", "CCrypt"]),
         library(
             "Base/Networking",

@@ -80,7 +80,10 @@ package final class Services: Sendable {
             node, settings, accounts: accounts, keys: keys, webhooks: self.webhooks)
         self.declarations = Declarations(
             node, settings,
-            kinds: [self.accounts, DeclaredKeys(node), DeclaredDomains(self.domains)])
+            kinds: [
+                self.accounts, DeclaredKeys(node), WebhookDeclarations(self.webhooks),
+                DeclaredDomains(self.domains),
+            ])
         self.suppression = SuppressionService(node, accounts: accounts)
         self.messages = MessageService(
             node, settings, admission: admission, accounts: accounts, keys: keys,

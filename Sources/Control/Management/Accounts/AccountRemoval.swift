@@ -29,6 +29,7 @@ import Primitives
 import QueueModel
 import Raft
 import SMTP
+import Settings
 import Synchronization
 import Tables
 import Tenants
@@ -62,6 +63,7 @@ extension AccountService {
             try platform?.refuseForeignPause(of: account)
             try self.refuseIfDeclared(account, by: platform)
             let name = account.name
+            try self.refuseIfNamed(name, by: platform)
             let count = await self.node.peek { [account] queue, _ in
                 queue.load(of: account).messages
             }
@@ -84,6 +86,22 @@ extension AccountService {
             (document.state, document.queuedMessages, document.queuedBytes) = ("deleted", 0, 0)
         }
         return document
+    }
+
+    /// A later account of the name would get the declared domains, keys and webhooks.
+    private func refuseIfNamed(_ name: String, by platform: Platform?) throws(APIError) {
+        let settings = self.accounts.settings
+        let owners = [
+            ("domain", settings.domains.map(\.account)), ("key", settings.apiKeys.map(\.account)),
+            ("webhook", settings.webhooks.map(\.account)),
+        ]
+        for (table, accounts) in owners {
+            guard let index = accounts.firstIndex(of: name) else { continue }
+            // A platform does not learn the operator's paths.
+            throw .declared(
+                "a \(table) of \(name)", at: "\(table)[\(index)]",
+                in: platform == nil ? settings : Settings())
+        }
     }
 
     /// Requires an explicit choice about a shared suppression list. Otherwise a sender that has
