@@ -26,7 +26,7 @@ import Tables
 package final class Declarations: Sendable {
     private static let changesPerBatch = 100
     /// A kind is planned again this many times in a row without any progress.
-    private static let attemptsMax = 10
+    private static let attemptsMax = 5
     /// A command waits this long for the rows. Generating many DKIM keys can take longer.
     private static let commandWait = Duration.seconds(20)
     /// A problem, a refusal or an audit entry names at most this many declarations.
@@ -161,10 +161,19 @@ package final class Declarations: Sendable {
         guard let version = await self.node.state().currentSettings else { return }
         let settings = self.state.withLock { $0.settings }
         var conflicts: [String] = []
+        var failure: (any Error)?
+        // One kind's failure must not keep another from ending access.
         for kind in self.kinds {
-            guard let found = try await self.match(kind, settings, version: version) else { return }
-            conflicts += found
+            do {
+                guard let found = try await self.match(kind, settings, version: version) else {
+                    return
+                }
+                conflicts += found
+            } catch {
+                failure = failure ?? error
+            }
         }
+        if let failure { throw failure }
         self.state.withLock { state in
             state.matched = (fingerprint, now)
             state.failures = 0
@@ -177,47 +186,60 @@ package final class Declarations: Sendable {
         async throws -> [String]?
     {
         let mayWrite = await self.node.peekLevel() >= FeatureLevel.declarations
-        var (failures, left) = (0, Int.max)
-        while failures < Self.attemptsMax {
+        var (attempts, left) = (0, Int.max)
+        var failure: any Error = NodeError.conflict("other changes of the rows keep coming first")
+        // A change may be only the first step for its row, so the kind is planned again.
+        while attempts < Self.attemptsMax {
             var plan = DeclarationPlan()
             try await kind.plan(settings, into: &plan)
-            guard mayWrite else { return plan.conflicts }
-            var rest = plan.changes[...]
-            while !rest.isEmpty {
-                guard await self.node.state().currentSettings == version else { return nil }
-                let changes = rest.prefix(Self.changesPerBatch)
-                guard try await self.commit(changes, version: version) else { break }
-                rest = rest.dropFirst(changes.count)
-            }
-            if plan.changes.isEmpty { return plan.conflicts }
-            if plan.changes.count < left { failures = 0 }
+            guard mayWrite, !plan.changes.isEmpty else { return plan.conflicts }
+            attempts = plan.changes.count < left ? 1 : attempts + 1
             left = plan.changes.count
-            // A change may be only the first step for its row, so the kind is planned again.
-            failures += 1
+            for changes in plan.changes.slices(of: Self.changesPerBatch) {
+                guard await self.node.state().currentSettings == version else { return nil }
+                var ready: [(summary: String, batch: TableBatch)] = []
+                for change in changes {
+                    do { ready.append((change.summary, try await change.batch())) } catch {
+                        failure = error
+                    }
+                }
+                failure = try await self.commit(ready[...], version: version) ?? failure
+            }
             try await self.node.awaitCurrentState()
         }
-        throw NodeError.conflict("other changes of the same rows keep coming first")
+        throw failure
     }
 
-    /// Returns false if another change came first.
-    private func commit(_ changes: ArraySlice<DeclarationPlan.Change>, version: UInt64)
-        async throws -> Bool
+    /// A batch that is too large, or has a change that cannot be stored, is divided. So the other
+    /// changes are still made.
+    ///
+    /// - Returns: why a single change has failed. A conflict is left to the next plan.
+    private func commit(
+        _ changes: ArraySlice<(summary: String, batch: TableBatch)>, version: UInt64
+    )
+        async throws -> NodeError?
     {
+        guard !changes.isEmpty else { return nil }
         var batch = TableBatch()
         batch.delete(SettingsVersion.self, RowKey(number: version + 1), if: .absent)
         // The history of versions is limited, so the next one can be absent because it is old.
         if version > 0 {
-            guard
-                let row = try await self.node.tables.row(
-                    SettingsVersion.self, RowKey(number: version))
-            else { return false }
+            let row = try await self.node.tables.row(SettingsVersion.self, RowKey(number: version))
+            guard let row else { return nil }
             batch.require(row)
         }
-        for change in changes { batch.append(try await change.batch()) }
+        for change in changes { batch.append(change.batch) }
         let audit = self.node.auditRow(
             action: "applyDeclarations", summary: "declarations applied",
             facts: ["version": "\(version)", "changes": Self.list(changes.map(\.summary))])
-        return try await self.node.tables.commitUnlessConflict(batch, audit: audit)
+        switch try await self.node.tables.change(batch, audit: audit) {
+        case .applied, .conflict: return nil
+        case let refusal where changes.count == 1: return NodeError(refusal)
+        case _:
+            let half = changes.count / 2
+            let first = try await self.commit(changes.prefix(half), version: version)
+            return try await self.commit(changes.dropFirst(half), version: version) ?? first
+        }
     }
 
     private func report(_ conflicts: [String]) {

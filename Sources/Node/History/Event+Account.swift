@@ -52,7 +52,9 @@ extension Event {
     /// A platform sees each event as the event's account sees it.
     package func shown(within scope: AccountScope) -> Event? {
         guard !scope.isTestOnly || self.message.simulation == .all else { return nil }
-        return scope.includes(self.message.account) ? self.shown(to: self.message.account) : nil
+        let account = self.message.account
+        guard scope.includes(account), self.index > scope.start(of: account) else { return nil }
+        return self.shown(to: account)
     }
 
     /// The event as a reader who wants those of `account` sees it; nil if it is another's.

@@ -125,7 +125,7 @@ package struct EventFilter: Hashable, Sendable {
         case .operators: break
         case .account(let id):
             self.select(id, isConfined: true)
-            if scope.isTestOnly { self.scope = scope }
+            if scope.isTestOnly || !id.isCustomer { self.scope = scope }
         case .platform(let name):
             self.select(nil, isConfined: true)
             self.scope = scope

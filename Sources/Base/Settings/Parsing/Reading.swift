@@ -225,7 +225,10 @@ package struct Reading: Sendable {
                 let place = table.document.place("\(table.path).\(entry.key)")
                 let keyPath = "\(path).\(entry.key)"
                 let adds = table.document.addsToDefaults || self.places.written[keyPath] != nil
-                guard let index = section.keys.indices.first(where: { section.keys[$0].name == entry.key })
+                guard
+                    let index = section.keys.indices.first(where: {
+                        section.keys[$0].name == entry.key
+                    })
                 else {
                     self.fault(
                         keyPath, place, "unknown key \(section.name).\(entry.key)",

@@ -71,7 +71,9 @@ package enum StoredNames {
                 continue
             }
             let path = "\(table).\(name)"
-            guard Self.tables.contains(where: (table.isEmpty ? name : table).hasPrefix) else { continue }
+            guard Self.tables.contains(where: (table.isEmpty ? name : table).hasPrefix) else {
+                continue
+            }
             replace(Self.lastPart(of: path), with: Self.lastPart(of: Self.current(path)), in: head)
             let value = String(decoding: bytes[statement.value], as: UTF8.self)
             replace(value, with: Self.current(value: value, of: path), in: statement.value)

@@ -42,7 +42,9 @@ package struct SettingsDifference: Hashable, Sendable {
                     Change(key: "alias", note: "an included file changed", file: name))
             }
         }
-        let mayOpen = self.changes.contains { Self.relayingTables.contains(where: $0.key.hasPrefix) }
+        let mayOpen = self.changes.contains {
+            Self.relayingTables.contains(where: $0.key.hasPrefix)
+        }
         // What this release cannot read is left out. Loading the bundle reports it.
         guard mayOpen, let was = try? Self.settingsWithoutRules(old),
             // The same holds for the new settings.

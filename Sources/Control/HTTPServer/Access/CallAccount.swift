@@ -30,6 +30,9 @@ extension Call {
     /// This is true if the caller acts for an account instead of as an operator.
     package var isConfined: Bool { self.account != nil }
 
+    /// The caller's account is one of the operator's own, and not a customer's.
+    package var hasOwnAccount: Bool { self.account.flatMap(self.node.account)?.isOwn == true }
+
     /// Checks a further permission, for a handler whose result depends on the caller's role.
     package func has(_ permission: Permission) async -> Bool {
         await self.caller.has(permission)

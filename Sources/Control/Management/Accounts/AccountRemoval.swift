@@ -61,9 +61,8 @@ extension AccountService {
         var document = try await self.edit(name, of: platform, audit) { account, platform in
             // A platform could otherwise recreate the account without the pause.
             try platform?.refuseForeignPause(of: account)
-            try self.refuseIfDeclared(account, by: platform)
+            try self.checkDeletion(of: account, by: platform)
             let name = account.name
-            try self.refuseIfNamed(name, by: platform)
             let count = await self.node.peek { [account] queue, _ in
                 queue.load(of: account).messages
             }
@@ -88,20 +87,19 @@ extension AccountService {
         return document
     }
 
-    /// A later account of the name would get the declared domains, keys and webhooks.
-    private func refuseIfNamed(_ name: String, by platform: Platform?) throws(APIError) {
+    /// A later account of the name would get the declared domains, keys and webhooks. A platform
+    /// must not free the clients that an admin has bound, or replace a disabled account.
+    private func checkDeletion(of account: AccountRow, by platform: Platform?) throws(APIError) {
+        try self.refuseIfDeclared(account, by: platform)
         let settings = self.accounts.settings
-        let owners = [
-            ("domain", settings.domains.map(\.account)), ("key", settings.apiKeys.map(\.account)),
-            ("webhook", settings.webhooks.map(\.account)),
-        ]
-        for (table, accounts) in owners {
-            guard let index = accounts.firstIndex(of: name) else { continue }
+        if let path = settings.declaration(ownedBy: account.name) {
             // A platform does not learn the operator's paths.
             throw .declared(
-                "a \(table) of \(name)", at: "\(table)[\(index)]",
+                "a \(path.prefix { $0 != "[" }) of \(account.name)", at: path,
                 in: platform == nil ? settings : Settings())
         }
+        guard platform != nil, account.options.hasClients || account.isDisabled else { return }
+        throw APIError(.forbidden, "only the operator can delete \(account.name)")
     }
 
     /// Requires an explicit choice about a shared suppression list. Otherwise a sender that has

@@ -60,7 +60,8 @@ extension AccountService {
         let hasMove = try await self.node.read { $0.records.standingRules(at: $1) }.contains {
             $0.rule.verb == .move && $0.rule.filter.account?.lowercased() == name
         }
-        guard inherited.rows.isEmpty, !hasMove, !self.routedAccounts.contains(name)
+        guard inherited.rows.isEmpty, !hasMove, !self.routedAccounts.contains(name),
+            self.accounts.settings.declaration(ownedBy: name) == nil
         else {
             throw APIError(.accountExists, "the name \(name) is taken")
         }

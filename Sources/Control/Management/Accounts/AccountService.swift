@@ -183,9 +183,10 @@ package final class AccountService: Sendable {
                 of: found, keepsSuppressions: request.keepsSuppressions)
         }
         if let row = former?.row, row.life != .deleted {
-            try await self.checkSuccessor(of: row, isByOperator: platform == nil)
+            try await self.checkSuccessor(of: row, request, isByOperator: platform == nil)
             account.pause = row.pause
         }
+        try await self.refuseIfOwnMailIsQueued(for: account)
         var batch = TableBatch()
         batch.put(account, if: .unchanged(former))
         if let platform { batch.append(try await self.takePlace(for: name, in: platform)) }
@@ -198,7 +199,9 @@ package final class AccountService: Sendable {
     }
 
     /// Only a disabled own account that has left nothing but its suppression list gives way.
-    private func checkSuccessor(of row: AccountRow, isByOperator: Bool) async throws {
+    private func checkSuccessor(
+        of row: AccountRow, _ request: NewAccountRequest, isByOperator: Bool
+    ) async throws {
         guard row.life == .active else {
             throw APIError(.conflict, "the account \(row.name) is still being deleted; try again")
         }
@@ -211,6 +214,27 @@ package final class AccountService: Sendable {
                 "the account \(row.name) is disabled, but still has its mail or its data; declare "
                     + "it again, or run posthouse account delete \(row.name)")
         }
+        try Self.checkList(of: row, isKept: request.keepsSuppressions)
+    }
+
+    /// A customer's list must not reach another customer through an own account.
+    static func checkList(of own: AccountRow, isKept: Bool?) throws(APIError) {
+        guard own.keepsSuppressions, isKept != true else { return }
+        throw APIError(
+            .listNeedsChoice,
+            "\(own.name) has the suppression list of a former customer; take it over with "
+                + "keep_suppressions, or delete the account first")
+    }
+
+    /// The customer could cancel that mail, and its deletion would drop it.
+    func refuseIfOwnMailIsQueued(for account: AccountRow) async throws(APIError) {
+        guard !account.isOwn,
+            await self.node.peek({ queue, _ in queue.hasOwnMail(named: account.name) })
+        else { return }
+        throw APIError(
+            .conflict,
+            "mail of a former account \(account.name) is queued; wait until it has left, or run: "
+                + "posthouse queue drop --account \(account.name)")
     }
 
     /// Does nothing if an earlier run of `posthouse dev` has made it.

@@ -55,6 +55,10 @@ extension AccountService: DeclaredRows {
         let name = declared.name
         let old = found?.row.life == .active ? found?.row : nil
         var row = old ?? AccountRow(name: name, createdAt: SystemClock.wallTime())
+        if let former = found?.row, former.isOwn != declared.options.isOwn {
+            row.keepsSuppressions = false
+            if !former.isOwn, old != nil || former.keepsSuppressions { row = former.asOwnSuccessor }
+        }
         row.options = declared.options.resolved
         (row.isDeclared, row.isDisabled) = (true, false)
         // Otherwise the platform's limits would change what the settings state.
@@ -64,6 +68,9 @@ extension AccountService: DeclaredRows {
         guard Self.isName(name) else { throw APIError.invalid("a name needs more than dots") }
         if let old {
             try await self.check(row, replacing: old)
+            if old.isOwn, !row.isOwn {
+                try Self.checkList(of: old, isKept: declared.keepsSuppressions)
+            }
             if !old.isDeclared, !old.isDisabled {
                 plan.warnings.append(
                     "the account \(name) exists, and now gets the declared options")
@@ -71,6 +78,7 @@ extension AccountService: DeclaredRows {
         } else if let found, let cleared = try await self.clearing(found.row, for: declared) {
             return plan.add("list of account \(name) deleted", put: cleared, if: .unchanged(found))
         }
+        if old == nil { try await self.refuseIfOwnMailIsQueued(for: row) }
         if !row.platform.isEmpty, !settings.declaresPlatform(row.platform) {
             _ = try await self.stored(platform: row.platform)
         }
@@ -98,7 +106,8 @@ extension AccountService: DeclaredRows {
         -> AccountRow?
     {
         guard former.life == .deleted else { throw APIError.invalid("it is still being deleted") }
-        guard !declared.options.isOwn, !former.isOwn, declared.keepsSuppressions != true,
+        guard !declared.options.isOwn, !former.isOwn || former.keepsSuppressions,
+            declared.keepsSuppressions != true,
             await self.node.peek({ queue, _ in queue.records.hasEntries(former.name) })
         else { return nil }
         guard declared.keepsSuppressions == false else {
@@ -136,6 +145,13 @@ extension DeclarationPlan {
 }
 
 extension Settings {
+    /// Returns the first domain, key or webhook of this account, such as `key[3]`.
+    func declaration(ownedBy account: String) -> String? {
+        self.domains.firstIndex { $0.account == account }.map { "domain[\($0)]" }
+            ?? self.apiKeys.firstIndex { $0.account == account }.map { "key[\($0)]" }
+            ?? self.webhooks.firstIndex { $0.account == account }.map { "webhook[\($0)]" }
+    }
+
     /// A platform's first key creates the platform.
     fileprivate func declaresPlatform(_ name: String) -> Bool {
         self.apiKeys.contains { $0.role == Role.platform.rawValue && $0.name.lowercased() == name }

@@ -9,6 +9,7 @@
 
 import API
 import Cluster
+import Directories
 import History
 import MailQueue
 import NodeAPI

@@ -2,6 +2,7 @@
 
 import API
 import Cluster
+import Directories
 package import HTTPServer
 import History
 import Logging

@@ -8,6 +8,7 @@
 package import API
 import Cluster
 import DKIM
+import Directories
 import MailQueue
 import Networking
 import OpenSSL

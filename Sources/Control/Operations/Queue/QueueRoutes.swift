@@ -103,7 +103,7 @@ extension QueueServing {
             if call.wholePlatform != nil {
                 let account = view.account ?? ""
                 guard call.isPlatform(of: account) else { throw NodeError.noSuchMessage }
-                filter.confine(to: account, keyID: call.caller.keyID)
+                filter.confine(to: account, isOwn: call.hasOwnAccount, keyID: call.caller.keyID)
             }
             let found = try await self.list(filter, limit: 1, from: QueueCursor())
             guard let own = found.messages.first else { throw NodeError.noSuchMessage }
@@ -338,7 +338,7 @@ extension Call {
         }
         if let obstacle = given.obstacle(in: .account) { throw .invalid(obstacle) }
         var filter = given
-        filter.confine(to: account, keyID: self.caller.keyID)
+        filter.confine(to: account, isOwn: self.hasOwnAccount, keyID: self.caller.keyID)
         guard self.hasTestKey else { return filter }
         guard given[.stream] ?? "test" == "test" else {
             throw APIError(.forbidden, "a test key sees only the stream test")

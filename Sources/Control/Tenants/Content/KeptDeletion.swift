@@ -7,6 +7,7 @@
 
 import API
 import Cluster
+import Directories
 import HTTPServer
 import MailQueue
 import Primitives

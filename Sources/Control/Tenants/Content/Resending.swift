@@ -70,7 +70,7 @@ extension ContentService {
         mail.facts[text: .resendOf] = id.text
         // No header field has a line end, so this cannot use up a key of the account's programs.
         mail.key = try call.headers[named: "Idempotency-Key"].map { try Injection.key($0) + "\n" }
-        mail.keyOwner = original.account.customerName
+        mail.keyOwner = original.account.customerName ?? call.account
         var principal = await call.principal
         principal.resend(for: original.account, isTest: original.isTest)
         let routes = self.messages.admission.rules.policy.routes

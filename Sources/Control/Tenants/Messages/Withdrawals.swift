@@ -61,7 +61,7 @@ extension MessageService {
             throw error == .off ? .noSuchMessage : .starting
         }
         // A deleted account may have had the same name.
-        let createdIndex = reach.account.flatMap { self.accounts.row($0)?.id.createdIndex } ?? 0
+        let createdIndex = reach.account.flatMap { self.accounts.row($0)?.createdIndex } ?? 0
         let events = found.trace.messages.joined().filter {
             $0.id == id && $0.index > createdIndex
                 && reach.includes(

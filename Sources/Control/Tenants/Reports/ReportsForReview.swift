@@ -3,6 +3,7 @@
 // See       MailQueue's ReportForReview, for the limits.
 
 package import Cluster
+import Directories
 import MailQueue
 package import QueueModel
 import Tables

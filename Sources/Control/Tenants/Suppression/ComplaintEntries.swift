@@ -5,6 +5,7 @@
 // See       MailQueue/Late/ComplaintSuppression, where complaints add them by the same rule.
 
 import Cluster
+import Directories
 import MailQueue
 import QueueModel
 import Tables

@@ -4,6 +4,7 @@
 // See       QueueModel/Tables/Suppression/BulkSenders and LiftedEntry.
 
 import Cluster
+import Directories
 import MailQueue
 import Primitives
 import QueueModel

@@ -118,7 +118,7 @@ package struct Principal: Sendable {
     package mutating func resend(for account: AccountID, isTest: Bool) {
         self.resendsFor = account
         self.isHiddenOperator = self.keyAccount == nil && account.isCustomer
-        self.keyAccount = account.customerName
+        if self.keyAccount != account.name { self.keyAccount = account.customerName }
         self.isTest = isTest
         self.keyStream = nil
     }

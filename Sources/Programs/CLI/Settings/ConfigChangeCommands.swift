@@ -172,7 +172,8 @@ struct ConfigChange: ParsableArguments {
 
     @discardableResult
     func run(
-        _ terminal: Terminal, needsPreview: Bool = true, _ call: Call) throws(CommandFailure) -> ConfigChangeDocument {
+        _ terminal: Terminal, needsPreview: Bool = true, _ call: Call
+    ) throws(CommandFailure) -> ConfigChangeDocument {
         let api = APISession(self.server, terminal)
         let client = try api.client
         var options = ConfigChangeOptions()

@@ -49,11 +49,15 @@ extension QueueCore {
             let slot = self.messages[message].deliverySlot(UInt16(index))
             guard slot != Slot.none else { continue }
             let row = self.senderSlot(of: slot)
+            // A user's mail can share the row of an own account.
+            if filter.isOfOwnAccount, !self.messages[message].factTags.has(.account) {
+                return false
+            }
             if let answer = known[row] { return answer }
             let sender = self.turns.senders[row].sender
             let answer =
                 filter.isConfined
-                ? sender.isAccount && sender.name == account
+                ? sender.isCustomer != filter.isOfOwnAccount && sender.name == account
                 : sender.name.lowercased() == account.lowercased()
             known[row] = answer
             return answer

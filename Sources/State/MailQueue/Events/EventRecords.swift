@@ -49,7 +49,7 @@ package struct EventRecorder {
     mutating func add(_ kind: EventKind, _ details: EventDetails, of row: MessageRow, level: UInt8)
     {
         do {
-            if self.message != row.queueID { try self.describe(row) }
+            if self.message != row.queueID { try self.describe(row, level: level) }
             if self.next.index > details.recipient { self.next = (0, self.first) }
             var reader = ByteReader(
                 row.blob, range: row.staticStart + self.next.offset..<row.blob.count)
@@ -126,9 +126,9 @@ package struct EventRecorder {
         self.records.blob(self.scratch.bytes)
     }
 
-    private mutating func describe(_ row: MessageRow) throws(CodecError) {
+    private mutating func describe(_ row: MessageRow, level: UInt8) throws(CodecError) {
         let spans = row.spans
-        let facts = ShownFacts(row, spans.facts)
+        let facts = ShownFacts(row, spans.facts, level: level)
         self.message = row.queueID
         self.first = spans.receivedFrom.upperBound - row.staticStart
         self.next = (0, self.first)
@@ -184,8 +184,9 @@ private struct ShownFacts {
     var senderAfterErasure: Range<Int>?
     /// The size of the fields for which `closesRecord` is true.
     var closingBytes = 0
+    private var hasRoles = false
 
-    init(_ row: borrowing MessageRow, _ range: Range<Int>) {
+    init(_ row: borrowing MessageRow, _ range: Range<Int>, level: UInt8) {
         let shownTags = Self.shownTags
         var rolesBytes = 0
         row.visitFacts(in: range) { tag, span, field in
@@ -195,16 +196,18 @@ private struct ShownFacts {
             case .pool: self.pool = span
             case .meta: self.meta = span
             case .senderAfterErasure: self.senderAfterErasure = span
+            case .customerIndex: self.hasRoles = true
             case .recipientRoles: rolesBytes += field.count
             case _: break
             }
             if shownTags[Int(tag)] { self.closingBytes += field.count }
         }
-        if !self.account.isEmpty { self.closingBytes += rolesBytes }
+        if level >= FeatureLevel.declarations, !self.account.isEmpty { self.hasRoles = true }
+        if self.hasRoles { self.closingBytes += rolesBytes }
     }
 
     func closesRecord(_ tag: UInt8) -> Bool {
         Self.shownTags[Int(tag)]
-            || !self.account.isEmpty && tag == MessageFact.recipientRoles.rawValue
+            || self.hasRoles && tag == MessageFact.recipientRoles.rawValue
     }
 }

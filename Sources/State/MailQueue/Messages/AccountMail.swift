@@ -24,6 +24,11 @@ extension MailQueue {
         return report
     }
 
+    /// Whether mail of one of the operator's own accounts is queued under this name.
+    package func hasOwnMail(named name: String) -> Bool {
+        self.core.turns.ownSenders.contains { self.core.turns.senders[$0].key.name == name }
+    }
+
     /// The accounts that use some of their quota, by name.
     package var accountsWithMail: [(account: AccountRow, used: AccountLoad)] {
         guard self.records.tables.count(of: AccountRow.table) > 0 else { return [] }
@@ -194,9 +199,12 @@ extension QueueCore {
     mutating func sender(
         of envelope: Envelope, from client: String, bytes: UInt64, in records: ClusterRecords
     ) -> UInt32 {
-        let slot = self.turns.slot(of: Sender(envelope, receivedFrom: client))
-        guard self.turns.senders[slot].sender.isCounted else { return slot }
-        if self.turns.senders[slot].load.messages == 0, self.turns.senders[slot].sender.isAccount {
+        let sender = Sender(envelope, receivedFrom: client)
+        let slot = self.turns.slot(of: sender.key)
+        guard sender.isCounted else { return slot }
+        if self.turns.senders[slot].load.messages == 0, sender.isAccount {
+            self.turns.senders[slot].sender.isAccount = true
+            if !sender.isCustomer { self.turns.ownSenders.insert(slot) }
             self.copyAccount(into: slot, in: records)
         }
         self.turns.senders[slot].load.messages += 1
@@ -208,10 +216,18 @@ extension QueueCore {
     mutating func uncount(_ message: UInt32, in lane: UInt32) {
         let slot = self.turns.lanes[lane].sender
         self.countUse(of: message, by: slot, -1)
-        guard self.turns.senders[slot].sender.isCounted else { return }
+        guard
+            self.turns.senders[slot].key.isCounted || self.messages[message].factTags.has(.account)
+        else { return }
         self.turns.senders[slot].load.messages -= 1
         self.turns.senders[slot].load.bytes -= self.messages[message].sizes.original
-        if self.turns.senders[slot].load.messages == 0 { self.setPaused(slot, false) }
+        guard self.turns.senders[slot].load.messages == 0 else { return }
+        self.setPaused(slot, false)
+        guard self.turns.ownSenders.remove(slot) != nil else { return }
+        // The mail of a user with the account's name may remain.
+        self.turns.senders[slot].sender = self.turns.senders[slot].key
+        self.turns.senders[slot].rate = nil
+        self.updateRing(sender: slot)
     }
 
     /// The slots are in a fixed order.
@@ -228,7 +244,7 @@ extension QueueCore {
     /// Without a row, the limits that came with the mail apply.
     fileprivate mutating func copyAccount(into slot: UInt32, in records: ClusterRecords) {
         var row = self.turns.senders[slot]
-        let account = records.accountRow(of: row.key)
+        let account = records.accountRow(of: row.sender)
         row.sender.pool = account?.pool ?? row.key.pool
         row.sender.priority = account?.options.priority ?? row.key.priority
         row.sender.hasRate = account.map { $0.rate != nil } ?? row.key.hasRate

@@ -9,8 +9,9 @@ import SMTP
 
 extension QueueFilter {
     /// Selects only this account's mail, and shows it as the account may see it.
-    package mutating func confine(to account: String, keyID: String? = nil) {
+    package mutating func confine(to account: String, isOwn: Bool = false, keyID: String? = nil) {
         (self.account, self.isConfined, self.keyID) = (account, true, keyID)
+        self.isOfOwnAccount = isOwn
     }
 }
 

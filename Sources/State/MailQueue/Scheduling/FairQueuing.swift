@@ -28,8 +28,8 @@ import Primitives
 import QueueModel
 
 struct SenderRow {
-    /// The sender as its messages state it, which finds the row.
     let key: Sender
+    /// While the row has mail of an account, this has the account's present limits.
     var sender: Sender
     /// Tells this row from earlier rows in the same slot.
     let serial: UInt64
@@ -106,8 +106,8 @@ struct Turns {
     var platformLeases: [String: LeaseTally] = [:]
     /// The number of senders that are paused.
     var pausedSenders = 0
-    /// The rows of the operator's own accounts. An account has one for each pool, priority and
-    /// stream that its messages state.
+    /// The rows with mail of the operator's own accounts. An account has one for each pool,
+    /// priority and stream that its messages state.
     var ownSenders: Set<UInt32> = []
     var bulkSenders = 0
     var sendersAdded: UInt64 = 0

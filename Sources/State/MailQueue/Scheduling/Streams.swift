@@ -32,7 +32,6 @@ extension Turns {
         self.sendersAdded += 1
         let row = SenderRow(key: sender, sender: sender, serial: self.sendersAdded)
         let slot = self.senders.insert(row, for: sender)
-        if sender.isAccount, !sender.isCustomer { self.ownSenders.insert(slot) }
         if sender.stream == .bulk { self.bulkSenders += 1 }
         guard self.bulkSenders > 0, sender.stream != .test else { return slot }
         var other = sender
@@ -48,7 +47,6 @@ extension Turns {
         let row = self.senders[slot]
         if row.sender.stream == .bulk { self.bulkSenders -= 1 }
         if row.sibling != Slot.none { self.senders[row.sibling].sibling = Slot.none }
-        if row.key.isAccount, !row.key.isCustomer { self.ownSenders.remove(slot) }
         self.senders.remove(row.key)
     }
 

@@ -33,6 +33,8 @@ package struct QueueFilter: Hashable, Sendable {
     package var account: String?
     /// The account itself asks; see `confine`.
     package var isConfined = false
+    /// The confined caller is one of the operator's own accounts, and not a customer of that name.
+    package var isOfOwnAccount = false
     /// The key with which it asks. A verb stops once that is revoked.
     package var keyID: String?
     package var provider: String?

@@ -36,6 +36,14 @@ package struct Sender: Hashable, Sendable {
     /// Whether its mail counts towards a quota.
     package var isCounted: Bool { self.isAccount || self.isReports }
 
+    /// The key finds the sender's row. `apply` reads a row's counts, so the mail of an own account
+    /// and of a user with its name must share a row, as it does in every earlier release.
+    package var key: Sender {
+        var key = self
+        key.isAccount = self.isCustomer
+        return key
+    }
+
     package init(_ envelope: borrowing Envelope, receivedFrom: String) {
         self.name = envelope.user ?? receivedFrom
         self.stream = envelope.facts.queuedStream

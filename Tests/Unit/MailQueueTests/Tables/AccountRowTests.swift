@@ -238,12 +238,12 @@ extension Rig {
         #expect(rig.state(queueID) == .leased)
     }
 
-    @Test func `a pause holds an own account's mail from before its row, and no user's`() {
+    @Test func `a pause holds an own account's mail from before its row`() {
         let rig = Rig()
         let session = rig.open("a")
-        var users = Rig.message()
-        users.envelope.user = "shop"
-        let mail = [rig.ownMail(of: "shop"), rig.ownMail(of: "shop", priority: .low), users]
+        let mail = [
+            rig.ownMail(of: "shop"), rig.ownMail(of: "shop", priority: .low), Rig.message(),
+        ]
         let ids = mail.map { rig.queue($0, session) }
         rig.edit("shop") { $0.options.own = true }
         rig.pause("shop")
@@ -253,6 +253,21 @@ extension Rig {
         rig.edit("shop") { $0.pause = nil }
         rig.dispatch()
         #expect(rig.counts.leased == 3 && rig.fault == nil)
+    }
+
+    /// `apply` reads the counts of a sender's row, so every release must have the same rows.
+    @Test func `a user shares the row of an own account with its name, but not its quota`() {
+        let rig = Rig()
+        let session = rig.open("a")
+        rig.edit("shop") { $0.options.own = true }
+        rig.pause("shop")
+        var users = Rig.message()
+        users.envelope.user = "shop"
+        let alone = rig.queue(users, session)
+        rig.dispatch()
+        #expect(rig.state(alone) == .leased)
+        _ = rig.queue(rig.ownMail(of: "shop"), session)
+        #expect(rig.queue.senderCount == 1 && rig.load("shop").messages == 1)
     }
 
     @Test(arguments: [nil, 2]) func `an own account has only a stated quota`(quota: Int?) {
@@ -270,10 +285,13 @@ extension Rig {
         let session = rig.open("a")
         rig.edit("shop")
         let customer = try #require(rig.queue.records.accountRow("shop")).id
-        rig.edit("shop") { $0.options.own = true }
+        rig.edit("shop") { row in
+            row = row.asOwnSuccessor
+            row.options.own = true
+        }
         #expect(rig.queue.records.accountRow("shop")?.id == .own("shop"))
         #expect(rig.queue.records.hasLeftList(customer))
-        rig.edit("shop") { $0.options.own = false }
+        rig.edit("shop") { ($0.options.own, $0.keepsSuppressions) = (false, false) }
         let successor = try #require(rig.queue.records.accountRow("shop")).id
         #expect(successor.isCustomer && successor != customer)
         _ = rig.queue(rig.mail(of: "shop"), session)

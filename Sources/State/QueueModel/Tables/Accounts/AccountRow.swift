@@ -61,6 +61,7 @@ package struct AccountRow: Equatable, Sendable {
     /// Whether its deletion may discard queued mail. If not, `apply` refuses it while there is any.
     package var dropsMail = false
     /// Its sender has moved, so its deletion leaves its suppression list, its links and this row.
+    /// An own account that has taken a customer's list over has this flag too, and that index.
     package var keepsSuppressions = false
     /// These are always `resolved`.
     package var options = AccountRow.plainOptions
@@ -85,6 +86,15 @@ package struct AccountRow: Equatable, Sendable {
     package func mayHaveRows(in table: Table) -> Bool {
         self.life == .active
             || self.keepsSuppressions && Self.listTables.contains { $0.id == table.id }
+    }
+
+    /// Turns a customer that is gone into an own account with its suppression list and its links.
+    package var asOwnSuccessor: Self {
+        var row = Self(name: self.name, createdAt: self.createdAt)
+        row.createdIndex = self.createdIndex
+        row.keepsSuppressions = true
+        row.pause = self.life == .active ? self.pause : nil
+        return row
     }
 
     /// Only a row that was read from the table has its index.
@@ -123,13 +133,8 @@ extension AccountRow: TableRow {
     package func stored(over old: Self?, in entry: EntryStamp) -> Self? {
         if self.keepsSuppressions { return self }
         var row = self
-        // An own account keeps the index of the customer whose list it has; see `hasLeftList`.
-        let isSame = old.map { old in
-            self.isOwn
-                ? old.life != .deleted || old.keepsSuppressions
-                : old.life != .deleted && !old.isOwn
-        }
-        row.createdIndex = isSame == true ? old?.createdIndex ?? 0 : entry.index
+        let isSame = old.map { $0.life != .deleted && $0.isOwn == self.isOwn } == true
+        row.createdIndex = isSame ? old?.createdIndex ?? 0 : entry.index
         row.expiry = self.life == .deleted ? entry.time + Self.tombstoneLifetime : nil
         return row
     }
@@ -211,8 +216,8 @@ extension ClusterRecords {
 
     /// Whether this very customer is gone, and has left its suppression list.
     package func hasLeftList(_ id: AccountID) -> Bool {
-        guard let row = self.accountRow(id.name) else { return false }
-        return (row.keepsSuppressions || row.isOwn) && row.createdIndex == id.createdIndex
+        self.accountRow(id.name).map { $0.keepsSuppressions && $0.createdIndex == id.createdIndex }
+            ?? false
     }
 
     /// Whether this is a former own account whose name a platform has taken for a customer.

@@ -41,6 +41,12 @@ package struct AccountScope: Hashable, Sendable {
         }
     }
 
+    /// The holder sees the account's events after this log index. Earlier events of an own account
+    /// may be those of a former account, or may not mark the recipients that are hidden from it.
+    package func start(of id: AccountID) -> UInt64 {
+        id.isCustomer ? 0 : self.row(id.name)?.createdIndex ?? 0
+    }
+
     /// Returns the row that has this name now, if the scope includes its account.
     package func includedRow(named name: String) -> AccountRow? {
         self.row(name).flatMap { self.includes($0.id) ? $0 : nil }
