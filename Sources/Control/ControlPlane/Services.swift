@@ -77,7 +77,7 @@ package final class Services: Sendable {
             node, accounts: accounts, keys: keys, queue: self.queue, webhooks: self.webhooks)
         self.domains = DomainService(node, settings, self.tokens)
         self.keys = KeyService(
-            node, settings, accounts: accounts, keys: keys, webhooks: self.webhooks)
+            node, accounts: accounts, keys: keys, webhooks: self.webhooks)
         self.declarations = Declarations(
             node, settings,
             kinds: [
@@ -135,7 +135,6 @@ package final class Services: Sendable {
 
     package func reload(_ settings: Settings) {
         self.accountDirectory.use(settings)
-        self.keys.use(settings)
         self.domains.use(settings)
         self.declarations.use(settings)
         self.queue.use(settings)

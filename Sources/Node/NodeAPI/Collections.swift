@@ -18,6 +18,12 @@ extension Collection {
     package var nilIfEmpty: Self? { self.isEmpty ? nil : self }
 }
 
+extension Array {
+    package func slices(of size: Int) -> [[Element]] {
+        stride(from: 0, to: self.count, by: size).map { Array(self[$0...].prefix(size)) }
+    }
+}
+
 extension Optional {
     /// The value as the only element, or an empty array.
     package var asArray: [Wrapped] { self.map { [$0] } ?? [] }

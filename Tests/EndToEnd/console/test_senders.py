@@ -123,7 +123,7 @@ def accounts(rig: ConsoleRig) -> None:
     rig.open("senders/keys").shows("tbody", "yours", "operate")
     rig.check("only operators' keys", "manage" not in page.text("tbody"))
     rig.open("senders").choose("filed")
-    page.shows("main", "a static account")
+    page.shows("#limits", "are declared in the settings")
     rig.open("senders").choose("Add an account")
     page.use("[name=name]", "s-new", Keys.ENTER)
     page.shows("#setup", "only test mail")

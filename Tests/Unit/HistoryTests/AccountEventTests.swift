@@ -38,8 +38,8 @@ import Testing
         #expect(self.found(for: .own("shop"), isConfined: false) == Self.namesakes)
     }
 
-    @Test func `a confined reader that is no managed account sees nothing`() {
+    @Test func `a confined reader sees only the events of its own kind of account`() {
         #expect(self.found(for: .noAccount, isConfined: true).isEmpty)
-        #expect(self.found(for: .own("shop"), isConfined: true).isEmpty)
+        #expect(self.found(for: .own("shop"), isConfined: true) == [.own("shop")])
     }
 }

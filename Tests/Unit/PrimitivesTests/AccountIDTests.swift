@@ -19,7 +19,7 @@ import Testing
         #expect(AccountID(name: "shop", createdIndex: 7) != .customer("club", createdIndex: 7))
     }
 
-    @Test func `only a managed account has an index and a managed name`() {
+    @Test func `only a customer has an index and a customer name`() {
         #expect(Self.kinds.map(\.isCustomer) == [false, false, true])
         #expect(Self.kinds.map(\.createdIndex) == [nil, nil, 1])
         #expect(Self.kinds.map(\.customerName) == [nil, nil, "shop"])
@@ -37,7 +37,7 @@ import Testing
         }
     }
 
-    @Test func `damaged parts do not turn a managed account into another kind`() {
+    @Test func `damaged parts do not turn a customer into another kind`() {
         #expect(AccountID(name: "", storedIndex: 7) == .customer("", createdIndex: 7))
         #expect(AccountID(name: "shop", createdIndex: 0) == .customer("shop", createdIndex: 0))
     }

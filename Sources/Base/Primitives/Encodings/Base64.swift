@@ -51,9 +51,10 @@ package enum Base64 {
         _ characters: some Collection<UInt8>, padded: Bool = true
     ) -> [UInt8]? {
         let padding = repeatElement(Self.pad, count: (4 - characters.count % 4) % 4)
-        guard let data = Data(base64Encoded: Data(Array(characters) + padding)) else { return nil }
+        let given = Array(characters)
+        guard let data = Data(base64Encoded: Data(given + padding)) else { return nil }
         // The library also accepts texts such as "zw=w", but a token must have only one spelling.
         let bytes = Array(data)
-        return Self.encode(bytes, padded: padded).elementsEqual(characters) ? bytes : nil
+        return Self.encode(bytes, padded: padded) == given ? bytes : nil
     }
 }

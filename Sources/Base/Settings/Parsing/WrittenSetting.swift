@@ -70,8 +70,9 @@ package struct WrittenSetting: Sendable {
 
     /// Returns all stated settings, in the order of the catalogue.
     package static func all(of reading: Reading) -> [WrittenSetting] {
-        Catalogue.all.filter { !$0.name.contains(".") }.flatMap { section in
-            let tables = reading.tables.filter { $0.section.prefix { $0 != "." } == section.name }
+        let bySection = Dictionary(grouping: reading.tables) { $0.section.prefix { $0 != "." } }
+        return Catalogue.all.filter { !$0.name.contains(".") }.flatMap { section in
+            let tables = bySection[section.name[...]] ?? []
             guard let place = reading.places.written[section.name] else { return [Self]() }
             if section.isArray {
                 return [

@@ -208,10 +208,15 @@ package struct SettingsBundle: Hashable, Sendable {
     ///
     /// - Parameter onlyCredentials: certificates, keys and secrets; no lists, aliases or users.
     package func namedFiles(onlyCredentials: Bool = false) throws(SettingsFaults) -> [String] {
-        let values = try self.writtenSettings().flatMap(\.values).filter {
-            onlyCredentials ? Self.isCredentialFile($0) : $0.key.content == .file
+        var names: Set<String> = []
+        _ = try self.document(version: nil).replacingHeldTexts { key, content, text in
+            let isWanted = content == .file && (!onlyCredentials || Self.isCredential(key: key))
+            if isWanted, text.hasPrefix(MemoryFile.prefix) {
+                names.insert(String(text.dropFirst(MemoryFile.prefix.count)))
+            }
+            return text
         }
-        return Set(values.compactMap(\.reference)).sorted()
+        return names.sorted()
     }
 
     static func isCredentialFile(_ value: WrittenValue) -> Bool {

@@ -19,7 +19,7 @@ package struct DomainOwnerQuery: Document {
     package mutating func visitMembers(_ visitor: inout MemberVisitor) {
         visitor.visitIfPresent(
             "account", &self.account,
-            "A managed account, or `platform:NAME`. If left out, the key's account or platform, "
+            "An account, or `platform:NAME`. If left out, the key's account or platform, "
                 + "or the operator.")
     }
 }

@@ -25,6 +25,7 @@ import Directories
 import Logging
 import MailQueue
 import Networking
+import NodeAPI
 import Primitives
 import QueueModel
 import Raft

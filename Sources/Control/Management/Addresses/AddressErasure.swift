@@ -9,7 +9,6 @@
 
 import API
 import Cluster
-import Directories
 import History
 import MailQueue
 import NodeAPI

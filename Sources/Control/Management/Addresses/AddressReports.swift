@@ -9,6 +9,7 @@ import Directories
 import History
 import MailQueue
 import Networking
+import NodeAPI
 import Primitives
 import QueueModel
 import ReportReader

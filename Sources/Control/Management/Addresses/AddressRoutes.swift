@@ -2,7 +2,6 @@
 
 import API
 import Cluster
-import Directories
 package import HTTPServer
 import History
 import Logging

@@ -1,4 +1,4 @@
-// DomainService+Accounts.swift - only a managed account or a platform has domains, and room.
+// DomainService+Accounts.swift - only an account or a platform has domains, and room.
 //
 // See       DKIM/DomainQuota.swift; Docs/Internals/Secrets.md#dkim.
 

@@ -8,9 +8,9 @@
 package import API
 import Cluster
 import DKIM
-import Directories
 import MailQueue
 import Networking
+import NodeAPI
 import OpenSSL
 import Primitives
 import QueueModel

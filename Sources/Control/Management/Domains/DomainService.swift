@@ -26,7 +26,7 @@ import Tables
 package import Tenants
 
 /// Each node has one service, which any thread may use.
-/// An `account` is the name that a request gives for a managed account, which may not exist. Nil
+/// An `account` is the name that a request gives for an account, which may not exist. Nil
 /// means the operator. `isConfined` says that the account itself asks, so its allowance counts.
 package final class DomainService: SESDomains {
     /// The dictionary has the DNS answer for each selector.

@@ -14,7 +14,6 @@ import Networking
 import Primitives
 import QueueModel
 import Settings
-import Synchronization
 import Tables
 
 extension KeyService {
@@ -79,7 +78,7 @@ extension KeyService {
 
     private func refusal(ofDeclared key: APIKey, _ call: Call) -> APIError {
         // An account does not learn the operator's paths.
-        let settings = call.isConfined ? Settings() : self.settings.withLock { $0 }
+        let settings = call.isConfined ? Settings() : self.accounts.settings
         let index = settings.apiKeys.firstIndex {
             $0.name == key.name && $0.account ?? "" == key.account
         }

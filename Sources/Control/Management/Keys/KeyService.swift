@@ -18,8 +18,6 @@ import OpenSSL
 import Primitives
 import QueueModel
 import SMTP
-package import Settings
-import Synchronization
 import Tables
 package import Tenants
 
@@ -28,21 +26,16 @@ package final class KeyService: Sendable {
     let accounts: ClusterAccounts
     let keys: APIKeyDirectory
     let webhooks: WebhookService
-    /// A refusal names the place of a key's declaration.
-    let settings: Mutex<Settings>
 
     package init(
-        _ node: NodeAccess, _ settings: Settings, accounts: ClusterAccounts,
+        _ node: NodeAccess, accounts: ClusterAccounts,
         keys: APIKeyDirectory, webhooks: WebhookService
     ) {
         self.node = node
-        self.settings = Mutex(settings)
         self.accounts = accounts
         self.keys = keys
         self.webhooks = webhooks
     }
-
-    package func use(_ settings: Settings) { self.settings.withLock { $0 = settings } }
 
     func createKey(
         _ token: KeyToken, name: String, role: Role, lifetime: Duration?, by: String,

@@ -7,9 +7,9 @@
 
 import API
 import Cluster
-import Directories
 import HTTPServer
 import MailQueue
+import NodeAPI
 import Primitives
 import QueueModel
 import SMTP

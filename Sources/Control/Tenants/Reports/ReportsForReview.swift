@@ -3,8 +3,8 @@
 // See       MailQueue's ReportForReview, for the limits.
 
 package import Cluster
-import Directories
 import MailQueue
+import NodeAPI
 package import QueueModel
 import Tables
 

@@ -5,8 +5,8 @@
 // See       MailQueue/Late/ComplaintSuppression, where complaints add them by the same rule.
 
 import Cluster
-import Directories
 import MailQueue
+import NodeAPI
 import QueueModel
 import Tables
 

@@ -4,8 +4,8 @@
 // See       QueueModel/Tables/Suppression/BulkSenders and LiftedEntry.
 
 import Cluster
-import Directories
 import MailQueue
+import NodeAPI
 import Primitives
 import QueueModel
 import SMTP

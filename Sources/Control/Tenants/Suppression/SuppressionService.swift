@@ -9,6 +9,7 @@ package import Cluster
 package import Directories
 import MailQueue
 import Networking
+import NodeAPI
 import Primitives
 import QueueModel
 import SMTP

@@ -17,7 +17,7 @@ package enum DomainSubcommands {
 }
 
 struct DomainOwnerOptions: ParsableArguments {
-    @Option(help: "Use the domains of this managed account, or of platform:NAME.")
+    @Option(help: "Use the domains of this account, or of platform:NAME.")
     var account: String?
 
     var query: DomainOwnerQuery {

@@ -71,7 +71,7 @@ def test_conditions_and_their_guards(rig: Rig) -> None:
     with rig.case("incoming mail"):
         rig.arrived(submit(rig, SPRING, STRANGER))
         inbound.mail_for(submit(rig, large, STRANGER))
-    with rig.case("managed accounts"):
+    with rig.case("customers"):
         for name, host in ("named", chosen), ("other", rig.host):
             rig.customer(name).request("/v1/messages", {
                 "from": f"a@{name}.test", "to": [to := rig.recipient()], "text": "Hi.",

@@ -2,9 +2,10 @@
 
 import subprocess
 
+import pytest
+
 from kit import releases
 from kit.application import Application
-from kit.messages import MESSAGE
 from kit.node import Node, Table, toml
 from kit.rig import Rig
 from kit.smtp_client import Client, Reply
@@ -185,14 +186,25 @@ def test_no_customer_inherits_from_another(rig: DeclaringRig) -> None:
         rig.exits(rig.apply({"name": "other"}), 0)
         rig.equal("its kind", node.ask("account create shop")["own"], False)
         rig.equal("the list", listed(), ["left@far.test"])
+    with rig.case("a customer's list passes through an own account"):
+        node.command("account", "delete", "shop", "--keep-suppressions", "--yes")
+        rig.exits(rig.apply({"name": "shop", "users": ["jo"]}), 0)
+        rig.equal("the own account's list", listed(), ["left@far.test"])
+        rig.exits(rig.apply({"name": "shop", "own": False}), 78, "former customer")
+        rig.exits(rig.apply({"name": "other"}), 0)
+        rig.exits(node.call("account create shop"), 64, "former customer")
 
 
+@pytest.mark.release("0.6.0")
 def test_an_account_of_the_last_release_gets_its_row_at_finalize(rig: DeclaringRig) -> None:
     node = rig.relay
     node.program = releases.program("0.6.0")
     node.settings["account"] = [{"name": "app", "networks": [OFFICE], "from": ["shop.test"],
-                                 "priority": "low", "content_size": "1GB"}]
+                                 "content_size": "1GB"}, {"name": "gone", "networks": [PLANT]}]
     rig.start()
+    node.command("queue", "hold", "--account", "gone", "--for", "1h", "--yes")
+    rig.send(PLANT)
+    del node.settings["account"][1]
     first = rig.send(OFFICE)
     rig.arrived(first)
     node.command("suppress", "add", "left@far.test", "--account", "app")
@@ -204,6 +216,8 @@ def test_an_account_of_the_last_release_gets_its_row_at_finalize(rig: DeclaringR
     rig.begins(rig.offer(OFFICE), "MAIL: 550 5.7.1")
     for line in ("pause app", "create new --users jo"):
         rig.contains("the refusal", node.call(f"account {line}").stderr, "finalize")
+    rig.exits(node.call("account create gone"), 75, "mail of a former account")
+    node.command("queue", "drop", "--account", "gone", "--yes")
     node.command("cluster", "finalize")
     after = node.ask("account pause app")
     rig.equal("what differs", [name for name in after if after[name] != before[name]],
@@ -216,4 +230,6 @@ def test_an_account_of_the_last_release_gets_its_row_at_finalize(rig: DeclaringR
     rig.arrived(queued)
     rig.check("its history", first in {event["to"] for event in node.events(account="app")})
     rig.contains("its list", node.command("suppress", "list", "--account", "app"), "left@far.test")
-    rig.deliver(node.port, MESSAGE)
+    rig.equal("what its key sees of the earlier mail", [
+        event for event in Application(node, "app").get("/v1/events")["events"]
+        if event["to"] == first], [])

@@ -17,8 +17,6 @@ def secret_of(token: str) -> str:
 
 
 class DeclaredRig(DomainRig):
-    defaults = {"accounts": 1_000}
-
     def generate(self) -> str:
         return run(self.folder, self.program, "key", "generate").strip()
 

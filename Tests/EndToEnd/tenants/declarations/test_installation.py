@@ -1,15 +1,17 @@
-"""Many declarations, and declarations before `cluster finalize`."""
+"""A whole installation in one file, and declarations before `cluster finalize`."""
 
 import base64
 import secrets
-import time
+import shutil
 
 import pytest
 
 from kit import releases
 from kit.dkim_key import Key
-from kit.system import wait_for, write_secret
+from kit.node import Node, Table, stop_all
+from kit.system import LOOPBACK, wait_for, write_secret
 from tenants.declarations.declared_rig import DeclaredRig
+from tenants.webhooks.webhook_rig import Endpoint
 
 
 def new_token() -> str:
@@ -17,41 +19,73 @@ def new_token() -> str:
     return f"phk_PH{letters}_{secrets.token_hex(20)}"
 
 
-@pytest.mark.long
-def test_many(rig: DeclaredRig) -> None:
+def installation(rig: DeclaredRig, tokens: dict[str, str], url: str) -> Table:
+    pem = Key().pem
+    secret = b"whsec_" + base64.b64encode(secrets.token_bytes(32))
+    return {
+        "account_webhooks": {"allow": [LOOPBACK]},
+        "account": [{"name": name, "rate": "5000/h"} for name in tokens],
+        "key": [rig.key("app", token, "send", account=name) for name, token in tokens.items()],
+        "domain": [{"name": f"{name}.example", "account": name, "selector": "s1", "verified": True,
+                    "key_file": write_secret(rig.folder / f"{name}.pem", pem)} for name in tokens],
+        "webhook": [{"name": name, "account": name, "url": f"{url}/{name}",
+                     "secret_file": write_secret(rig.folder / f"{name}.secret", secret)}
+                    for name in tokens]}
+
+
+@pytest.mark.parametrize("count", [3, pytest.param(1_000, marks=pytest.mark.long)])
+def test_a_cluster_is_rebuilt_from_its_file(rig: DeclaredRig, count: int) -> None:
     rig.cluster()
     for node in rig.relays:
         node.launcher = ["prlimit", "--nofile=1024:1024"]
-    rig.start()
-    relay, pem = rig.relay, Key().pem
-    tokens = {f"customer-{number}": new_token() for number in range(rig.options.accounts)}
-    for name in tokens:
-        rig.equal("the status", relay.request("/v1/accounts", {"name": name}).status // 100, 2)
-    settings = {
-        "key": [rig.key("app", token, "send", account=name) for name, token in tokens.items()],
-        "domain": [{"name": f"{name}.example", "account": name, "selector": "s1", "verified": True,
-                    "key_file": write_secret(rig.folder / f"{name}.pem", pem)} for name in tokens]}
+    relay, endpoint = rig.relay, Endpoint(LOOPBACK)
+    rig.callback(endpoint.listener.close)
+    tokens = {f"customer-{number}": new_token() for number in range(count)}
+    settings = installation(rig, tokens, endpoint.url)
 
-    def apply(what: str) -> str:
-        start, used = time.monotonic(), relay.cpu_seconds()
-        said = rig.apply(settings)
-        rig.figures.append(f"{what}: {time.monotonic() - start:.1f} s, "
-                           f"{relay.cpu_seconds() - used:.1f} s of the node's CPU")
-        return said
+    def send_as_all(at: Node) -> None:
+        recipients = {name: rig.recipient() for name in tokens}
+        for name, to in recipients.items():
+            message = {"from": f"ann@{name}.example", "to": [to], "text": "Hi."}
+            rig.equal(name, rig.call(tokens[name], "/v1/messages", message, at=at).status // 100, 2)
+        for name, to in recipients.items():
+            rig.contains("the signature", "".join(rig.arrived(to).values("DKIM-Signature")),
+                         f"d={name}.example")
+            endpoint.wait_for(to)
 
-    apply("the first run")
-    last, to = list(tokens)[-1], rig.recipient()
-    message = {"from": f"ann@{last}.example", "to": [to], "text": "Hi."}
-    wait_for("the last account to send", lambda: rig.call(
-        tokens[last], "/v1/messages", message, at=rig.relays[2]).status < 300, 0.5)
-    rig.arrived(to)
-    rig.equal("the keys", len(relay.ask("key list")["keys"]), len(tokens))
+    for run in ("first", "rebuilt"):
+        with rig.case(f"the {run} cluster"):
+            rig.start()
+            rig.check("all rows", "still storing" not in rig.apply(settings))
+            send_as_all(rig.relays[2])
+        if run == "first":
+            stop_all(rig.relays)
+            for node in rig.relays:
+                shutil.rmtree(node.data)
     applied = rig.applied()
-    apply("no change")
-    rig.equal("the changes", rig.applied(), applied)
+    rig.apply(settings)
+    rig.equal("the changes of a second run", rig.applied(), applied)
+    rig.equal("the webhooks", len(relay.ask("webhook list")["webhooks"]), count)
     del settings["key"][0]
-    rig.check("a short difference", len(apply("one change").splitlines()) < 20)
+    rig.check("a short difference", len(rig.apply(settings).splitlines()) < 20)
     rig.is_in_state(tokens["customer-0"], "disabled")
+    del settings["account"][0]
+    rig.apply(settings)
+    rig.exits(relay.call("account delete customer-0 --yes"), 77, "a domain of customer-0")
+
+
+def test_a_platform_and_its_account_are_declared_together(rig: DeclaredRig) -> None:
+    rig.start()
+    token = rig.generate()
+    settings = {"key": [rig.key("mall", token, "platform")],
+                "account": [{"name": "shop", "platform": "mall", "own": False, "users": ["jo"]}]}
+    rig.apply(settings)
+    rig.equal("its platform", rig.call(token, "/v1/accounts/shop").json["platform"], "mall")
+    refusal = rig.call(token, "/v1/accounts/shop", {"reports": "events"}, "PATCH")
+    rig.refused(refusal, 409, "declared in the settings")
+    del settings["account"]
+    rig.apply(settings)
+    rig.refused(rig.call(token, "/v1/accounts/shop", method="DELETE"), 403, "only the operator")
 
 
 @pytest.mark.release("0.6.0")

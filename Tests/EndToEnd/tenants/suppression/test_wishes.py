@@ -41,7 +41,7 @@ def test_complaints(rig: MarksRig) -> None:
             rig.equal("what is stopped", [
                 rig.is_stopped(club, jo, stream="bulk"), rig.is_stopped(club, jo),
                 rig.is_stopped(club, jo, stream="transactional")], [True, stops_unmarked, False])
-    with rig.case("a static account"):
+    with rig.case("an own account"):
         rig.relay.settings["account"] = [
             {"name": "letters", "networks": ["127.0.0.1/32"], "complaints": "all"}]
         rig.relay.reload()

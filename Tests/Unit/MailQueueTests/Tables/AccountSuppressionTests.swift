@@ -84,7 +84,7 @@ import Testing
         #expect(mail.leased(report) == ["archive@x.example"])
     }
 
-    @Test func `of the operator's list, only entries made by hand stop a managed account`() {
+    @Test func `of the operator's list, only entries made by hand stop a customer`() {
         let mail = ScreenedMail()
         mail.change(Suppression("trap@x.example", since: .zero, isAutomatic: false, reason: "trap"))
         mail.change(Suppression("gone@x.example", since: .zero, isAutomatic: true, reason: ""))

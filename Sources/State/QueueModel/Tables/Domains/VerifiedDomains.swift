@@ -1,4 +1,4 @@
-// VerifiedDomains.swift - from which domains a managed account may send.
+// VerifiedDomains.swift - from which domains an account may send.
 //
 // Rule      admission and the signer both ask here. The account's own rows come first, and then
 //           those of its platform that its `AllowedSenders` use.
