@@ -174,7 +174,11 @@ extension Account {
             switch (own, known.sharedStanding(of: domain, platform: platform, senders: senders)) {
             case (_, .verified): return .shared(senders)
             case (_, .unverified(let name)): return .sharedUnverified(name)
-            case (.unverified(let name), .unclaimed): return .unverified(name)
+            case (.unverified(let claimed), .unclaimed):
+                // After a rebuild, the record is usually there, and applications are retrying.
+                let row = domains.rows?[SigningDomain.key(claimed, account: name)]
+                let isNew = row?.provenance == .declared && row?.keys.first?.record == .unknown
+                return isNew ? .unchecked(claimed) : .unverified(claimed)
             case (_, .unclaimed): return .unclaimed
             }
         }

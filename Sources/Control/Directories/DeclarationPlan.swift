@@ -58,6 +58,8 @@ extension APIError {
     package static func declared(_ subject: String, at path: String, in settings: Settings) -> Self
     {
         let place = settings.origins[path + ".name"] ?? settings.origins[path] ?? "the settings"
-        return Self(.fromFile, "\(subject) is declared in \(place); change it there")
+        let how =
+            place.hasPrefix("cluster version") ? "with posthouse config apply or edit" : "there"
+        return Self(.fromFile, "\(subject) is declared in \(place); change it \(how)")
     }
 }

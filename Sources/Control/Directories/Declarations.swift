@@ -69,6 +69,8 @@ package final class Declarations: Sendable {
 
     package func use(_ settings: Settings) {
         self.state.withLock { $0.settings = settings }
+        // No command waits for a change that comes from a node's files.
+        Task { if await self.node.state().leadingTerm != nil { _ = await self.settle() } }
     }
 
     /// Refuses settings with a new conflict. A standing one must not block other changes.

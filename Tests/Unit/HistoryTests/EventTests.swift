@@ -3,6 +3,7 @@ import MailQueue
 import Primitives
 import QueueModel
 import SMTP
+import Tables
 import Testing
 
 @testable import History
@@ -166,9 +167,9 @@ import Testing
     @Test func `a webhook's position only moves forward`() {
         for index: UInt64 in [5, 9, 7] {
             let position = EventPosition(index: index)
-            self.log.send(
-                self.log.queue.records.action(
-                    moving: WebhookPosition(name: "shop", position: position)))
+            var batch = TableBatch()
+            batch.move(WebhookPosition(name: "shop", position: position))
+            self.log.send(.change(batch))
         }
         let position = self.log.queue.records.position(ofWebhook: "shop")
         #expect(position == EventPosition(index: 9))

@@ -20,7 +20,10 @@ extension WrittenSetting {
     /// A repeated table is named by its first value, so it keeps its name when others are added.
     ///
     /// - Parameter content: of a value that is `held`.
-    package func shown(_ content: (WrittenValue) -> [UInt8]?) -> [ShownValue] {
+    /// - Parameter namesWebhooks: labels a webhook by its name, since many have the same host.
+    package func shown(namesWebhooks: Bool = false, _ content: (WrittenValue) -> [UInt8]?)
+        -> [ShownValue]
+    {
         var counts: [String: Int] = [:]
         var parent = ""
         return self.tables.flatMap { table in
@@ -29,7 +32,12 @@ extension WrittenSetting {
             var label = ""
             if self.isRepeated {
                 let first = texts.first?.drop { $0 == "[" }.split(separator: ", ").first ?? ""
-                let name = first.last == "]" ? first.dropLast() : first
+                var name = first.last == "]" ? first.dropLast() : first
+                if namesWebhooks, self.name == "webhook",
+                    let stated = table.values.first(where: { $0.key.name == "name" })
+                {
+                    name = stated.toml[...]
+                }
                 let section = StoredNames.stored(table.section).drop { table.isNested && $0 != "." }
                 label = "\(table.isNested ? parent : "")\(section)[\(name)]"
                 // A thousand accounts may each have a key of the same name.

@@ -281,7 +281,7 @@ extension Warnings {
         for (index, pool) in settings.pools.enumerated() where !used.contains(pool.name) {
             self.warn(
                 "pool[\(index)].name", "no [[account]] or [[route]] names the pool \(pool.name)",
-                "name it in one, unless you keep it for queue move or for accounts that commands create"
+                "name it in one, unless you keep it for queue move or for other accounts"
             )
         }
     }

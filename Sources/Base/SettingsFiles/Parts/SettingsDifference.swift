@@ -90,7 +90,7 @@ package struct SettingsDifference: Hashable, Sendable {
         private mutating func add(_ reading: Reading, _ content: (WrittenValue) -> [UInt8]?) {
             for setting in WrittenSetting.all(of: reading) {
                 self.names.append(setting.name)
-                self.values[setting.name] = setting.shown(content)
+                self.values[setting.name] = setting.shown(namesWebhooks: true, content)
             }
         }
     }

@@ -47,6 +47,7 @@ package struct AccountRequest: Document {
     package var options: [String: JSON] = [:]
     package var usesDefaultQuota: Bool?
     package var usesDefaultHistory: Bool?
+    package var enables: Bool?
 
     package init() {}
 
@@ -63,6 +64,9 @@ package struct AccountRequest: Document {
             "default_history", &self.usesDefaultHistory,
             "True returns `subjects` and the limits of kept content to their defaults, unless the "
                 + "request states them.")
+        visitor.visitIfPresent(
+            "enable", &self.enables,
+            "True hands an account whose declaration was removed over to the commands.")
     }
 }
 

@@ -38,7 +38,8 @@ extension AdminNode {
     func check(_ key: APIKey) throws(APIError) {
         try key.checkState()
         guard key.account.isEmpty || self.keeps(account: key.account) else {
-            throw APIError(.unauthorized, "the account of the key \(key.name) is deleted")
+            throw APIError(
+                .unauthorized, "the account of the key \(key.name) is disabled or deleted")
         }
     }
 }

@@ -103,7 +103,9 @@ extension Call {
             !$0.setter.includesOperators && request.options[$0.name] != nil
         }
         let history = request.usesDefaultHistory == true ? "default_history" : nil
-        guard let name = option?.name ?? history else { return }
+        guard let name = option?.name ?? history ?? request.enables.map({ _ in "enable" }) else {
+            return
+        }
         throw APIError(.forbidden, "only the role admin can set \(name)")
     }
 

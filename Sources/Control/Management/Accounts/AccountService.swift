@@ -212,7 +212,8 @@ package final class AccountService: Sendable {
             throw APIError(
                 .accountExists,
                 "the account \(row.name) is disabled, but still has its mail or its data; declare "
-                    + "it again, or run posthouse account delete \(row.name)")
+                    + "it again, or run posthouse account update \(row.name) --enable, or account "
+                    + "delete \(row.name)")
         }
         try Self.checkList(of: row, isKept: request.keepsSuppressions)
     }
@@ -256,6 +257,7 @@ package final class AccountService: Sendable {
             try await self.apply(request, to: &account, within: platform)
             if account.options != old.options { try self.refuseIfDeclared(old, by: platform) }
             if old.isDeclared { account = old }
+            if request.enables == true { account.isDisabled = false }
             guard account.isOwn == old.isOwn else {
                 throw APIError.invalid("own is chosen when an account is created")
             }

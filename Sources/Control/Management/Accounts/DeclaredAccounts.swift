@@ -71,10 +71,7 @@ extension AccountService: DeclaredRows {
             if old.isOwn, !row.isOwn {
                 try Self.checkList(of: old, isKept: declared.keepsSuppressions)
             }
-            if !old.isDeclared, !old.isDisabled {
-                plan.warnings.append(
-                    "the account \(name) exists, and now gets the declared options")
-            }
+            if !old.isDeclared, !old.isDisabled { plan.warnings.append(Self.warning(old, row)) }
         } else if let found, let cleared = try await self.clearing(found.row, for: declared) {
             return plan.add("list of account \(name) deleted", put: cleared, if: .unchanged(found))
         }
@@ -120,9 +117,19 @@ extension AccountService: DeclaredRows {
         return row
     }
 
+    /// The difference of the settings shows only the stated options, and not those that are lost.
+    private static func warning(_ old: AccountRow, _ new: AccountRow) -> String {
+        let replaced = AccountOption.all.filter { $0.json(old.options) != $0.json(new.options) }
+            .map { "\($0.name) = \($0.json(old.options).bytes.prefix(200).utf8Text)" }
+        return "the account \(old.name) exists, and the settings now decide its options"
+            + (replaced.isEmpty ? "" : "; it loses " + replaced.joined(separator: ", "))
+    }
+
     private static func warning(onRemoving account: Settings.Account) -> String {
         let clients = account.options.clients
-        let text = "the account \(account.name) is disabled, but keeps its mail and its data"
+        let text =
+            "the account \(account.name) is disabled, but keeps its mail and its data"
+            + " (posthouse account update \(account.name) --enable)"
         guard !clients.isEmpty else { return text }
         let rest = clients.count - Self.namedClientsMax
         return text + ". Unless another account matches them, these clients become unrestricted: "

@@ -15,6 +15,8 @@ package final class Account: Sendable {
         case verified
         /// It has added this domain or parent, which is not verified.
         case unverified(String)
+        /// The settings declare this domain or parent, whose record has not been looked up yet.
+        case unchecked(String)
         /// Its platform has verified the domain, and allows it these addresses.
         case shared(AllowedSenders)
         /// Its platform shares this domain or parent, which is not verified.
@@ -124,6 +126,11 @@ package final class Account: Sendable {
         case .verified: return nil
         case .unverified(let name):
             step = "publish the DKIM record of \(name.prefix(Self.shownMax)); see GET /v1/domains"
+        case .unchecked(let name):
+            return Reply(
+                451, EnhancedCode(4, 7, 1),
+                "The DKIM record of \(name.prefix(Self.shownMax)) is being checked, try again later"
+            )
         case .shared(let senders):
             guard let local = localParts().first(where: { !senders.permits($0, at: domain) })
             else { return nil }

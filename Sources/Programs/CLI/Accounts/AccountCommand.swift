@@ -240,6 +240,8 @@ struct AccountUpdate: APICommand {
     @Flag(help: "Reset the account's queue quota to the default.") var defaultQuota = false
     @Flag(help: "Use the cluster's settings for retaining subjects and content.")
     var defaultHistory = false
+    @Flag(help: "Enable an account whose declaration was removed. Commands then manage it.")
+    var enable = false
     @Flag(
         inversion: .prefixedNo,
         help: """
@@ -251,6 +253,7 @@ struct AccountUpdate: APICommand {
     func perform(_ api: APISession) throws(CommandFailure) {
         var request = self.limits.request
         if self.defaultQuota { request.usesDefaultQuota = true }
+        if self.enable { request.enables = true }
         if self.defaultHistory { request.usesDefaultHistory = true }
         guard request != AccountRequest() else {
             throw CommandFailure(.usage, "name what is to change, such as --rate 50000/h")

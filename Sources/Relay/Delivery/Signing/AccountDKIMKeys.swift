@@ -9,12 +9,9 @@ import DKIM
 import NodeAPI
 import QueueModel
 import SMTP
-import Tables
 
 extension DKIMKeyStore {
-    func hasDomains(_ account: String) -> Bool {
-        self.stored?.domains.first(1, after: RowKey(account)).first?.account == account
-    }
+    func hasDomains(_ account: String) -> Bool { self.stored?.hasDomains(account) == true }
 
     /// Returns nil if the operator's keys sign.
     func accountKeys(of origin: MailOrigin, for author: Result<Author, UnsignedReason>)

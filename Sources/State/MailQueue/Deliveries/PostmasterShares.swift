@@ -7,7 +7,7 @@
 //
 // So each customer causes only a limited number of such reports in an hour. Each further failure
 // of a bounce is only an event. When the held reports reach their limit, the largest owner loses
-// its oldest report. A customer is a platform, or a customer's account without a platform. All other
+// its oldest report. A customer is a platform, or an account without a platform. All other
 // mail is the operator's own, and has no hourly limit. Incoming mail causes no such report at all.
 //
 // Durable   the hourly limit is a `BounceThrottle`. A report names its customer in `receivedFrom`.

@@ -99,7 +99,8 @@ def test_commands(rig: AccountRig) -> None:
     with rig.case("a search"):
         node.command("account", "pause", "x" * 63)
         for options, names in (("--search HO", ["shop"]), ("--state active", ["filed", "shop"]),
-                               ("--state reported", []), ("--sort worst", ["x" * 63, "filed", "shop"])):
+                               ("--state reported", []),
+                               ("--sort worst", ["x" * 63, "filed", "shop"])):
             found = node.ask(f"account list {options}")["accounts"]
             rig.equal(options, [one["name"] for one in found], names)
         rig.equal("of the settings", node.get("/v1/accounts?search=ile")["in_settings"], ["filed"])

@@ -62,8 +62,8 @@ def test_both_ways_give_the_same_account(rig: DeclaringRig) -> None:
     rig.exits(node.call("account create own-command"), 65, "exists")
     rig.exits(node.call("account update customer-command --from a.test"), 65, "verified domains")
     rig.exits(node.call("account update customer-command --own"), 65, "when an account is created")
-    rig.equal("a customer with users", node.ask("account update customer-command --users al")["own"],
-              False)
+    changed = node.ask("account update customer-command --users al")
+    rig.equal("a customer with users", changed["own"], False)
 
 
 def test_a_file_decides_only_the_options(rig: DeclaringRig) -> None:
@@ -90,7 +90,7 @@ def test_a_file_decides_only_the_options(rig: DeclaringRig) -> None:
     shown = node.ask("account show shop")
     rig.equal("the account after a rollback", (shown["rate"], shown["state"]), ("5/m", "paused"))
     rig.equal("the account of a command", node.ask("account show made")["rate"], "7/m")
-    rig.exits(rig.apply(shop, {"name": "made"}), 0, "made exists")
+    rig.exits(rig.apply(shop, {"name": "made"}), 0, "made exists", 'loses rate = "7/m"')
     rig.equal("that account once it is declared", node.ask("account show made")["rate"], None)
 
 
@@ -108,12 +108,17 @@ def test_a_removal_ends_access_and_deletes_nothing(rig: DeclaringRig) -> None:
     rig.equal("the key", app.request("/v1/account").status, 401)
     rig.equal("the state", node.ask("account show shop")["state"], "disabled")
     rig.begins(rig.offer(OFFICE), "RCPT: 250")
-    rig.exits(node.call("account create shop"), 65, "account delete shop")
+    rig.exits(node.call("account create shop"), 65, "delete shop")
     node.command("account", "resume", "shop")
     rig.check("a signature", rig.arrived(queued).values("DKIM-Signature"))
     rig.exits(rig.apply(shop), 0)
     rig.equal("the key once it is declared again", app.request("/v1/account").status, 200)
     rig.begins(rig.offer(OFFICE, "a@shop.test", "left@far.test"), "RCPT: 550")
+    rig.exits(rig.apply({"name": "other"}), 0)
+    node.command("account", "update", "shop", "--enable", "--rate", "9/m")
+    rig.exits(rig.apply({"name": "third"}), 0)
+    rig.equal("the key once commands have the account", app.request("/v1/account").status, 200)
+    rig.begins(rig.offer(OFFICE), "MAIL: 550 5.7.1")
 
 
 def test_an_own_account_has_a_key_a_quota_and_a_pause(rig: DeclaringRig) -> None:
@@ -216,6 +221,7 @@ def test_an_account_of_the_last_release_gets_its_row_at_finalize(rig: DeclaringR
     rig.begins(rig.offer(OFFICE), "MAIL: 550 5.7.1")
     for line in ("pause app", "create new --users jo"):
         rig.contains("the refusal", node.call(f"account {line}").stderr, "finalize")
+    rig.exits(node.call("key create k --account app --role send"), 78, "cluster finalize")
     rig.exits(node.call("account create gone"), 75, "mail of a former account")
     node.command("queue", "drop", "--account", "gone", "--yes")
     node.command("cluster", "finalize")

@@ -74,6 +74,32 @@ def test_a_cluster_is_rebuilt_from_its_file(rig: DeclaredRig, count: int) -> Non
     rig.exits(relay.call("account delete customer-0 --yes"), 77, "a domain of customer-0")
 
 
+def test_mail_waits_for_the_first_lookup_of_a_declared_domain(rig: DeclaredRig) -> None:
+    rig.start()
+    token, key = rig.generate(), Key()
+    rig.dns.put("s1._domainkey.shop.example", "TXT", key.record)
+    settings = installation(rig, {"shop": token}, "http://127.0.0.1:9")
+    for domain in settings["domain"]:
+        domain |= {"verified": False, "key_file": write_secret(rig.folder / "key.pem", key.pem)}
+    del settings["webhook"]
+    rig.apply(settings)
+    message = {"from": "ann@shop.example", "to": [to := rig.recipient()], "text": "Hi."}
+    statuses: list[int] = []
+    wait_for("a final answer", lambda: statuses.append(
+        rig.call(token, "/v1/messages", message).status) or statuses[-1] != 503, 0.02)
+    rig.equal("the final answer", statuses[-1] // 100, 2)
+    rig.arrived(to)
+
+
+def test_a_preview_tells_webhooks_by_their_names(rig: DeclaredRig) -> None:
+    rig.start()
+    settings = installation(rig, {"a": rig.generate(), "b": rig.generate()}, "http://127.0.0.1:9")
+    rig.apply(settings | {"webhook": settings["webhook"][1:]})
+    lines = [line for line in rig.apply(settings, "--dry-run").splitlines() if "webhook[" in line]
+    rig.check("only additions", lines and all(
+        line.startswith('+ webhook["a"]') for line in lines), lines)
+
+
 def test_a_platform_and_its_account_are_declared_together(rig: DeclaredRig) -> None:
     rig.start()
     token = rig.generate()

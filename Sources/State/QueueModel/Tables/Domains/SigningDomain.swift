@@ -176,6 +176,10 @@ package struct StoredKeys: Sendable {
         self.domains[SigningDomain.key(domain, account: account)]
     }
 
+    package func hasDomains(_ account: String) -> Bool {
+        self.domains.first(1, after: RowKey(account)).first?.account == account
+    }
+
     package func account(named name: String) -> AccountRow? { self.accounts[RowKey(name)] }
 
     /// See DKIM/KeyOrigin.swift.
