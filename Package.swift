@@ -391,7 +391,10 @@ let package = Package(
         tests("Unit/StorageTests", ["Primitives", "Raft", "Spool", "Storage"]),
         tests(
             "Unit/HistoryTests",
-            ["Primitives", "SMTP", "Spool", "QueueModel", "MailQueue", "Storage", "History", "API"]),
+            [
+                "Primitives", "SMTP", "Spool", "Tables", "QueueModel", "MailQueue", "Storage",
+                "History", "API",
+            ]),
         tests("Unit/SESTests", ["Primitives", "SMTP", "API", "OpenSSL", "SES", nio]),
         tests("Unit/FeedbackTests", ["Primitives", "QueueModel", "Feedback", nio]),
         tests("Unit/OpenSSLTests", ["Primitives", "OpenSSL"]),
