@@ -109,7 +109,7 @@ def accounts(rig: ConsoleRig) -> None:
     rig.open("senders?q=shop.test", "operate").shows("#accounts", "1 account", OWN)
     rig.open(f"senders/account/{OWN}", "operate").choose("Change limits")
     page.use("[name=rate]", "fast", Keys.ENTER)
-    page.shows("dialog [role=alert]", "rate takes")
+    page.shows("dialog [role=alert]", "is not a rate")
     page.use("[name=rate]", *[Keys.BACKSPACE] * 4, "900/h", Keys.ENTER)
     page.shows("#limits", "900/h")
     page.choose("Pause")

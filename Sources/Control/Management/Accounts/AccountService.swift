@@ -205,6 +205,9 @@ package final class AccountService: Sendable {
         guard row.life == .active else {
             throw APIError(.conflict, "the account \(row.name) is still being deleted; try again")
         }
+        if row.isDeclared, isByOperator {
+            throw APIError(.conflict, "the account \(row.name) is being disabled; try again")
+        }
         guard row.isDisabled, isByOperator else {
             throw APIError(.accountExists, "the account \(row.name) exists")
         }

@@ -251,7 +251,8 @@ extension ConfigService {
         var number = ByteWriter()
         number.varint(document.version)
         document.nodes = await self.node.verdicts(on: .awaitSettings, number.bytes)
-        if await !self.declarations.settle() {
+        // If this node has refused the version, the leader stores the rows.
+        if await self.node.state().currentSettings != nil, await !self.declarations.settle() {
             document.warnings.append(
                 "the cluster is still storing declared objects; see posthouse cluster status")
         }

@@ -37,6 +37,7 @@ def test_of_an_account(rig: DeclaredRig) -> None:
         record, applied = shop.listed()[DOMAIN]["records"][0], rig.applied()
         rig.apply(settings)
         rig.equal("the changes", rig.applied(), applied)
+        wait_for("the first lookup", lambda: shop.post(f"ann@{DOMAIN}").status != 503)
         rig.refused(shop.post(f"ann@{DOMAIN}"), 403, "not verified")
         rig.publish(record)
         rig.equal("verified", shop.verify(DOMAIN).json["verified"], True)

@@ -5,7 +5,7 @@ import socket
 from concurrent.futures import ThreadPoolExecutor
 
 from kit.application import Application
-from kit.system import LOOPBACK, PATIENCE_SECONDS
+from kit.system import LOOPBACK, PATIENCE_SECONDS, wait_for
 from tenants.feedback.marks_rig import RETURN_DOMAIN, MarksRig, link, return_domain
 from tenants.roles.role_rig import Key, RoleRig
 from tenants.statistics.stats_rig import StatsRig
@@ -82,6 +82,9 @@ def test_name_of_a_removed_account(rig: MarksRig) -> None:
     node.settings["account"] = [{"name": "letters", "networks": [LOOPBACK]}]
     node.reload()
     mall = Key(node, "mall", "platform")
+    wait_for("a disabled account", lambda: node.ask("account show shop")["state"] == "disabled")
+    rig.equal("the creation before a deletion", mall.run("account create shop"), 65)
+    node.command("account", "delete", "shop", "--yes")
     rig.equal("the creation", mall.run("account create shop"), 0)
     rig.equal("the old link", rig.click(link(left)).status, 200)
     rig.accepted(rig.complain(angry))

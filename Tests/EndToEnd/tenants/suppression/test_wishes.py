@@ -111,7 +111,7 @@ def test_spellings_and_aliases(rig: MarksRig) -> None:
 
 
 def test_moves(rig: MarksRig) -> None:
-    """From no account to a static one, and on to a managed one."""
+    """From no account to one of the operator's own, and on to a customer's."""
     node = rig.relay
     rig.start()
     readers = [rig.reader() for _ in range(4)]
@@ -125,6 +125,7 @@ def test_moves(rig: MarksRig) -> None:
     rig.wait_until_empty()
     del node.settings["account"]
     node.reload()
+    wait_for("the customer", lambda: node.call("account create shop").returncode == 0)
     shop, club = rig.customer(), rig.customer("club")
     rig.equal("the old links", [rig.click(url).status for url in links[1::2]], [200, 200])
     for app, name, expected in ((shop, "weekly", True), (shop, "daily", False),
@@ -158,7 +159,7 @@ def test_moves(rig: MarksRig) -> None:
 
 
 @pytest.mark.parametrize("successor", ["", "shop", "letters"])
-def test_leaving_a_managed_account(rig: MarksRig, successor: str) -> None:
+def test_leaving_a_customers_account(rig: MarksRig, successor: str) -> None:
     node = rig.relay
     rig.start()
     shop = rig.customer()

@@ -73,7 +73,7 @@ def test_keeping_and_moving(rig: APIRig) -> None:
     refused = node.request(SHOP, move, method="PATCH")
     rig.refused(refused, 409, "access_needs_choice")
     rig.check("a masked URL", hook in refused.text and "token" not in refused.text, refused.text)
-    rig.refused(mall.call("PATCH", ending, move), 403, "admin")
+    rig.refused(mall.call("PATCH", ending, move), 403, "for the operator to set")
     rig.refused(mall.call("PATCH", ending, {"reports": "mail"}), 400, "needs platform")
     succeeded(node.request(f"{SHOP}?keep_platform_access=true", move, method="PATCH"))
     rig.equal("what has ended", (revoked(node), disabled(node)), (set(), set()))

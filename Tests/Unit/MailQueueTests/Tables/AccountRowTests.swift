@@ -247,6 +247,9 @@ extension Rig {
         let ids = mail.map { rig.queue($0, session) }
         rig.edit("shop") { $0.options.own = true }
         rig.pause("shop")
+        let recalled = rig.queue.recalledLeases(of: session)
+        #expect(recalled.count == 2)
+        rig.send(session, .giveBack(deliveries: recalled, reports: []))
         rig.dispatch()
         #expect(ids.map { rig.state($0) } == [.held, .held, .leased])
         #expect(rig.load("shop").messages == 2)
