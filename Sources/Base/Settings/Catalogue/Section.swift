@@ -90,7 +90,7 @@ struct Key<Table: SettingsTable>: Sendable {
         }
     }
 
-    /// The same key for a table that contains the key's own table.
+    /// Makes a key of the outer table from `key`, whose table lies at `path` within it.
     init<Part>(_ key: Key<Part>, in path: any WritableKeyPath<Table, Part> & Sendable) {
         self.name = key.name
         self.text = key.text

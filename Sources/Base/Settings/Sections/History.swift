@@ -23,7 +23,7 @@ extension Settings {
         package var name = ""
         /// The table states no name, so `name` changes with the URL.
         package var isUnnamed = false
-        /// Empty: the webhook is the operator's.
+        /// If the account is empty, the webhook is the operator's.
         package var account = ""
         package var url = WebURL()
         package var secretFile = ""

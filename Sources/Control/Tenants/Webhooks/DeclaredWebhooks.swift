@@ -43,7 +43,7 @@ final class DeclaredWebhooks: Sendable {
         }
     }
 
-    /// Nil until the node has settings.
+    /// The settings are nil until the node has loaded them.
     let settings: Settings?
     let entries: [Entry]
     /// One text for each declaration that is not among `entries`.

@@ -22,9 +22,9 @@ struct WebhookAttempt: Equatable, Sendable {
 
     var time: WallTime
     var duration = Duration.zero
-    /// 0: there was no answer.
+    /// The status is 0 if there was no answer.
     var status = 0
-    /// Empty if the request was confirmed.
+    /// The failure is empty if the endpoint confirmed the request.
     var failure = ""
     var answer = ""
     var retryAfter: String?

@@ -79,7 +79,7 @@ struct WebhookStore {
 
     private let service: WebhookService
     private let transport: WebhookTransport
-    /// Nil unless this node leads.
+    /// The view is nil unless this node leads.
     private var lastView: View?
     private var readAt = SystemClock.bootTime()
     private var writer = WebhookWatermarkWriter()
@@ -93,7 +93,7 @@ struct WebhookStore {
         self.transport = transport
     }
 
-    /// Nil unless this node leads.
+    /// Returns nil unless this node leads.
     private func view() async -> View? {
         let declared = self.service.declared
         let view = await self.node.inspect { queue, state -> View? in

@@ -34,7 +34,7 @@ package final class Account: Sendable {
     let stream: StreamMark?
     /// A customer and an API key may never send from all domains.
     let needsVerifiedDomain: Bool
-    /// The same account for its API keys. It is nil if they have the same rights as other clients.
+    /// The account with the narrower rights of its API keys, or nil if their rights are the same.
     let ofKeys: Account?
     private let domains: DomainPatterns
     /// This answers for a domain as things are now.

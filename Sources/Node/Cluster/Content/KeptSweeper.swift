@@ -26,7 +26,7 @@ final class KeptSweeper {
     private struct Look: Sendable {
         var total: KeptUsage
         var owners: [UInt64: KeptUsage]
-        /// Nil unless this node leads, and has the cluster's settings.
+        /// The policies are nil unless this node leads and has the cluster's settings.
         var policies: ContentPolicies?
         var memory: KeptMemory
         /// The bytes of queued mail. They are counted only while this disk is short of space.

@@ -144,7 +144,7 @@ final class NodeTables: @unchecked Sendable {
 
     // MARK: The sweep.
 
-    /// Nil unless this node leads.
+    /// Only the leader sweeps, so the time is nil on other nodes.
     private var sweepTime: QueueTime? {
         guard self.context.phase == .ready, self.context.machine.isReadyLeader else { return nil }
         return self.context.node?.queueTime
