@@ -319,7 +319,7 @@ let package = Package(
                 "MailQueue", "Networking", "NodeAPI", "OpenSSL", "Operations", "Throttle",
                 "PeerProtocol", "Primitives", "Raft", "ReportReader", "SMTP", "Sendmail",
                 "Settings", "Spool", "Storage", "Tenants", "DNSPlanning", "Management",
-                "SettingsFiles", arguments, nio, nioPosix,
+                "SettingsFiles", "Charges", arguments, nio, nioPosix,
             ]),
         library(
             "Programs/Demo", optimization: .off,

@@ -81,7 +81,12 @@ package enum Dialer {
                 initializer: initializer)
         }
         var bootstrap = self.bootstrap(timeout, loop, initializer)
-        if let source { bootstrap = bootstrap.bind(to: source.socketAddress(port: 0)) }
+        if let source {
+            // The port is then chosen with the host, so that other hosts can use the same port.
+            let late = NIOBSDSocket.Option(rawValue: IP_BIND_ADDRESS_NO_PORT)
+            bootstrap = bootstrap.channelOption(ChannelOptions.ipOption(late), value: 1)
+                .bind(to: source.socketAddress(port: 0))
+        }
         return bootstrap.connect(to: address.socketAddress(port: port))
             .flatMapErrorThrowing { error in throw DialFailure(error) }
     }

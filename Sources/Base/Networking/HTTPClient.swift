@@ -76,6 +76,8 @@ package struct HTTPClient: Sendable {
         /// The field `Posthouse-Version`, in which a node names its release.
         package var release: String?
         package var location: String?
+        /// The field `Posthouse-Next`, with the cursor for the next page of a table.
+        package var next: String?
         /// The field in which an ACME server sends the nonce for the next request.
         package var replayNonce: String?
 

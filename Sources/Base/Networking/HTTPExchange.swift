@@ -118,6 +118,7 @@ final class HTTPExchange: ChannelInboundHandler {
                 retryAfter: head.headers.first(name: "Retry-After"))
             response.release = head.headers.first(name: Version.fieldName)
             response.location = head.headers.first(name: "Location")
+            response.next = head.headers.first(name: "Posthouse-Next")
             response.replayNonce = head.headers.first(name: "Replay-Nonce")
             self.response = response
             if self.request.bytesMax == nil { self.succeed(response) }

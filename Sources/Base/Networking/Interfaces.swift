@@ -1,5 +1,6 @@
 // Interfaces.swift - the addresses that this machine has.
 
+import Glibc
 import NIOCore
 package import Primitives
 
@@ -15,4 +16,24 @@ package enum Interfaces {
             return nil
         }
     }
+
+    /// The local IPv4 address of the route to the Internet, or nil if there is no such route.
+    package static var routedAddress: IPAddress? {
+        guard Sockets.simulated == nil else { return nil }
+        let probe = socket(AF_INET, Int32(SOCK_DGRAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
+        guard probe >= 0 else { return nil }
+        defer { close(probe) }
+        // Connecting a datagram socket chooses the route, and sends nothing.
+        let isRouted = Self.anyHost.withSockAddr { connect(probe, $0, socklen_t($1)) == 0 }
+        var local = sockaddr_in()
+        var size = socklen_t(MemoryLayout<sockaddr_in>.size)
+        let isNamed = withUnsafeMutablePointer(to: &local) {
+            $0.withMemoryRebound(to: sockaddr.self, capacity: 1) { getsockname(probe, $0, &size) }
+                == 0
+        }
+        return isRouted && isNamed ? IPAddress(v4: UInt32(bigEndian: local.sin_addr.s_addr)) : nil
+    }
+
+    /// This is the address of a.root-servers.net.
+    private static let anyHost = IPAddress(v4: 0xC629_0004).socketAddress(port: 25)
 }

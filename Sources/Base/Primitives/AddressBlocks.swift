@@ -65,4 +65,15 @@ extension IPAddress {
 
     /// Whether receivers on the Internet see another address in its place.
     package var isPrivate: Bool { Self.privateRanges.contains { $0.contains(self) } }
+
+    /// Whether receivers on the Internet can see mail come from this address.
+    package var isPublic: Bool { !self.isPrivate && !self.isLoopback && !self.isUnspecified }
+}
+
+extension [IPAddress] {
+    /// The public address that stands for a machine with these source addresses. Behind NAT, a
+    /// public IPv6 address does not, because other machines may share the IPv4 address.
+    package var publicAddress: IPAddress? {
+        (self.first(where: \.isV4) ?? self.first).flatMap { $0.isPublic ? $0 : nil }
+    }
 }

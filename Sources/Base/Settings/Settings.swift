@@ -263,7 +263,12 @@ package struct Settings: Hashable, Sendable {
         package var connections = 1000
         package var recipientsPerTransaction = 100
         /// By default, Exim leaves messages after the tenth for its next queue run.
-        package var messagesPerConnection = 10
+        package var messagesPerConnection = 100
+        /// This is nil for the default, which is the most that a host can earn.
+        package var statedMessagesPerConnection: Int? {
+            self.messagesPerConnection == Self().messagesPerConnection
+                ? nil : self.messagesPerConnection
+        }
         /// "": `postmaster@` and `node.hostname`.
         package var postmaster = ""
         package var reportFrom = ""

@@ -77,9 +77,38 @@ extension DNSPlan {
                         : "ask the operator of this service for its SPF term")
             }
             if try self.zone.isWildcard(domain, Zone.Question.texts) { entry.current = [] }
-            let proposal = try self.propose(records, lack, entry.publish("", finding, level))
+            let draft = entry.publish("", finding, level)
+            if let included = try self.proposeInclude(records, lack, draft) { return included }
+            var proposal = try self.propose(records, lack, draft)
+            if self.mail.isOfAccount, !self.mail.owner.isEmpty, !lack.addresses.isEmpty,
+                let name = self.mail.includeNames.first
+            {
+                proposal.advice =
+                    proposal.advice ?? "this record must change with each new node; to avoid "
+                    + "that, first publish or update \(name) as posthouse dns shows it"
+            }
             return self.withheld(proposal, ifAssumed: lack.addresses)
         }
+    }
+
+    /// Returns the entry of an account's domain that can use the operator's record in place of the
+    /// addresses.
+    private func proposeInclude(_ records: [SPFRecord], _ lack: Lack, _ draft: Entry)
+        throws(Zone.Failure) -> Entry?
+    {
+        guard self.mail.isOfAccount, !lack.addresses.isEmpty,
+            // After a failed lookup, the addresses themselves are proposed.
+            let name = try? self.publishedInclude()
+        else { return nil }
+        if let record = records.only, lack.fault == nil, lack.includes.isEmpty,
+            try record.reach(in: self.zone).included.contains(name)
+        {
+            return draft.ask(
+                "\(draft.finding), because \(name) does not", .warning,
+                advice: "the operator of this service must update \(name); this record can stay")
+        }
+        let proposal = try self.propose(records, Lack(includes: lack.includes + [name]), draft)
+        return proposal.value == nil ? nil : proposal
     }
 
     /// A node's name may lead to a shared web host, whose other customers must not be allowed.

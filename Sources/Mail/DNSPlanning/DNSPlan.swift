@@ -118,6 +118,9 @@ package struct DNSPlan {
         package var includes: [String] = []
         /// A smart host whose SPF term is not known.
         package var unknownHost: String?
+        /// The possible names of the operator's record for accounts' domains, the best one first.
+        package var includeNames: [String] = []
+        package var isOfAccount = false
         /// The plan's reader may learn the names of the nodes.
         package var mayNameNodes = true
         /// What follows a command about the domain, such as " --account shop".
@@ -175,6 +178,7 @@ package struct DNSPlan {
         let gaps = self.mail.showsNodes ? self.sources.gaps : []
         guard self.mail.isDirect else { return gaps }
         return gaps + self.sources.all.flatMap(self.host) + self.returnEntries
+            + self.includeEntries
     }
 
     package var returnEntries: [Entry] {

@@ -18,6 +18,17 @@ package struct NodeStanding {
         /// The domain whose SPF record lacks the address; nil: the problem is the host name.
         package let domain: String?
         package let text: String
+
+        package init(address: IPAddress?, domain: String?, text: String) {
+            self.address = address
+            self.domain = domain
+            self.text = text
+        }
+
+        package init(_ address: IPAddress, forbiddenBy domain: String) {
+            let text = "the SPF record of \(domain) does not allow \(address)"
+            self.init(address: address, domain: domain, text: text)
+        }
     }
 
     /// How well a host name serves, from the worst to the best.
@@ -114,9 +125,30 @@ package struct NodeStanding {
         guard outcomes.contains(where: { $0.source.node != self.node && $0.outcome == .allowed })
         else { return [] }
         return outcomes.filter { $0.source.node == self.node && $0.outcome == .notAllowed }.map {
-            Problem(
-                address: $0.source.address, domain: domain,
-                text: "the SPF record of \(domain) does not allow \($0.source.address)")
+            Problem($0.source.address, forbiddenBy: domain)
         }
+    }
+}
+
+extension SendingSources {
+    /// Returns the IPv4 sources that the domain's SPF record leaves out, if it allows another one.
+    /// The result is nil if a lookup has failed.
+    package func forbidden(by domain: String, _ zone: Zone) -> [Source]? {
+        var forbidden: [Source] = []
+        var hasAllowed = false
+        for source in self.all where source.address.isV4 {
+            var check = SPFCheck(source.address, zone)
+            do {
+                switch try check.evaluate(domain) {
+                case .allowed: hasAllowed = true
+                case .notAllowed: forbidden.append(source)
+                case .noRecord: return []
+                }
+            } catch {
+                // A record that cannot be evaluated says nothing about the address.
+                if case .dns = error { return nil }
+            }
+        }
+        return hasAllowed ? forbidden : []
     }
 }

@@ -133,6 +133,18 @@ package struct SendingSources {
         return false
     }
 
+    /// Returns the public address of a machine behind NAT, if the forward and the reverse DNS of
+    /// its host name agree on one, and nothing suggests that the name belongs to another machine.
+    package static func confirmedAddress(of name: String, domain: String, _ zone: Zone)
+        throws(Zone.Failure) -> IPAddress?
+    {
+        guard let address = try zone.addresses(name).filter(\.isV4).only, address.isPublic,
+            try zone.confirmedName(of: address) == name,
+            try Self.doubt(about: name, domain, zone) == nil
+        else { return nil }
+        return address
+    }
+
     /// Why the name's addresses may belong to a load balancer or to another mail server.
     private static func doubt(about helo: String, _ domain: String, _ zone: Zone)
         throws(Zone.Failure) -> String?

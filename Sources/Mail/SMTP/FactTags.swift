@@ -28,6 +28,16 @@ extension Facts<MessageFact> {
     }
 }
 
+extension Facts<AttemptFact> {
+    /// The address that the host has seen, if that is known. A node's public IPv4 address also
+    /// names the limits of its IPv6 connections, but those do not come from that address.
+    package var sourceAddress: String? {
+        guard let address = self[text: .publicAddress] else { return self[text: .source] }
+        let isV6 = { (text: String?) in text?.utf8.contains(UInt8(ascii: ":")) == true }
+        return isV6(address) == isV6(self[text: .localAddress]) ? address : nil
+    }
+}
+
 package enum VerdictFact: UInt8, Sendable {
     /// Number: a `ReplyClass`.
     case replyClass = 1
@@ -112,6 +122,11 @@ package enum AttemptFact: UInt8, Sendable {
     case certificateHash = 36
     /// This fact has no value. It marks a connection that failed before it could carry mail.
     case unopened = 37
+    /// Text: the node's public address, if mail goes to an MX host without a pool.
+    case publicAddress = 38
+    /// This fact has no value. The attempt counts against the whole cluster's limits, although it
+    /// has a `publicAddress`.
+    case sharedLimits = 39
     /// Text: the pool that the connection came from.
     case pool = 185
 }

@@ -134,7 +134,7 @@ extension EventDocument {
         self.attempt = Self.known(event.details.attempt)
         self.provider = facts[text: .provider]
         self.source.pool = facts[text: .pool] ?? Self.known(event.message.pool)
-        self.source.ip = facts[text: .source]
+        self.source.ip = facts.sourceAddress
         self.source.localIP = facts[text: .localAddress]
         self.tlsFallback = facts[text: .tlsFallback]
         self.nextHost.host = verdict?.remoteHost

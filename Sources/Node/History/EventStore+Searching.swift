@@ -10,13 +10,15 @@
 // 2 reaches the deferral, looks up the queue id, finds the delivery, and adds no row.
 //
 // New events wait while a search runs, so the caller can pause the search after each step. A step
-// reads a segment's index, a block, or at worst one recipient's events in all later segments. This
+// reads a segment's index, a block, or the later events of the recipients of a page. This
 // cluster's events are read first, and then those of the clusters before a recovery.
 
 package import Primitives
 import QueueModel
 
 extension EventStore {
+    private static let lookupsPerStep = 1024
+
     /// - Parameter mustPause: asked after each step.
     package func advance(
         _ given: MailSearch, mustPause: () -> Bool
@@ -123,49 +125,78 @@ extension EventStore {
         _ mustPause: () -> Bool
     ) throws -> Bool {
         guard let cluster = segments.first?.cluster else { return true }
-        for (position, found) in try search.candidates(in: block).reversed() {
-            var records = found
-            guard let kind = EventKind(rawValue: records.kind) else { continue }
-            let recipient = MailSearch.Recipient(id: records.id, index: try records.recipient())
-            guard search.see(recipient) || !kind.isPassing, search.wants(kind),
-                let event = try records.event(of: cluster)
-            else { continue }
-            if search.matches(event),
-                let row = kind.isPassing
-                    ? try self.outcome(after: event, at: position, in: segments, &search) : event
-            {
-                search.add(row, bytes: records.size)
+        var rest = try search.candidates(in: block)[...]
+        // The lookups of one step are bounded, however many segments follow.
+        let most = max(1, Self.lookupsPerStep / segments.count)
+        while !rest.isEmpty {
+            var (matches, last) = ([Match](), Match?.none)
+            while matches.count < min(most, search.room), let (position, found) = rest.popLast() {
+                var records = found
+                guard let kind = EventKind(rawValue: records.kind) else { continue }
+                let recipient = MailSearch.Recipient(id: records.id, index: try records.recipient())
+                guard search.see(recipient) || !kind.isPassing, search.wants(kind),
+                    let event = try records.event(of: cluster)
+                else { continue }
+                let match = Match(event, of: recipient, at: position, bytes: records.size)
+                if search.matches(event) { matches.append(match) }
+                last = match
             }
-            search.pass(position, at: event.time.milliseconds)
-            if search.isFull || mustPause() { return false }
+            try self.follow(&matches, in: segments, &search)
+            for match in matches {
+                guard let row = match.row, search.wants(row.kind) else { continue }
+                search.add(row, bytes: match.bytes)
+            }
+            if let last { search.pass(last.position, at: last.time) }
+            if search.isFull || last != nil && mustPause() { return false }
         }
         return true
     }
 
-    /// Returns the recipient's current state. The result is nil if a later event provides the row,
-    /// or if the search does not want that outcome.
-    private func outcome(
-        after event: Event, at position: EventPosition, in segments: ArraySlice<Segment>,
-        _ search: inout MailSearch
-    ) throws -> Event? {
-        var last = event
-        for segment in segments {
-            let numbers = try self.reading(segment) { try segment.find([SearchKey.of(event.id)]) }
+    /// Replaces each temporary event by its recipient's current state. A match loses its row if a
+    /// later event in the searched period provides that row.
+    private func follow(
+        _ matches: inout [Match], in segments: ArraySlice<Segment>, _ search: inout MailSearch
+    ) throws {
+        var open: [MailSearch.Recipient: Int] = [:]
+        for (place, match) in matches.enumerated() where match.row?.kind.isPassing == true {
+            open[match.recipient] = place
+        }
+        guard let oldest = matches.last?.row else { return }
+        for segment in segments where !open.isEmpty {
+            let keys = Set(open.keys.map { SearchKey.of($0.id) })
+            let numbers = try self.reading(segment) { try segment.find(Array(keys)) }
             let table = numbers.isEmpty ? [] : try self.reading(segment, segment.table)
             for number in numbers.sorted()
-            where number < table.count && table[number].last >= event.index {
+            where number < table.count && table[number].last >= oldest.index && !open.isEmpty {
                 search.blocksRead += 1
                 let later = try self.reading(segment) {
-                    try segment.block(number, of: table).events(of: event, after: position)
+                    try segment.block(number, of: table).events(in: oldest.cluster) { who, start in
+                        open[who].map { matches[$0].position.precedes(start) } ?? false
+                    }
                 }
-                for next in later where next.kind.isPassing || next.kind.isFinal {
-                    guard next.time.milliseconds > search.period.upperBound else { return nil }
-                    last = next
-                    if next.kind.isFinal { return search.wants(next.kind) ? next : nil }
+                for (recipient, next) in later where next.kind.isPassing || next.kind.isFinal {
+                    guard let place = open[recipient] else { continue }
+                    let isBeyondPeriod = next.time.milliseconds > search.period.upperBound
+                    matches[place].row = isBeyondPeriod ? next : nil
+                    if !isBeyondPeriod || next.kind.isFinal { open[recipient] = nil }
                 }
             }
         }
-        return search.wants(last.kind) ? last : nil
+    }
+}
+
+/// An event that the search has read, and the row that it yields.
+private struct Match {
+    let recipient: MailSearch.Recipient
+    let position: EventPosition
+    let time: Int64
+    let bytes: Int
+    var row: Event?
+
+    init(_ event: Event, of recipient: MailSearch.Recipient, at position: EventPosition, bytes: Int)
+    {
+        (self.recipient, self.position, self.bytes) = (recipient, position, bytes)
+        (self.time, self.row) = (event.time.milliseconds, event)
     }
 }
 
@@ -202,21 +233,23 @@ extension MailSearch {
 }
 
 extension Block {
-    /// The later events of the same recipient.
-    fileprivate func events(of event: Event, after start: EventPosition) throws -> [Event] {
-        var (entries, found) = (EntryReader(self.entries), [Event]())
+    /// Returns the wanted events in their order, and decodes no others.
+    fileprivate func events(
+        in cluster: ClusterID, where isWanted: (MailSearch.Recipient, EventPosition) -> Bool
+    ) throws -> [(MailSearch.Recipient, Event)] {
+        var entries = EntryReader(self.entries)
+        var found: [(MailSearch.Recipient, Event)] = []
         while let entry = try entries.next() {
-            guard entry.index >= event.index else { continue }
+            guard entry.index > 0 else { continue }
             var records = RecordReader(entry, in: self.entries)
             var position = EventPosition(index: entry.index - 1)
             while try records.next() {
-                if records.id == event.id, start.precedes(position),
-                    try records.recipient() == event.details.recipient,
-                    let next = try records.event(of: event.cluster)
-                {
-                    found.append(next)
+                defer { position.skipped += 1 }
+                guard EventKind(rawValue: records.kind) != nil else { continue }
+                let recipient = MailSearch.Recipient(id: records.id, index: try records.recipient())
+                if isWanted(recipient, position), let next = try records.event(of: cluster) {
+                    found.append((recipient, next))
                 }
-                position.skipped += 1
             }
         }
         return found

@@ -100,6 +100,9 @@ package struct MailSearch: Sendable {
 
     package var isFull: Bool { self.rows.count >= self.limit || self.bytes >= Self.bytesMax }
 
+    /// This many further rows fit into the page.
+    var room: Int { max(1, self.limit - self.rows.count) }
+
     /// A block can have a match only if it has one key of each list.
     var keys: [[UInt64]] {
         let whole = self.cursor.phase == .start ? nil : self.text?.keys

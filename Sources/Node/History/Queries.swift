@@ -201,7 +201,10 @@ package struct EventFilter: Hashable, Sendable {
         if self.selector.conditions.has(.tag) { mail.facts[text: .tags] = event.message.tags.text }
         mail.isIncoming = event.message.isIncoming
         guard !self.selector.conditions.isDisjoint(with: .ofRecipient) else { return mail }
-        mail.source = attempt[text: .source] ?? attempt[text: .localAddress]
+        // Behind NAT, both the local and the public address select the attempt.
+        let local = attempt[text: .localAddress]
+        let isLocalWanted = self.wanted.conditions.contains { $0 == .source && $1 == local }
+        mail.source = isLocalWanted ? local : attempt.sourceAddress ?? local
         mail.provider = attempt[text: .provider]
         // An attempt at a smart host names that host, and not the recipient's provider.
         if let provider = self.wanted.provider,

@@ -24,6 +24,14 @@ extension Array {
     }
 }
 
+extension Array {
+    /// Keeps the first of the elements that have the same key, and their order.
+    package func withoutDuplicates<Key: Hashable>(by key: (Element) -> Key) -> [Element] {
+        var seen: Set<Key> = []
+        return self.filter { seen.insert(key($0)).inserted }
+    }
+}
+
 extension Optional {
     /// The value as the only element, or an empty array.
     package var asArray: [Wrapped] { self.map { [$0] } ?? [] }

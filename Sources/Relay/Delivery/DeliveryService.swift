@@ -28,7 +28,7 @@ package final class DeliveryService: LeaseConsumer {
     private let log: Logger
     private let nextHosts: Mutex<NextHosts>
     private let isStopping = Mutex(false)
-    private let pools: Mutex<Pools>
+    private let addresses: Mutex<(pools: Pools, handover: AddressHandover)>
     private let proxies: ProxyWatch
     private let judge: SharedJudge
     private let retryGroups = Mutex<(@Sendable ([String]) -> Void)?>(nil)
@@ -55,7 +55,7 @@ package final class DeliveryService: LeaseConsumer {
         self.judge.refresh()
         self.leaseSource = leaseSource
         self.throttle = throttle
-        self.pools = Mutex(routing.pools)
+        self.addresses = Mutex((routing.pools, AddressHandover()))
         self.names = names
         self.log = log
         self.nextHosts = Mutex(NextHosts(routing))
@@ -76,14 +76,15 @@ package final class DeliveryService: LeaseConsumer {
         }
         leaseSource.reroute(by: routing.table)
         throttle?.announce(routing.pools.list)
-        leaseSource.report(.sendsFrom(routing.statedSources))
+        self.reportAddresses(routing.pools)
+        self.sharesChanged()
         proxies.onChange.withLock { $0 = { [weak self] in _ = self?.checkAddresses() } }
         proxies.use(routing.pools.allProxies)
         loops[0].every(Self.addressCheck) { [weak self] task in
             guard let self else { return task.cancel() }
-            _ = self.checkAddresses()
-            proxies.tick()
             self.judge.refresh()
+            _ = self.checkAddresses(isRound: true)
+            proxies.tick()
             self.loops[0].signer?.watchLostRecords(of: self.judge, on: loops[0])
             self.judge.forgetOld(loops[0].now)
         }
@@ -188,7 +189,8 @@ package final class DeliveryService: LeaseConsumer {
     package func noteOwnCheck(source: String?, senderDomain: String?, problem: String?) {
         let owner = self.loops[0]
         owner.loop.execute {
-            let name = source ?? owner.routing.nodeSource
+            let node = owner.routing.pools.node
+            let name = source.flatMap { node.hidden.contains($0) ? nil : $0 } ?? node.nodeName
             let time = owner.judge.time
             owner.judge.with {
                 $0.noteOwnCheck(
@@ -199,6 +201,8 @@ package final class DeliveryService: LeaseConsumer {
 
     package func sharesChanged() {
         self.judge.refresh()
+        let level = self.throttle?.sessionLevel ?? 0
+        if self.addresses.withLock({ $0.handover.level != level }) { _ = self.checkAddresses() }
         for loop in self.loops { loop.loop.execute { loop.sharesChanged() } }
     }
 
@@ -240,7 +244,7 @@ package final class DeliveryService: LeaseConsumer {
 
     /// New settings: connections that are opened from now on obey them, idle ones are closed.
     package func reload(_ routing: Routing) {
-        let routing = self.nextHosts.withLock { hosts in
+        var routing = self.nextHosts.withLock { hosts in
             var routing = routing
             routing.generation = hosts.routing.generation + 1
             hosts = NextHosts(routing)
@@ -249,11 +253,12 @@ package final class DeliveryService: LeaseConsumer {
         self.names.forget()
         self.providers.forget()
         self.leaseSource.forgetFaults()
-        self.leaseSource.report(.sendsFrom(routing.statedSources))
-        self.pools.withLock {
-            $0 = routing.pools
-            for loop in self.loops { loop.loop.execute { loop.use(routing) } }
+        self.addresses.withLock { addresses in
+            self.advance(&addresses.handover, &routing.pools, isRound: false)
+            addresses.pools = routing.pools
+            for loop in self.loops { loop.loop.execute { [routing] in loop.use(routing) } }
             self.announce(routing.pools)
+            self.reportAddresses(routing.pools)
         }
         self.leaseSource.reroute(by: routing.table)
         self.proxies.use(routing.pools.allProxies)
@@ -261,20 +266,36 @@ package final class DeliveryService: LeaseConsumer {
     }
 
     /// Follows addresses that have come to this machine or left it, also with their proxies.
-    func checkAddresses() -> Pools {
-        self.pools.withLock { pools in
-            let old = pools
-            guard let local = Interfaces.addresses else { return old }
-            pools.use(local: local, downProxies: self.proxies.down)
-            if pools != old {
-                for loop in self.loops { loop.loop.execute { [pools] in loop.use(pools) } }
+    func checkAddresses(isRound: Bool = false) -> Pools {
+        self.addresses.withLock { addresses in
+            let old = addresses.pools
+            var pools = old
+            if let local = Interfaces.addresses {
+                pools.use(local: local, downProxies: self.proxies.down)
             }
+            self.advance(&addresses.handover, &pools, isRound: isRound)
+            guard pools != old else { return old }
+            addresses.pools = pools
+            for loop in self.loops { loop.loop.execute { [pools] in loop.use(pools) } }
             if pools.all != old.all { self.announce(pools) }
+            if pools.node != old.node { self.reportAddresses(pools) }
             return pools
         }
     }
 
-    /// Call under the lock of `pools`, so that the newest list is the last one announced.
+    private func advance(_ handover: inout AddressHandover, _ pools: inout Pools, isRound: Bool) {
+        guard let throttle else { return }
+        pools.node.routed = Interfaces.routedAddress
+        let providers = self.nextHosts.withLock { $0.routing.providers }
+        handover.advance(&pools, isRound: isRound, providers, throttle, self.judge)
+    }
+
+    private func reportAddresses(_ pools: Pools) {
+        let report = ReachReport.sendsFrom(pools.node.known.map(\.description))
+        self.loops[0].loop.execute { self.leaseSource.report(report) }
+    }
+
+    /// Call under the lock of `addresses`, so that the newest list is the last one announced.
     private func announce(_ pools: Pools) {
         self.loops[0].loop.execute { self.throttle?.announce(pools.list) }
         for pool in pools.all where pool.own.isEmpty && !pool.isProxied {
@@ -337,7 +358,7 @@ package final class DeliveryService: LeaseConsumer {
 
     var routing: Routing {
         var routing = self.nextHosts.withLock { $0.routing }
-        routing.pools = self.pools.withLock { $0 }
+        routing.pools = self.addresses.withLock { $0.pools }
         return routing
     }
 

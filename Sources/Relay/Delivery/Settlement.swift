@@ -435,7 +435,7 @@ extension DeliveryLoop {
                 guard let circumstances else { return }
                 fields.add("host", circumstances.contact.host.name)
                 fields.add("ip", circumstances.facts[text: .address])
-                fields.add("source", circumstances.facts[text: .source])
+                fields.add("source", circumstances.facts.sourceAddress)
                 fields.add("tls", circumstances.tls ?? "none")
                 fields.add("tls_policy", circumstances.contact.host.tls?.label)
                 fields.add("tls_fallback", circumstances.facts[text: .tlsFallback])

@@ -10,12 +10,12 @@ import QueueModel
 /// The raw values are stored.
 package enum Attribute: UInt8, CaseIterable, Sendable {
     case node = 1
-    /// The source address, or `ThrottleKey.source(ofNode:)` if the node does not state its address.
+    /// The source address, or `ThrottleKey.source(ofNode:)` if the node does not know its address.
     case source
     case proxy
     /// The name of the next hop, which is a route's name or the recipient's domain.
     case route
-    /// "IPv4" or "IPv6". A node that states no address has one source for both families.
+    /// "IPv4" or "IPv6". A node that binds no address has one source for both families.
     case family
     case provider
     /// `Throttling.sender` as a decimal number. It stands for the account, user or client address.
@@ -69,6 +69,8 @@ package struct Attributes: Hashable, Sendable, ExpressibleByDictionaryLiteral {
     /// Returns whether `mail` has all of these values.
     package func covers(_ mail: Attributes) -> Bool {
         self.values.allSatisfy { attribute, value in
+            // A node's name stands for all its addresses.
+            if attribute == .source, mail[.node] == value { return true }
             guard attribute == .signingDomain else { return mail[attribute] == value }
             return mail[attribute]?.split(separator: " ").contains(value[...]) == true
         }

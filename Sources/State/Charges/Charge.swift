@@ -71,6 +71,16 @@ package struct Charge: Equatable, Sendable {
         self.changedAt = now
     }
 
+    /// Returns the same charge for another name of its source address.
+    package func moved(to source: String, at now: QueueTime) -> Charge {
+        var finding = Finding(self.rule, self.attributes, providers: self.providers)
+        finding.attributes[.source] = source
+        var moved = Charge(finding, reason: self.reason, at: self.since)
+        (moved.until, moved.refusedAt, moved.strikes) = (self.until, self.refusedAt, self.strikes)
+        moved.touch(now)
+        return moved
+    }
+
     private var lapsesAt: QueueTime { self.until + self.rule.threshold.lapse }
 
     package func isInForce(at now: QueueTime) -> Bool {
@@ -157,13 +167,21 @@ extension Charge {
     package var subject: ThrottleKey {
         let (values, provider) = (self.attributes, self.attributes[.provider] ?? "")
         guard self.rule == .domainLimited else {
-            let address = values[.source].flatMap { IPAddress($0) }?.description
+            // A node's public IPv4 address also stands for the IPv6 address that it does not bind.
+            let address = values[.source].flatMap { IPAddress($0) }
+                .flatMap { $0.isV4 && values[.family] == "IPv6" ? nil : $0.description }
             let source = address ?? values[.family] ?? values[.source] ?? ""
             return ThrottleKey(provider: provider, source: source)
         }
         return ThrottleKey(
             provider: provider, senderDomain: values[.signingDomain] ?? values[.senderDomain] ?? "",
             isSigner: values[.signingDomain] != nil, client: values[.client])
+    }
+
+    /// Unlike `subject`, this key names the source even if only one of its families is charged.
+    package var sourceKey: ThrottleKey {
+        let source = self.attributes[.source] ?? self.subject.source
+        return ThrottleKey(provider: self.subject.provider, source: source)
     }
 
     /// The record to propose with `setThrottle`.

@@ -51,6 +51,7 @@ package struct SourceChoice: Sendable {
         self.left = [VerdictFact.refusedFrom, .leaves].compactMap { earlier[text: $0] }
         self.isCircling = (earlier[number: .returns] ?? 0) >= Threshold.Limit.returns
         var placed = mail
+        placed[.node] = nil
         for charge in book.concerning(mail[.provider] ?? "") where charge.isInForce(at: now) {
             placed[.source] = charge.attributes[.source]
             guard let source = placed[.source], charge.attributes.covers(placed) else { continue }
@@ -75,20 +76,19 @@ package struct SourceChoice: Sendable {
     /// Nothing restricts the mail, so the caller need not list the addresses.
     package var allowsAll: Bool {
         self.left.isEmpty && self.paused.isEmpty && self.avoidedSources.isEmpty
-
     }
 
     /// Returns the places from which the mail may leave now.
     package func usable(among places: [SourcePlace]) -> [SourcePlace] {
-        var usable = places.filter { !self.paused.contains($0.source) }
+        var usable = places.filter { self.paused.isDisjoint(with: $0.names) }
         for source in self.left {
             // Waiting for a charge is better than returning to an address that is still stopped.
             let isStopped = usable.contains { $0.source == source && $0.isStopped }
             let isFit: (SourcePlace) -> Bool = { place in
                 self.isWorthMovingTo(place)
-                    && (isStopped || !self.closedSources.contains(place.source))
+                    && (isStopped || self.closedSources.isDisjoint(with: place.names))
             }
-            usable = Self.dropping(usable, for: isFit) { $0.source == source }
+            usable = Self.dropping(usable, for: isFit) { $0.names.contains(source) }
         }
         if !self.keepsAddress {
             usable = Self.dropping(usable, for: \.isSound, self.isAvoided)
@@ -115,14 +115,15 @@ package struct SourceChoice: Sendable {
     /// Returns the other addresses that could take the mail after a refusal of `source`.
     package func substitutes(for own: SourcePlace, among places: [SourcePlace]) -> [SourcePlace] {
         places.filter {
-            $0.source != own.source && ($0.isV4 || !own.isV4) && !self.paused.contains($0.source)
+            $0.source != own.source && ($0.isV4 || !own.isV4)
+                && self.paused.isDisjoint(with: $0.names)
         }
     }
 
     /// Returns the charge that keeps the mail from this place for the longest time.
     package func charge(on place: SourcePlace) -> Charge? {
         self.charges
-            .filter { $0.attributes[.source] == place.source }
+            .filter { $0.attributes[.source].map(place.names.contains) == true }
             .max { $0.until < $1.until }
     }
 
@@ -133,7 +134,7 @@ package struct SourceChoice: Sendable {
     }
 
     private func isAvoided(_ place: SourcePlace) -> Bool {
-        self.avoidedSources.contains(place.source)
+        !self.avoidedSources.isDisjoint(with: place.names)
     }
 
     /// Removes the bad places if a fit one remains. Only IPv4 can stand in for IPv4, because most

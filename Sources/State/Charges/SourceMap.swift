@@ -21,6 +21,9 @@ package struct SourcePlace: Equatable, Sendable {
         self.source = source
     }
 
+    /// A charge can name the address or the node.
+    package var names: [String] { [self.source, self.node] }
+
     /// A node that states no address counts as IPv4.
     package var isV4: Bool { !self.source.utf8.contains(UInt8(ascii: ":")) }
 }
@@ -42,7 +45,7 @@ package struct SourceMap: Sendable {
     package struct Member: Sendable {
         package var name: NodeName
         package var list: SourceList
-        /// The node's `delivery.source`.
+        /// The addresses from which the node sends without a pool, as far as it knows them.
         package var stated: [String]
         package var delivers: Bool
 
@@ -51,6 +54,12 @@ package struct SourceMap: Sendable {
             self.list = list
             self.stated = stated
             self.delivers = delivers
+        }
+
+        /// From `FeatureLevel.publicAddresses` on, this address has limits of its own.
+        package var publicAddress: String? {
+            guard self.list.pools.isEmpty else { return nil }
+            return self.stated.compactMap { IPAddress($0) }.publicAddress?.description
         }
 
         /// Returns the addresses from which this node sends the mail of a pool.
@@ -65,6 +74,9 @@ package struct SourceMap: Sendable {
             guard self.list.pools.isEmpty else { return self.list.pools.flatMap(\.addresses) }
             return self.places(of: "").map(\.source)
         }
+
+        /// A charge on one of these names concerns the node.
+        package var names: [String] { self.sources + [ThrottleKey.source(ofNode: self.name)] }
     }
 
     package var members: [Member]

@@ -134,7 +134,8 @@ package struct ThrottleTable: Sendable {
     /// Counts a transaction, if its provider and source have a record.
     package mutating func count(_ outcome: Outcome) {
         guard self.count > 0, let provider = outcome.facts[text: .provider] else { return }
-        let source = outcome.facts[text: .source] ?? ""
+        let own = outcome.facts.has(.sharedLimits) ? nil : outcome.facts[text: .publicAddress]
+        let source = outcome.facts[text: .source] ?? own ?? ""
         guard let at = self.providers.index(forKey: provider),
             let index = self.providers.values[at].position(of: source)
         else { return }

@@ -36,6 +36,10 @@ package enum FeatureLevel {
     package static let declarations: UInt8 = 7
     /// A node that is only silent keeps its leases, and frees them when it returns.
     package static let keptLeases: UInt8 = 7
+    /// Without pools, each node's public address has its own limits at each provider.
+    package static let publicAddresses: UInt8 = 7
+    /// A retry or a release of much mail ends each suspension only once.
+    package static let keptSuspensions: UInt8 = 7
 }
 
 extension Command {

@@ -1,4 +1,4 @@
-"""A single node stores an attachment as compactly as a cluster does."""
+"""Attachments shrink, except that a single node saves the work on those without repetitions."""
 
 import base64
 import random
@@ -14,14 +14,17 @@ class HoldingRig(Rig):
     leaves_mail_queued = True
 
 
-@pytest.mark.parametrize("nodes", [1, 3])
-def test_base64_shrinks(rig: HoldingRig, nodes: int) -> None:
+@pytest.mark.parametrize(("nodes", "content", "least", "most"), [
+    (3, "picture", 0.7, 0.8), (1, "table", 0, 0.5), (1, "picture", 0.95, 1.05)])
+def test_stored_share(rig: HoldingRig, nodes: int, content: str, least: float, most: float) -> None:
     if nodes > 1:
         rig.cluster()
     rig.start()
     rig.relay.command("queue", "hold", "--all", "--for", "1h", "--yes")
-    attachment = base64.encodebytes(random.Random(1).randbytes(300_000)).replace(b"\n", b"\r\n")
+    rows = "".join(f"{number},invoice,paid,EUR,{number % 97}.00\n" for number in range(10_000))
+    data = random.Random(1).randbytes(300_000) if content == "picture" else rows.encode()
+    attachment = base64.encodebytes(data).replace(b"\n", b"\r\n")
     with Client(rig.relay.port) as client:
         client.submit(MESSAGE + attachment, rig.recipient()).must_be(250)
     share = rig.relay.get("/v1/cluster")["queue"]["stored_bytes"] / len(attachment)
-    rig.check(f"the stored share of {share:.2f} is about three quarters", 0.7 < share < 0.8)
+    rig.check(f"the stored share of {share:.2f} is from {least} to {most}", least < share < most)

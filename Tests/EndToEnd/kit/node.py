@@ -26,8 +26,9 @@ Table = dict[str, Any]
 TOKEN = "a-token-for-tests-0123456789abcdef"
 NO_QUORUM, TRY_AGAIN = 11, 75
 PASSING_EXIT_CODES = (NO_QUORUM, TRY_AGAIN)
-# The load of other tests can cause these notes in any cluster, and some stay for 15 minutes.
-SLOWNESS_LABELS = ("node_starved", "disk_slower", "peer_slower")
+# The load of other tests can cause notes on slowness, and some of them stay for 15 minutes.
+# Nodes on the loopback interface also have no public address of their own.
+AMBIENT_LABELS = ("node_starved", "disk_slower", "peer_slower", "shared_address")
 
 
 def toml(table: Table, path: str = "") -> str:

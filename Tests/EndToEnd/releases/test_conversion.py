@@ -33,6 +33,8 @@ def effective(node: Node) -> dict[str, str]:
 def test_single_node_keeps_every_value(rig: FilesRig) -> None:
     node = rig.relay
     node.settings["relay"] |= {"max_received": 31, "max_recipients": 141}
+    # The default of 0.6.0 must stay in force if it is stated.
+    node.settings["delivery"]["messages_per_connection"] = 10
     rig.start()
     node.command("config", "adopt", "--yes")
     for key, value in {"relay.max_received": "32", "relay.max_recipients": "142",

@@ -11,7 +11,7 @@ import threading
 
 import dkim
 
-from kit.node import SLOWNESS_LABELS
+from kit.node import AMBIENT_LABELS
 from kit.system import Failure, wait_for
 from tutorials.world import ADDRESSES, World
 
@@ -133,7 +133,7 @@ def run(world: World) -> None:
     if unsigned:
         raise Failure(f"{len(unsigned)} messages without a valid signature: {unsigned[:5]}")
     status = json.loads(must(world, "g", "posthouse cluster status -o json"))
-    if notes := [note for note in status["notes"] if note["label"] not in SLOWNESS_LABELS]:
+    if notes := [note for note in status["notes"] if note["label"] not in AMBIENT_LABELS]:
         raise Failure(f"the status has notes: {notes}")
     # The keys and the authority have outlived the nodes that made them.
     must(world, "desk", f"log-in https://{ADDRESSES['g']}:8680 {ADDRESSES['b']} anna.key && "

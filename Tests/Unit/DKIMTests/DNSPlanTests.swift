@@ -333,4 +333,37 @@ private func node(_ name: String, _ helo: String, _ local: String) -> SendingSou
         zone = TestZone(records: ["shop.test TXT": ["v=spf1 -all"]])
         #expect(problems() == [[], [], [nil]])
     }
+
+    @Test func `an account includes the operator's record once that is published`() {
+        let name = DNSPlan.includeName(in: "relay.test")
+        var mail = DNSPlan.Mail(domain: "shop.test")
+        (mail.includeNames, mail.isOfAccount) = ([name], true)
+        func spf(_ own: String, _ shared: [String: [String]]) -> [String] {
+            self.steps(.spf, self.plan(shared.merging(["shop.test TXT": [own]]) { $1 }, mail))
+        }
+        let (listed, included) = ("v=spf1 ip4:203.0.113.25 -all", "v=spf1 include:\(name) -all")
+        let outdated = ["\(name) TXT": ["v=spf1 ip4:203.0.113.9 ~all"]]
+        #expect(spf("v=spf1 -all", [:]) == ["change \(listed)"])
+        #expect(spf("v=spf1 -all", ["*.relay.test TXT": [listed]]) == ["change \(listed)"])
+        #expect(spf("v=spf1 -all", outdated) == ["change \(listed)"])
+        #expect(spf("v=spf1 -all", ["\(name) TXT": [listed]]) == ["change \(included)"])
+        #expect(spf(included, ["\(name) TXT": [listed]]) == ["keep"])
+        #expect(spf(included, outdated) == ["ask -"])
+    }
+
+    @Test func `behind NAT, only forward and reverse DNS together give the address`() {
+        let name = "relay.shop.test"
+        func found(_ more: [String: [String]]) -> String? {
+            let records = ["\(name) A": ["203.0.113.25"]].merging(more) { $1 }
+            return TestZone(records: records).compute {
+                try? SendingSources.confirmedAddress(of: name, domain: "shop.test", $0)
+            }?.description
+        }
+        let reverse = ["25.113.0.203.in-addr.arpa PTR": [name]]
+        #expect(found(reverse) == "203.0.113.25")
+        #expect(found([:]) == nil)
+        #expect(found(reverse.merging(["shop.test MX": ["10 \(name)"]]) { $1 }) == nil)
+        let several = ["\(name) A": ["203.0.113.25", "203.0.113.26"]]
+        #expect(found(reverse.merging(several) { $1 }) == nil)
+    }
 }

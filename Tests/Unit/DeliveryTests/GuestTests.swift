@@ -12,25 +12,84 @@ import Testing
 @Suite("Delivery as a guest of other hosts", .timeLimit(.minutes(1)))
 struct GuestTests {
     /// Sends them one by one through one connection at a time.
-    private func carried(_ count: Int, _ change: (inout Settings) -> Void) async throws -> [Int] {
-        let server = try await ScriptedServer.start()
-        let bench = try DeliveryBench(port: server.port) { settings in
-            change(&settings)
-            for i in settings.routes.indices { settings.routes[i].via.port = server.port }
-        }
+    private func carried(
+        _ count: Int, by behaviour: ScriptedServer.Behaviour = ScriptedServer.Behaviour(),
+        undelivered: Int = 0, _ change: (inout Settings) -> Void = { _ in }
+    ) async throws -> [Int] {
+        let server = try await ScriptedServer.start(behaviour)
+        let bench = try DeliveryBench(
+            port: server.port,
+            change: { settings in
+                change(&settings)
+                for i in settings.routes.indices { settings.routes[i].via.port = server.port }
+            }, throttle: NotingThrottle())
         bench.leaseSource.rules.withLock { $0.share = 1 }
         for number in 0..<count { bench.take(DeliveryBench.delivery(UInt64(number))) }
+        var delivered = 0
         for _ in 0..<count {
-            #expect(try await bench.outcome().verdicts[0].verdict.kind == .delivered)
+            if try await bench.outcome().verdicts[0].verdict.kind == .delivered { delivered += 1 }
         }
+        #expect(delivered == count - undelivered)
         try await bench.stop()
         try await server.stop()
         return server.seen.carried
     }
 
-    @Test func `ten messages, then another connection`() async throws {
-        #expect(try await self.carried(10) { _ in } == [10])
-        #expect(try await self.carried(11) { _ in } == [10, 1])
+    @Test func `a host earns a hundred messages on a connection`() async throws {
+        #expect(try await self.carried(101) == [100, 1])
+    }
+
+    @Test func `a full window of leases gets all connections`() async throws {
+        var behaviour = ScriptedServer.Behaviour()
+        behaviour.pausesReading = { _ in .milliseconds(200) }
+        let server = try await ScriptedServer.start(behaviour)
+        let bench = try DeliveryBench(port: server.port, tick: .seconds(3600))
+        bench.leaseSource.rules.withLock { $0.share = 20 }
+        bench.service.deliver((1...160).map { .delivery(DeliveryBench.delivery($0)) })
+        for _ in 1...160 { _ = try await bench.outcome() }
+        try await bench.stop()
+        try await server.stop()
+        #expect(server.seen.carried.count == 20)
+    }
+
+    @Test func `Exim gets ten messages, even if it hides one of its signs`() async throws {
+        var (greeter, answerer) = (ScriptedServer.Behaviour(), ScriptedServer.Behaviour())
+        greeter.greeting = .say("220 mx.example ESMTP Exim 4.96 Mon, 04 Jan 2027 10:00:00 +0000")
+        answerer.message = { _ in .say("250 OK id=1rX2ab-0004Cd-1e") }
+        for behaviour in [greeter, answerer] {
+            #expect(try await self.carried(11, by: behaviour) == [10, 1])
+        }
+    }
+
+    @Test(arguments: ["554 Enough", "421 4.3.0 That will do", "550 5.7.1 Relaying denied"])
+    func `a host that objects gets the message again at once, and then ten`(reply: String)
+        async throws
+    {
+        var behaviour = ScriptedServer.Behaviour()
+        behaviour.message = { .say($0 == 13 ? reply : "250 2.0.0 taken") }
+        #expect(try await self.carried(25, by: behaviour) == [13, 10, 3])
+    }
+
+    @Test func `only the third deferral in a row is an objection`() async throws {
+        var (once, lasting) = (ScriptedServer.Behaviour(), ScriptedServer.Behaviour())
+        once.message = { .say([13, 14, 16].contains($0) ? "451 4.3.0 Later" : "250 2.0.0 taken") }
+        lasting.message = { .say((13...15).contains($0) ? "451 4.3.0 Later" : "250 2.0.0 taken") }
+        #expect(try await self.carried(30, by: once, undelivered: 3) == [30])
+        #expect(try await self.carried(30, by: lasting, undelivered: 2) == [15, 10, 6])
+    }
+
+    @Test func `a host that hangs up on a late message gets ten`() async throws {
+        var behaviour = ScriptedServer.Behaviour()
+        behaviour.message = { $0 == 13 ? .close : .say("250 2.0.0 taken") }
+        #expect(try await self.carried(25, by: behaviour, undelivered: 1) == [13, 10, 2])
+    }
+
+    @Test func `only the third unknown recipient in a row is an objection`() async throws {
+        var (once, lasting) = (ScriptedServer.Behaviour(), ScriptedServer.Behaviour())
+        once.message = { .say($0 == 13 ? "550 5.1.1 No such user" : "250 2.0.0 taken") }
+        lasting.message = { .say((13...15).contains($0) ? "550 5.1.1 No such user" : "250 Taken") }
+        #expect(try await self.carried(25, by: once, undelivered: 1) == [25])
+        #expect(try await self.carried(30, by: lasting, undelivered: 2) == [15, 10, 6])
     }
 
     @Test func `as many messages as the settings say, or the route`() async throws {

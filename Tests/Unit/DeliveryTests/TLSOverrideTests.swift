@@ -37,7 +37,7 @@ import Testing
 
     @Test func `waived and other mail take turns with one connection`() async throws {
         let server = try await ScriptedServer.start()
-        let bench = try DeliveryBench(port: server.port)
+        let bench = try DeliveryBench(port: server.port) { $0.delivery.messagesPerConnection = 10 }
         bench.leaseSource.rules.withLock { $0.share = 1 }
         bench.service.deliver(
             (1...40).map { (number: UInt64) in

@@ -22,6 +22,8 @@ final class NotingThrottle: ThrottleSource {
         return book
     }
     let owners: [String: Int] = [:]
+    var sharedRecords: [ThrottleRecord] { self.records.filter(\.key.source.isEmpty) }
+    var sessionLevel: UInt8 { self.state.withLock { $0.level } }
     struct State {
         var records: [ThrottleRecord] = [] {
             didSet {
@@ -31,6 +33,7 @@ final class NotingThrottle: ThrottleSource {
         }
         var byProvider: [String: [ThrottleRecord]] = [:]
         var filed: [ProviderAssignment] = []
+        var level = FeatureLevel.newest
         var skipped = Duration.seconds(1000)
         var changed: @Sendable () -> Void = {}
     }
@@ -179,6 +182,29 @@ struct ThrottledDeliveryTests {
         bench.take(Self.mail(6, to: "d.example"))
         #expect(try await bench.outcome().verdicts[0].verdict.kind == .delivered)
         #expect(self.throttle.records(of: "d.example").first?.stoppedSince == .zero)
+        try await bench.stop()
+        try await server.stop()
+    }
+
+    @Test func `an address does not speed up just after another has been paused`() async throws {
+        var behaviour = ScriptedServer.Behaviour()
+        behaviour.pausesReading = { _ in .milliseconds(100) }
+        let server = try await ScriptedServer.start(behaviour)
+        let bench = try DeliveryBench(
+            port: server.port, mx: ["gmail.com": Self.mx("aspmx.l.google.com")],
+            throttle: self.throttle)
+        bench.leaseSource.rules.withLock { $0.share = 1000 }
+        var paused = ThrottleRecord(ThrottleKey(provider: "google", source: "203.0.113.9"))
+        paused.stoppedSince = self.throttle.now
+        paused.forgetAt = self.throttle.now + .seconds(3600)
+        self.throttle.propose(paused)
+        for (first, hasStepped): (UInt64, Bool) in [(0, false), (100, true)] {
+            let mails = (first..<first + 50).map { Self.mail($0, to: "gmail.com") }
+            bench.service.deliver(mails.map { .delivery($0) })
+            for _ in mails { _ = try await bench.outcome() }
+            #expect(self.throttle.sharedRecords.isEmpty != hasStepped)
+            self.throttle.skip(.seconds(301))
+        }
         try await bench.stop()
         try await server.stop()
     }

@@ -127,7 +127,7 @@ import Testing
         let both = try [
             search("dana@far.example", subject: word), search("\(word) dana@far.example"),
         ]
-        #expect(try search(word).blocksRead > 10 * plain.blocksRead)
+        #expect(try search(word).blocksRead > 2 * plain.blocksRead)
         for one in both {
             #expect(one.isAtEnd && one.blocksRead == plain.blocksRead)
             #expect(one.rows.count == (word == "invoice" ? 1 : 0))

@@ -173,6 +173,21 @@ struct OperatorTests {
         #expect(rig.queue.audit() == nil)
     }
 
+    @Test func `a later command of one retry leaves a new suspension in force`() {
+        let rig = Rig()
+        let a = rig.open("a")
+        let queueID = rig.enqueue(a)
+        rig.settle(a, queueID, .deferred)
+        rig.send(a, .suspend(destination: "there.example", reply: SuspensionTests.refused))
+        var retry = QueueAction(verb: .retry, deliveries: [id(queueID)], reason: "")
+        retry.keepsSuspensions = true
+        #expect(rig.send(a, .admin(retry)) == .changed(deliveries: 1, inFlight: 0))
+        #expect(rig.dispatch().isEmpty)
+        let older = Command(.admin(retry)).written(at: FeatureLevel.oldestServed)
+        retry.keepsSuspensions = false
+        #expect(older.action == .admin(retry))
+    }
+
     @Test func `bounce ends with one report a message, drop without a word`() {
         let rig = Rig()
         let a = rig.open("a", delivers: false)

@@ -266,6 +266,25 @@ struct ResolverTests {
         resolver.shutdown()
     }
 
+    @Test func `records are cached for their TTL, and denials for a minute`() {
+        func lifetimes(_ result: DNSResult) -> [Duration?] {
+            [DNSResult.mx(result), DNSResult.addresses([result])].map { answer in
+                switch answer {
+                case .mx(_, let lifetime), .addresses(_, let lifetime): lifetime
+                case _: nil
+                }
+            }
+        }
+        var result = DNSResult()
+        result.lifetime = .seconds(900)
+        #expect(lifetimes(result) == [.seconds(60), .seconds(60)])
+        result.exchangers = [MXRecord(preference: 10, host: "mx.example")]
+        result.addresses = [IPAddress(v4: 0x7F00_0001)]
+        #expect(lifetimes(result) == [.seconds(900), .seconds(900)])
+        result.lifetime = .seconds(86_400)
+        #expect(lifetimes(result) == [.seconds(3600), .seconds(3600)])
+    }
+
     @Test func `answers are remembered up to their end and up to the limit`() {
         var table = AnswerTable<String, Int>(limit: 2)
         let end = Instant(nanoseconds: 100)

@@ -108,6 +108,8 @@ struct SocketTests {
         ) { _ in }.get()
         let seen = try #require(try await peer.futureResult.get())
         #expect(IPAddress(seen) == source)
+        let latePort = ChannelOptions.ipOption(.init(rawValue: IP_BIND_ADDRESS_NO_PORT))
+        #expect(try await channel.getOption(latePort).get() == 1)
         #expect(channel.remoteAddress.flatMap { IPAddress($0) } == self.loopback)
         try await channel.close().get()
         try await listener.close().get()

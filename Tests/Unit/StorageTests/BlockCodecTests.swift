@@ -22,6 +22,14 @@ struct BlockCodecTests {
         return count == nil ? nil : content
     }
 
+    @Test func `text repeats itself, and the base64 of random bytes does not`() {
+        var dice = Generator(seed: 1)
+        let letters = Array("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/".utf8)
+        let encoded = (0..<20_000).map { _ in letters[Int(dice.next() % 64)] }
+        #expect((encoded + Self.text).withUnsafeBytes(BlockCodec.hasRepeats))
+        #expect(!(Self.text + encoded).withUnsafeBytes(BlockCodec.hasRepeats))
+    }
+
     @Test func `one body may have blocks of each compression`() {
         let blocks = [
             self.block(Self.text, with: nil), self.block(Self.text, with: Zstandard()),

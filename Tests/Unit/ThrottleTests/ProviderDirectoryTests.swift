@@ -60,7 +60,7 @@ struct ProviderDirectoryTests {
         var expected = self.usual.provider(named: "google")
         #expect(expected.connections == Provider.Limit(start: 5, most: 100))
         #expect(expected.rate?.isCeiling == false)
-        expected.connections = Provider.Limit(start: 30, most: 30)
+        (expected.connections, expected.isShared) = (Provider.Limit(start: 30, most: 30), true)
         #expect(directory.provider(named: "google") == expected)
         #expect(directory.name("gmail.com", (1, "smtp.google.com")) == "google")
     }
@@ -72,11 +72,10 @@ struct ProviderDirectoryTests {
         #expect(
             directory.provider(named: "google").connections
                 == .init(start: min(5, most), most: most))
-        #expect(
-            directory.provider(named: "x.example")
-                == Provider(
-                    name: "x.example", isNamed: false, connections: .init(start: most, most: most))
-        )
+        var expected = Provider(
+            name: "x.example", isNamed: false, connections: .init(start: most, most: most))
+        expected.isShared = true
+        #expect(directory.provider(named: "x.example") == expected)
     }
 
     @Test func `a provider's rules come before those for all providers, and those before ours`()

@@ -193,10 +193,11 @@ struct ThrottleTunerTests {
             provider.wait(3)
             provider.refuse(.fewerConnections)
         }
-        #expect(provider.tuner.messagesPerConnection(usual: 10) == 10)
+        #expect(provider.tuner.messagesPerConnection(stated: nil, isEarned: false) == 10)
         provider.wait(30)
         provider.refuse(.slower)
-        #expect(provider.tuner.messagesPerConnection(usual: 10) == 160)
+        #expect(provider.tuner.messagesPerConnection(stated: nil, isEarned: false) == 100)
+        #expect(provider.tuner.messagesPerConnection(stated: 3, isEarned: true) == 3)
     }
 
     @Test func `connections rise to their most, and halve down to one`() {
@@ -212,7 +213,7 @@ struct ThrottleTunerTests {
             provider.wait(3)
         }
         provider.refuse(.fewerMessages)
-        #expect(provider.tuner.messagesPerConnection(usual: 10) == 7)
+        #expect(provider.tuner.messagesPerConnection(stated: nil, isEarned: false) == 7)
     }
 
     @Test func `messages per connection grow again although other refusals go on`() {
@@ -224,9 +225,9 @@ struct ThrottleTunerTests {
         provider.set(
             provider.tuner.reacting(
                 to: .init(Reply(421, nil, "slow"), other, begunAt: provider.now)))
-        #expect(provider.tuner.messagesPerConnection(usual: 10) == 7)
+        #expect(provider.tuner.messagesPerConnection(stated: nil, isEarned: false) == 7)
         provider.wait(1)
-        #expect(provider.tuner.messagesPerConnection(usual: 10) == 10)
+        #expect(provider.tuner.messagesPerConnection(stated: nil, isEarned: false) == 10)
     }
 
     @Test func `one connection below a refusal tries two again within minutes`() {

@@ -1,4 +1,4 @@
-// DNSCache.swift - caches DNS answers for up to a minute.
+// DNSCache.swift - caches DNS answers for their TTL.
 //
 // Written   only by the resolver's thread, before callers get the answer, so identical queries are
 //           not repeated. That thread clears the cache when the servers change, so answers of old
@@ -86,7 +86,7 @@ struct AnswerTable<Name: Hashable & Sendable, Answer: Sendable>: Sendable {
         return row.answer
     }
 
-    /// A full table is cleared. At one fill per minute, that is cheaper than eviction by age.
+    /// A full table is cleared, which is cheaper than eviction by age.
     mutating func store(_ name: Name, _ answer: Answer, until end: Instant) {
         if self.rows.count >= self.limit && self.rows[name] == nil { self.rows.removeAll() }
         self.rows[name] = (answer, end)

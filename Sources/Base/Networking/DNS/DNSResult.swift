@@ -97,11 +97,12 @@ struct DNSResult {
 
     /// A null MX next to other MX records is a zone error and is ignored (RFC 7505 §3).
     static func mx(_ result: DNSResult) -> Answer {
-        let lifetime = Self.usable(result.lifetime)
         if let failure = result.failure { return .mx(.failed(failure), lifetime: nil) }
         if !result.exchangers.isEmpty {
-            return .mx(.records(result.exchangers, secure: result.secure), lifetime: lifetime)
+            let answer = MXAnswer.records(result.exchangers, secure: result.secure)
+            return .mx(answer, lifetime: Self.usable(result.lifetime))
         }
+        let lifetime = Self.usable(min(result.lifetime, Resolver.Limits.denialMemory))
         if result.hasNullMX { return .mx(.null, lifetime: lifetime) }
         return .mx(result.noDomain ? .noDomain : .noRecords, lifetime: lifetime)
     }
@@ -121,7 +122,8 @@ struct DNSResult {
         }
         if let failure { return .addresses(.failed(failure), lifetime: nil) }
         let noDomain = results.contains(where: \.noDomain)
-        return .addresses(noDomain ? .noDomain : .noRecords, lifetime: Self.usable(shortest))
+        let lifetime = Self.usable(min(shortest, Resolver.Limits.denialMemory))
+        return .addresses(noDomain ? .noDomain : .noRecords, lifetime: lifetime)
     }
 
     static func proof(_ result: DNSResult) -> Answer {

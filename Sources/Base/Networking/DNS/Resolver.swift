@@ -55,7 +55,9 @@ package final class Resolver: Sendable {
         /// Names in the cache.
         static let remembered = 10_000
         /// An answer is cached for its TTL, but at most this long.
-        static let longestMemory = Duration.seconds(60)
+        static let longestMemory = Duration.seconds(3600)
+        /// The answer that a name has no mail host stops mail, so it is asked again sooner.
+        static let denialMemory = Duration.seconds(60)
         /// The cache limit when only one address family could be resolved.
         static let halfMemory = Duration.seconds(10)
         /// After this long without a response, the next server is queried too. It exceeds what a

@@ -193,8 +193,8 @@ extension Catalogue {
             Key(
                 "public_address", .list(of: .address, limit: 64, name: "list of addresses"),
                 \.publicAddresses,
-                "The public IP addresses of a node behind NAT, for use in the DNS plan. If "
-                    + "empty, the node's own public addresses are used."
+                "The public IP addresses of a node behind NAT, for the DNS plan and for "
+                    + "providers' limits. If empty, the node's own public addresses are used."
             ).ofMachine,
             Key(
                 "source_pool", .optional(.throttleName()), \.sourcePool,
@@ -241,8 +241,8 @@ extension Catalogue {
                 "connections_per_destination", .integerOrAuto(1...10_000),
                 \.statedConnections,
                 "The maximum number of concurrent connections to one provider, across all nodes, "
-                    + "unless a [[provider]] table overrides it. \"auto\" means 20, but large "
-                    + "providers start lower and may reach 100."
+                    + "unless a [[provider]] table overrides it. \"auto\" means 20 for each "
+                    + "public address, but large providers start lower and may reach 100."
             ),
             Key(
                 "cells", .integer(1...100), \.cells,
@@ -259,8 +259,8 @@ extension Catalogue {
                     + "§4.5.3.1.8)."),
             Key(
                 "messages_per_connection", .integer(1...100_000), \.messagesPerConnection,
-                "Maximum messages per connection, unless a route overrides it. Many hosts defer "
-                    + "or refuse messages after the tenth."),
+                "Maximum messages per connection, unless a route or a provider overrides it. "
+                    + "With the default value, Exim and a host that has objected get only 10."),
             Key(
                 "report_from", .mailbox, \.reportFrom,
                 "The From address of delivery reports. If empty, the address is MAILER-DAEMON at "

@@ -67,6 +67,13 @@ extension Settings {
         return pool?.name ?? ""
     }
 
+    /// Says why an account cannot have this pool for itself, if other mail uses it by accident.
+    package func fault(ofDedicating pool: String) -> String? {
+        guard !pool.isEmpty, pool == self.defaultPool, pool != "default" else { return nil }
+        return "the pool \(pool) also carries all mail without a pool, because no pool is named "
+            + "default; give that name to a pool for such mail, which may have the same addresses"
+    }
+
     /// The pools, with the addresses that this node adds by `delivery.source_pool`.
     package var poolsWithOwnAddresses: [Pool] {
         var pools = self.pools

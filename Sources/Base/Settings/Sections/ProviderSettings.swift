@@ -99,7 +99,7 @@ extension Catalogue {
         text: "A provider is a group of recipient domains that share limits; see "
             + "Docs/Guides/Throttling.md#throttling. If the name is that of a built-in "
             + "provider, the table changes only the values that it specifies. Limits apply to "
-            + "each source address, across all nodes.",
+            + "each address of a pool, or without a pool to the whole cluster.",
         keys: providerKeys,
         synonyms: [
             "hosts": "mx", "max_connections": "connections", "connection_limit": "connections",

@@ -349,8 +349,7 @@ extension Catalogue {
                 "messages_per_connection", .optional(.integer(1...100_000)),
                 \.messagesPerConnection,
                 "The maximum number of messages per connection to the next hop. If empty, the "
-                    + "value in [delivery] applies. If you operate the next hop, a higher value "
-                    + "speeds up delivery."),
+                    + "value in [delivery] applies."),
             Key(
                 "certificate", .file, \.certificate,
                 "A PEM file with a client certificate and its chain. With a client certificate, "

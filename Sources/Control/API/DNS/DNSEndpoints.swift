@@ -136,6 +136,7 @@ package struct SendersDocument: Document {
     package var nodes: [Node] = []
     package var silent: [String] = []
     package var accounts: [String] = []
+    package var includeNames: [String] = []
 
     package init() {}
 
@@ -144,6 +145,9 @@ package struct SendersDocument: Document {
         visitor.visit("nodes", &self.nodes)
         visitor.visit("silent", &self.silent, "The nodes of which nothing is known.")
         visitor.visit("accounts", &self.accounts, "The first accounts that have added `domain`.")
+        visitor.visit(
+            "include_names", &self.includeNames,
+            "The possible names of the SPF record that accounts' domains include.")
     }
 }
 

@@ -150,7 +150,7 @@ extension EventDocument {
         package mutating func visitMembers(_ visitor: inout MemberVisitor) {
             visitor.visit("pool", &self.pool)
             visitor.visit("ip", &self.ip)
-            visitor.visitIfPresent("local_ip", &self.localIP, "Our address, if `ip` is null.")
+            visitor.visitIfPresent("local_ip", &self.localIP, "The local address, without a pool.")
         }
     }
 

@@ -112,7 +112,7 @@ extension WhyDocument {
         package mutating func visitMembers(_ visitor: inout MemberVisitor) {
             visitor.visit(
                 "source", &self.source,
-                "An address of a pool, or a sender domain; null for mail that uses no pool.")
+                "A source address or a sender domain; null for the whole cluster's limits.")
             visitor.visit(
                 "state", &self.state, "`open`, `probing`, `paused`, `blocked` or `spent`.")
             visitor.visit("until", &self.until)

@@ -235,6 +235,10 @@ extension AccountService {
         if let unknown = pools.first(where: { !$0.isEmpty && !self.poolNames.contains($0) }) {
             throw .invalid("pools: no [[pool]] is named \(unknown.prefix(100))")
         }
+        let added = pools.filter { !platform.pools.contains($0) }
+        if let fault = added.compactMap(self.accounts.settings.fault(ofDedicating:)).first {
+            throw .invalid("pools: \(fault)")
+        }
         platform.pools = pools
         return platform
     }

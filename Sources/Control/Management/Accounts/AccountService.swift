@@ -338,6 +338,7 @@ package final class AccountService: Sendable {
     }
 
     func apply(_ request: AccountRequest, to options: inout AccountOptions) throws(APIError) {
+        let formerPool = options.pool
         if request.usesDefaultQuota == true { (options.messagesMax, options.bytesMax) = (nil, nil) }
         if request.usesDefaultHistory == true {
             (options.keepsSubjects, options.keepContent, options.keepContentBytes) = (nil, nil, nil)
@@ -357,6 +358,11 @@ package final class AccountService: Sendable {
         guard request.options["pool"] == nil || (self.poolNames + [""]).contains(options.pool)
         else {
             throw .invalid("pool: no [[pool]] is named \(options.pool)")
+        }
+        if options.pool != formerPool,
+            let fault = self.accounts.settings.fault(ofDedicating: options.pool)
+        {
+            throw .invalid("pool: \(fault)")
         }
     }
 }

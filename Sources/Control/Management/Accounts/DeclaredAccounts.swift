@@ -40,6 +40,12 @@ extension AccountService: DeclaredRows {
         }
         let removed = self.accounts.settings.accounts.filter { !names.contains($0.name) }
         plan.warnings += removed.map(Self.warning(onRemoving:))
+        let dedicated = Set(settings.accounts.map(\.options.pool) + others.map(\.pool))
+        let shared = dedicated.compactMap(settings.fault(ofDedicating:)).map {
+            "an account has a pool that is not its own: \($0)"
+        }
+        // With one pool, nobody can expect that other mail has other addresses.
+        if settings.pools.count > 1 { plan.conflicts += shared } else { plan.warnings += shared }
         let pools = Set(settings.pools.map(\.name) + [""])
         let left = others.filter { !pools.contains($0.pool) }
         plan.warnings += Dictionary(grouping: left, by: \.pool).sortedByKey.map { pool, all in

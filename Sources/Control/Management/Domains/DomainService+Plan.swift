@@ -44,6 +44,16 @@ extension DomainService {
         return (names, known)
     }
 
+    package func hasDomainsOfAccounts() async throws -> Bool {
+        try await self.node.lastKnownRows(SigningDomain.self).all().contains { !$0.account.isEmpty }
+    }
+
+    /// The domains of all accounts and platforms that may send.
+    package func verifiedDomainsOfAccounts() async throws -> [(domain: String, account: String)] {
+        try await self.node.lastKnownRows(SigningDomain.self).all()
+            .filter { !$0.account.isEmpty && $0.isVerified }.map { ($0.name, $0.account) }
+    }
+
     /// The accounts whose keys can sign for the domain. Those that have verified it come first.
     package func accounts(with text: String) async throws -> [String] {
         let name = try Self.name(text)

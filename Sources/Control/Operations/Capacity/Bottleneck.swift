@@ -41,7 +41,9 @@ struct Bottleneck: Equatable {
             /// The provider has refused mail, or is a route's next host.
             case provider
             case accountRates
-            /// The limits for each source address; 0 without a pool.
+            /// The operator has stated limits, which apply to the whole cluster.
+            case statedLimits
+            /// The limits for each source address; 0 if no address is known.
             case limits(addresses: Int)
         }
         var provider: String
@@ -153,19 +155,22 @@ struct Bottleneck: Equatable {
         switch backlog.reason {
         case .provider: self.blame(.providers, "providers: \(waits)", remedy: why)
         case .accountRates: self.blame(.accounts, "accounts' rates: \(waits)", remedy: why)
+        case .statedLimits:
+            self.blame(
+                .providers, "providers: \(waits), whose limits you have set for the whole cluster",
+                remedy: why)
         case .limits(addresses: 0):
-            let who = size == 1 ? "" : ", and without a pool all \(size) nodes count as one"
+            let who = size == 1 ? "" : ", and all \(size) nodes count as one"
             self.blame(
                 .addresses, "addresses: \(waits), whose limits apply to each address\(who)",
-                remedy: "another node would not help; a [[pool]] would, if you have several "
-                    + "public addresses")
+                remedy: "another node helps only if each node has its own public address, and "
+                    + "knows it from delivery.public_address")
         case .limits(let addresses):
             self.blame(
                 .addresses,
                 "addresses: \(waits), whose limits apply to each address; "
                     + "its mail has \(addresses)",
-                remedy:
-                    "add an address to the [[pool]]; another node helps only if it adds an address")
+                remedy: "add a node with its own public address, or an address to a [[pool]]")
         }
     }
 }

@@ -65,6 +65,8 @@ extension DoctorService {
             if node.sending == nil { document.silent.append(node.name) }
         }
         self.lastSenders.withLock { [described] in $0 = described }
+        // `try?`: without the names, a plan proposes the addresses themselves.
+        document.includeNames = (try? await self.attachedChecks().includeNames(settings)) ?? []
         document.nodes = described.values.sorted { $0.name < $1.name }
         return document
     }

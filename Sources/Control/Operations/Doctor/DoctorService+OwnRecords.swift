@@ -31,6 +31,8 @@ extension DoctorService {
         /// While there is a problem, so that a corrected record takes effect soon.
         static let wrong = Duration.seconds(15)
         static let sound = Duration.seconds(300)
+        /// Many domains are looked up less often.
+        static let perCheck = Duration.milliseconds(250)
     }
 
     /// Call once, after the node has started.
@@ -47,6 +49,7 @@ extension DoctorService {
         var tries = 0
         while await self.config.settings.isClustered {
             let found = await self.checkOwnRecords(former: reported)
+            let least = Pause.perCheck * (found?.count ?? 0)
             if let found {
                 let ended = reported.keys.filter { old in !found.contains { $0.check == old } }
                 for check in ended { report(check, nil) }
@@ -57,7 +60,7 @@ extension DoctorService {
             tries += 1
             let isStarting = found == nil && tries < Pause.startTries
             let pause = isStarting ? Pause.start : reported.isEmpty ? Pause.sound : Pause.wrong
-            guard await Periodic.wait(pause) else { return }
+            guard await Periodic.wait(max(pause, min(least, Pause.sound))) else { return }
         }
     }
 

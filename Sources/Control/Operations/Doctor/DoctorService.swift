@@ -32,6 +32,8 @@ package protocol DoctorChecks: Sendable {
     func ownRecords(
         _ settings: Settings, _ nodes: SendersDocument, former: [OwnRecordCheck: String]
     ) async throws -> [(check: OwnRecordCheck, problem: String?)]
+    /// See `SendersDocument.includeNames`.
+    func includeNames(_ settings: Settings) async throws -> [String]
     /// The accounts whose keys can sign for the domain.
     func accounts(with domain: String) async throws -> [String]
 }

@@ -302,9 +302,13 @@ extension Explanation {
                 continue
             }
             let name = isAtRate ? "rate" : "connections"
+            let raising =
+                self.throttle.unpooledSources(at: self.found.provider).count > 1
+                ? "wait, or add a node; a [[provider]] would limit all addresses together"
+                : "wait; if the provider accepts more mail, raise \(name) in its [[provider]]"
             let remedy =
                 (isAtRate ? rate : source.connections).isMax
-                ? "wait; if the provider accepts more mail, raise \(name) in its [[provider]]"
+                ? raising
                 : "wait: the limit rises automatically while the provider accepts mail"
             var sentence = "\(who) is at its limit of \(isAtRate ? "messages per hour" : name)"
             let silence = isAtRate ? nil : self.silence

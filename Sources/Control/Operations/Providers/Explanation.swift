@@ -161,8 +161,8 @@ struct Explanation {
         source.rate.allowed = tuner.rate.map { Int(($0.perSecond * 3600).rounded()) }
         source.rate.isMax = tuner.rate != nil && tuner.rate == tuner.statedRate
         source.messagesPerConnection = tuner.messagesPerConnection(
-            usual: self.found.route?.messagesPerConnection
-                ?? self.throttle.settings.messagesPerConnection)
+            stated: self.found.route?.messagesPerConnection
+                ?? self.throttle.settings.messagesPerConnection, isEarned: true)
         if tuner.record.allowanceUntil > self.throttle.now {
             var today = WhyDocument.Limit()
             today.used = Int(clamping: tuner.record.sent &- tuner.state.warmUp.sentAtStart)

@@ -90,13 +90,20 @@ extension ProviderService {
         done.source = source
         done.provider = providers[0]
         let unpooled = throttle.unpooledSources
+        // A node's name and its public address mean the same, unless nodes share that address.
+        let member = throttle.sourceMap.members.filter {
+            $0.names.last == source || $0.publicAddress == source
+        }.only
+        let names = Set(member?.names ?? [source])
+        let pausedAs = [source, member?.names.last]
         let isMeant = { (key: ThrottleKey) in
             (isForAll || providers.contains(key.provider))
-                && SourceStates.sources(of: key, unpooled: unpooled).contains(source)
+                && !names.isDisjoint(with: SourceStates.sources(of: key, unpooled: unpooled))
         }
         for charge in throttle.table.charges.all(at: throttle.now)
         where charge.rule != .dkimRecordLost && charge.rule != .warmUpReserve
-            && isMeant(charge.subject)
+            && (charge.rule != .pausedByOperator || pausedAs.contains(charge.attributes[.source]))
+            && (isMeant(charge.subject) || isMeant(charge.sourceKey))
         {
             if try await self.end(charge) { done.changed += 1 }
         }
@@ -115,7 +122,7 @@ extension ProviderService {
     {
         try await self.node.awaitCurrentState()
         let (throttle, loads) = try await self.throttleAndLoads()
-        let source = try SourceStates(throttle).source(named: request.source, throttle.sourceMap)
+        let source = try SourceStates(throttle).source(named: request.source, throttle)
         guard let text = request.provider else { return (throttle, source, [nil]) }
         let name = try RouteList<any ProviderServing>.subject(text).name
         var providers = QueueGroup.isHop(name) ? self.providers(ofHop: name, throttle, loads) : []
@@ -128,7 +135,9 @@ extension ProviderService {
 
 extension SourceStates {
     /// Accepts any spelling of an IP address, also in brackets, and a node's name.
-    fileprivate func source(named text: String, _ map: SourceMap) throws(APIError) -> String {
+    fileprivate func source(named text: String, _ throttle: ThrottleSnapshot) throws(APIError)
+        -> String
+    {
         var name = text.split(whereSeparator: \.isWhitespace).joined(separator: " ")
         if name.hasPrefix("["), name.hasSuffix("]") { name = String(name.dropFirst().dropLast()) }
         if name.lowercased().hasPrefix("ipv6:") { name = String(name.dropFirst(5)) }
@@ -136,12 +145,13 @@ extension SourceStates {
         let source = IPAddress(name)?.description ?? ThrottleKey.source(ofNode: name)
         if self.sources.contains(source) { return source }
         var hint = "posthouse source list shows the addresses"
-        if let member = map.members.first(where: { $0.name == name }),
+        if let member = throttle.sourceMap.members.first(where: { $0.name == name }),
             let own = member.sources.first
         {
+            if throttle.usesPublicAddresses, member.publicAddress != nil { return source }
             hint = "node \(name) has addresses of its own, such as \(own); specify one of them"
         } else if self.sources.contains(where: { $0.hasPrefix("node ") }) {
-            hint += "; a node without delivery.source or a pool is paused by its name"
+            hint += "; a node without a known address is paused by its name"
         }
         throw APIError(
             .noSuchSource,

@@ -74,8 +74,8 @@ struct SourceStates {
         let names = map.members.flatMap { $0.list.pools.isEmpty ? [""] : $0.list.pools.map(\.name) }
         return Set(names).sorted().filter { name in
             let places = map.places(of: name)
-            return places.allSatisfy { self.isPaused($0.source, at: provider) }
-                && places.contains { $0.source == source }
+            return places.allSatisfy { $0.names.contains { self.isPaused($0, at: provider) } }
+                && places.contains { $0.names.contains(source) }
         }
     }
 
@@ -85,7 +85,7 @@ struct SourceStates {
         var nodes: [String: Set<String>] = [:]
         var pools: [String: Set<String>] = [:]
         for member in self.throttle.sourceMap.members {
-            for source in member.sources { nodes[source, default: []].insert(member.name) }
+            for source in member.names { nodes[source, default: []].insert(member.name) }
             for pool in member.list.pools {
                 for source in pool.addresses { pools[source, default: []].insert(pool.name) }
             }
@@ -200,13 +200,15 @@ struct SourceStates {
                 : "mail from \(domain) fails SPF at \(refusers)"
             shown.remedy =
                 "add the address to the SPF record of \(domain); posthouse dns "
-                + "\(shellWord(domain)) prints the record"
+                + "\(shellWord(domain)) prints the record, with --account for an account's domain"
         case .hostName:
             shown.sentence =
-                isLookup ? "its host name is wrong" : "its host name is refused by \(refusers)"
+                isLookup ? "DNS records are missing" : "its host name is refused by \(refusers)"
             shown.remedy =
-                "give the address a reverse name (PTR) that resolves to it, and use that name in "
-                + "EHLO; posthouse doctor checks both"
+                isLookup
+                ? "publish the records that posthouse doctor names"
+                : "give the address a reverse name (PTR) that resolves to it, and use that name "
+                    + "in EHLO; posthouse doctor checks both"
         case .blockList:
             shown.sentence = "it is on a block list, according to \(refusers)"
             shown.remedy = Advice.blocked.remedy(then: resume)
@@ -259,7 +261,7 @@ struct SourceStates {
         var notes: [StatusReason] = []
         var pausedPools: Set<String> = []
         // An address that has left with its node concerns no mail.
-        let present = self.throttle.presentSources
+        let present = Set(self.throttle.sourceMap.members.flatMap(\.names))
         for source in present.intersection(self.charges.keys).sorted(by: Self.precedes) {
             let all = self.restrictions(
                 self.charges(on: source).filter {
@@ -290,7 +292,7 @@ struct SourceStates {
         -> StatusReason?
     {
         guard let first = all.first else { return nil }
-        let nodes = self.throttle.sourceMap.members.filter { $0.sources.contains(source) }.map(
+        let nodes = self.throttle.sourceMap.members.filter { $0.names.contains(source) }.map(
             \.name)
         let node = nodes.only
         let name =

@@ -25,22 +25,38 @@ struct ThrottleSnapshot: Sendable {
     var wall = WallTime(milliseconds: 0)
     /// The source addresses of each node that takes deliveries.
     var lists: [SourceList] = []
+    /// The nodes of `lists` that have no pool, with their `MailQueue.publicAddresses`.
+    var unpooled: [(node: NodeName, address: String?)] = []
+    var usesPublicAddresses = false
     var sourceMap = SourceMap()
     /// If this is set, pauses that cover only other next hosts are left out.
     var route: String?
 
     func text(_ time: QueueTime) -> String { (self.wall + (time - self.now)).rfc3339 }
 
+    /// Returns the values of `ThrottleKey.source` that mail without a pool has at the provider.
+    func unpooledSources(at provider: Provider) -> [String] {
+        let isShared = provider.isShared || !QueueGroup(provider.name).usesPools
+        return self.unpooled.map { isShared ? "" : $0.address ?? "" }.withoutDuplicates
+    }
+
     /// One for each address that a node may send from, for `others`, and for each record in force.
     func tuners(of provider: Provider, others: [String] = []) -> [ThrottleTuner] {
         let pooled = QueueGroup(provider.name).usesPools ? self.lists : []
-        let own = pooled.flatMap { $0.pools.isEmpty ? [""] : $0.pools.flatMap(\.addresses) }
+        let own = pooled.flatMap(\.pools).flatMap(\.addresses) + self.unpooledSources(at: provider)
         let known = self.table[provider: provider.name]
-            .filter { $0.isCurrent(at: self.now) }.map(\.key.source)
+            .filter { $0.isCurrent(at: self.now) && !self.isHandedOver($0.key) }.map(\.key.source)
         let paused = self.pauses(of: provider.name).map { self.subject(of: $0).source }
         return Set(own + known + paused + others + (pooled.isEmpty ? [""] : [])).sorted().map {
             self.tuner(ThrottleKey(provider: provider.name, source: $0), at: provider)
         }
+    }
+
+    /// Returns whether no node obeys these shared limits, because each has those of its address.
+    private func isHandedOver(_ key: ThrottleKey) -> Bool {
+        guard key.source.isEmpty, !self.unpooled.isEmpty else { return false }
+        let provider = self.settings.directory.provider(named: key.provider)
+        return !self.unpooledSources(at: provider).contains("")
     }
 
     func isAlerting(_ tuner: ThrottleTuner) -> Bool {
@@ -70,8 +86,8 @@ struct ThrottleSnapshot: Sendable {
     /// One for each record and each paused address or domain.
     var allTuners: [ThrottleTuner] {
         let paused = self.table.charges.all(at: self.now).filter(\.rule.isPause).map(self.subject)
-        return (self.table.records.map(\.key) + paused).withoutDuplicates
-            .map { self.tuner($0) }
+        let recorded = self.table.records.map(\.key).filter { !self.isHandedOver($0) }
+        return (recorded + paused).withoutDuplicates.map { self.tuner($0) }
     }
 
     /// `SourceStates` shows the pauses of incoming mail.
@@ -85,8 +101,10 @@ struct ThrottleSnapshot: Sendable {
     /// A cluster that has one address and no pool shows a pause with that address's limits.
     func subject(of pause: Charge) -> ThrottleKey {
         var key = pause.subject
+        let node = self.unpooled.first { ThrottleKey.source(ofNode: $0.node) == key.source }
+        key.source = node?.address ?? key.source
         if self.sourceMap.members.allSatisfy({ $0.list.pools.isEmpty && $0.sources == [key.source] }
-        ) {
+        ), !self.isHandedOver(ThrottleKey(provider: key.provider, source: "")) {
             key.source = ""
         }
         return key
@@ -144,9 +162,23 @@ struct ThrottleSnapshot: Sendable {
             return note
         }
         return pools.sorted().filter(self.lacks(pool:)).map(self.note(onPool:))
-            + states.notes() + alerts
+            + states.notes() + alerts + self.sharedAddressNotes()
             + self.lostRecordNotes() + self.pauseNotes(tuners, waiting) + self.reserveNotes()
             + tuners.filter(\.isSlowed).prefix(Self.pausesMax).map(self.rateNote)
+    }
+
+    /// One for each address that several nodes share, and one for the nodes without an address.
+    private func sharedAddressNotes() -> [StatusReason] {
+        guard self.usesPublicAddresses, self.settings.isDirect else { return [] }
+        let groups = Dictionary(grouping: self.unpooled) { $0.address ?? "" }
+        return groups.sortedByKey.filter { $0.value.count > 1 }.map { address, nodes in
+            let cause = address.isEmpty ? "have no known public address" : "share \(address)"
+            return StatusReason(
+                .sharedAddress,
+                "\(SourceStates.list(nodes.map(\.node))) \(cause), so together they send to a "
+                    + "provider as fast as one node"
+            ).about(.source, address.nilIfEmpty ?? "unknown")
+        }
     }
 
     /// The note on a lost DKIM record replaces the alert about its domain, whose remedy differs.
@@ -304,11 +336,14 @@ struct ThrottleSettings: Sendable {
     let routedAccounts: [String]
     let defaultPool: String
     let proxiedPools: Set<String>
-    let messagesPerConnection: Int
+    let messagesPerConnection: Int?
     /// Of one node, to all providers.
     let connections: Int
+    /// Mail goes to the recipients' own hosts, unless a route selects it.
+    let isDirect: Bool
 
     init(_ settings: Settings) {
+        self.isDirect = settings.generalRoute?.isDirect != false
         let usual = settings.defaultPool
         self.directory = ProviderDirectory(settings)
         self.pools = settings.accountOptions.mapValues { $0.pool.nilIfEmpty ?? usual }
@@ -319,7 +354,7 @@ struct ThrottleSettings: Sendable {
         self.defaultPool = usual
         self.connections = settings.delivery.connections
         self.proxiedPools = Set(settings.pools.filter { !$0.proxies.isEmpty }.map(\.name))
-        self.messagesPerConnection = settings.delivery.messagesPerConnection
+        self.messagesPerConnection = settings.delivery.statedMessagesPerConnection
     }
 
     /// Nodes assign a provider only to groups with a backlog. For others, the name may tell it.
@@ -370,13 +405,17 @@ extension Settings.Rate {
 
 extension ThrottleSnapshot {
     init(_ settings: ThrottleSettings, _ queue: MailQueue, at now: QueueTime) {
-        var lists: [SourceList] = []
-        for session in queue.roster.sessionViews
-        where session.isOpen && session.delivers && !session.draining {
-            lists.append(queue.roster.sources(of: session.node))
-        }
         self.init(
             settings: settings, table: queue.throttle, now: now, wall: SystemClock.wallTime(),
-            lists: lists, sourceMap: queue.outliers.sourceMap(in: queue.roster))
+            usesPublicAddresses: queue.level >= FeatureLevel.publicAddresses,
+            sourceMap: queue.outliers.sourceMap(in: queue.roster))
+        let addresses = queue.publicAddresses
+        for session in queue.roster.sessionViews
+        where session.isOpen && session.delivers && !session.draining {
+            let list = queue.roster.sources(of: session.node)
+            self.lists.append(list)
+            if list.pools.isEmpty { self.unpooled.append((session.node, addresses[session.node])) }
+        }
+        self.unpooled.sort { $0.node < $1.node }
     }
 }

@@ -58,7 +58,7 @@ extension QueueService {
         _ action: QueueAction, on filter: QueueFilter, dryRun: Bool, progress: WorkProgress?,
         rule: StandingRule? = nil
     ) async throws(NodeError) -> ActionDocument {
-        let (verb, reason, by) = (action.verb, action.reason, action.by)
+        let verb = action.verb
         if !dryRun {
             try await self.node.awaitCurrentState()
         }
@@ -69,6 +69,7 @@ extension QueueService {
         var stops: [DeliveryStop: Int] = [:]
         let number = await self.node.beginRecalls()
         var charged: String?
+        var resumed: Set<String> = []
         do throws(NodeError) {
             var cursor = QueueCursor()
             var last: QueueID?
@@ -87,10 +88,8 @@ extension QueueService {
                 let changing = found.filter {
                     rule?.verb != .hold || !$0.isOnHold || pause != nil && $0.heldBy == pause
                 }
-                let batches = QueueAction.batches(verb, changing, reason: reason, by: by)
-                for var batch in batches where !dryRun {
+                for var batch in action.batches(for: changing, resumed: &resumed) where !dryRun {
                     batch.isBySender = filter.isConfined
-                    batch.rule = action.rule
                     try await self.carryOut(batch, &result)
                 }
                 if verb == .retry { due += found.count { $0.state == .queued } }
@@ -243,6 +242,30 @@ extension ActionDocument {
 }
 
 extension QueueAction {
+    /// Returns the commands that apply this action to the deliveries. Only the first delivery of a
+    /// destination ends its suspension. Otherwise each slice of a large queue would send mail to a
+    /// dead destination again.
+    ///
+    /// - Parameter resumed: the destinations of the earlier slices.
+    func batches(for views: [DeliveryView], resumed: inout Set<String>) -> [QueueAction] {
+        var (first, later) = ([DeliveryView](), [DeliveryView]())
+        for view in views {
+            let letsGo =
+                self.verb == .release
+                ? view.state == .held
+                : self.verb == .retry && [.queued, .deferred].contains(view.state)
+            let isLater = letsGo && !resumed.insert(view.destination).inserted
+            if isLater { later.append(view) } else { first.append(view) }
+        }
+        return [(first, false), (later, true)].flatMap { views, keepsSuspensions in
+            Self.batches(self.verb, views, reason: self.reason, by: self.by).map { batch in
+                var batch = batch
+                (batch.rule, batch.keepsSuspensions) = (self.rule, keepsSuspensions)
+                return batch
+            }
+        }
+    }
+
     /// Splits the deliveries into commands that stay within the size limits.
     static func batches(
         _ verb: Verb, _ views: [DeliveryView], reason: String, by: String

@@ -99,19 +99,26 @@ struct WaitForecast {
         var surveys: [Line: Task<ProviderSurvey, Never>] = [:]
         for line in places.map(Line.init) where speeds[line] == nil {
             let provider = self.settings.provider(ofQueued: line.provider)
-            let open = line.sources.map {
-                throttle.tuner(ThrottleKey(provider: provider, source: $0))
-            }
-            .filter { $0.stop == nil }
+            let open = self.sources(of: line, throttle)
+                .map { throttle.tuner(ThrottleKey(provider: provider, source: $0)) }
+                .filter { $0.stop == nil }
             let rates = open.compactMap { $0.rate?.perSecond }
             speeds[line] = rates.reduce(0, +)
             guard rates.count < open.count, surveys.count < Self.surveysMax else { continue }
             surveys[line] = Task { [node] in await node.survey(provider) }
         }
         for (line, survey) in surveys {
-            let uses = await survey.value.uses.filter { line.sources.contains($0.use.source) }
+            let sources = self.sources(of: line, throttle)
+            let uses = await survey.value.uses.filter { sources.contains($0.use.source) }
             speeds[line] = uses.reduce(0) { $0 + Double($1.use.hourly) } / 3600
         }
         return speeds
+    }
+
+    /// The queue gives all mail without a pool the empty source.
+    private func sources(of line: Line, _ throttle: ThrottleSnapshot) -> [String] {
+        let name = self.settings.provider(ofQueued: line.provider)
+        let own = throttle.unpooledSources(at: throttle.settings.directory.provider(named: name))
+        return line.sources.flatMap { $0.isEmpty && !own.isEmpty ? own : [$0] }.withoutDuplicates
     }
 }

@@ -8,12 +8,23 @@ import Cluster
 import MailQueue
 import NIOCore
 import NodeAPI
+import Primitives
+import QueueModel
 import Raft
+import Spool
 import Tables
 
 package struct LiveBackup: Sendable {
-    /// Few, so that a message's state is recent when its body is read.
+    private struct Slice: Sendable {
+        var messages: [SavedMessage]
+        /// These bodies have been read ahead.
+        var bodies: [QueueID: MessageBody]
+        var next: QueueCursor
+    }
+
+    /// Two slices are in memory at a time, each with at most 16 MiB of bodies.
     private static let sliceMessages = 128
+    private static let readAheadBytesMax: UInt64 = 128 << 10
 
     let node: NodeAccess
     let header: BackupHeader
@@ -34,35 +45,46 @@ package struct LiveBackup: Sendable {
                 after = page.next
             } while after != nil
         }
-        var cursor = QueueCursor()
         var failed: [SavedMessage] = []
-        while let slice = try await self.nextSlice(&cursor) {
-            for message in slice {
-                let end = try await self.copy(message, to: add)
+        var current = try await self.slice(at: QueueCursor())
+        while let slice = current {
+            async let following = self.slice(at: slice.next)
+            for message in slice.messages {
+                let end = try await self.copy(message, slice.bodies[message.id], to: add)
                 if end == .noBody { failed.append(message) }
                 try await add(.end(end == .whole ? .whole : .withdrawn))
             }
+            current = try await following
         }
         // A holder may be back by now.
-        for message in failed {
-            let end = try await self.copy(message, to: add)
-            try await add(.end(end))
-        }
+        for message in failed { try await add(.end(try await self.copy(message, nil, to: add))) }
         try await write(encoder.finish())
     }
 
-    private func nextSlice(_ cursor: inout QueueCursor) async throws -> [SavedMessage]? {
+    /// Returns nil after the last message.
+    private func slice(at start: QueueCursor) async throws -> Slice? {
         let last = self.header.position.index
-        return try await self.node.read(advancing: &cursor) { queue, _, cursor in
+        var cursor = start
+        let found = try await self.node.read(advancing: &cursor) { queue, _, cursor in
             queue.save(upTo: last, cursor: &cursor, steps: Self.sliceMessages)
         }
+        guard let found else { return nil }
+        let small = found.filter { $0.message.receipt.originalBytes <= Self.readAheadBytesMax }
+        let bodies = await self.node.readBodies(of: small.map(\.id))
+        return Slice(messages: found, bodies: bodies, next: cursor)
     }
 
+    /// - Parameter body: nil if the body must be read now, piece by piece.
     private func copy(
-        _ message: SavedMessage, to add: (BackupRecord) async throws -> Void
+        _ message: SavedMessage, _ body: MessageBody?, to add: (BackupRecord) async throws -> Void
     ) async throws -> BackupRecord.End {
         let id = message.id
         try await add(.message(message))
+        if let parts = body?.parts, let head = parts.first {
+            try await add(.head(Array(buffer: head)))
+            for part in parts.dropFirst() { try await add(.content(Array(buffer: part))) }
+            return .whole
+        }
         do {
             let source = try await self.node.openBody(of: id)
             try await add(.head(Array(buffer: source.head)))

@@ -3,6 +3,7 @@
 // Takes     the rows of all tables; it keeps those that hold secrets.
 // Never     opens one: a secret is lost if the keyring does not name its data key.
 
+import Primitives
 import QueueModel
 import Tables
 

@@ -7,6 +7,7 @@
 
 import Cluster
 import NodeAPI
+import Primitives
 import QueueModel
 import Replication
 

@@ -102,7 +102,7 @@ extension SentCopy {
         (copy.messageID, copy.message) = (event.messageID, event.message)
         copy.sequence = events.map(\.details.sequence).max() ?? 0
         copy.deliveredAt = event.time
-        for fact in [AttemptFact.provider, .source, .atMX] {
+        for fact in [AttemptFact.provider, .source, .publicAddress, .atMX] {
             copy.attempt[bytes: fact] = event.details.facts[bytes: fact]
         }
         return copy

@@ -67,7 +67,8 @@ extension HistoryService {
     private func rows(
         _ call: Call, _ events: [Event], of cluster: ClusterID, for own: AccountScope?
     ) async -> [SearchDocument.Row] {
-        let open = events.filter { $0.kind.isPassing && $0.cluster == cluster }
+        // CSV has no column for what the queue says.
+        let open = call.wantsCSV ? [] : events.filter { $0.kind.isPassing && $0.cluster == cluster }
         var queued: [QueueID: [TraceDocument.Waiting]] = [:]
         for event in open where queued[event.id] == nil {
             let same = open.filter { $0.id == event.id }

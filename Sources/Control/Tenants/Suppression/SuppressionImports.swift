@@ -99,10 +99,9 @@ extension SuppressionService {
         }
         var entries = entries
         var changes = TableBatch()
-        for index in existing {
-            guard let found = try await self.node.tables.row(type, keys[index]),
-                found.row.batch != entries[index].batch
-            else { continue }
+        let rows = try await self.node.tables.rows(type, keys: existing.map { keys[$0] })
+        for (index, found) in zip(existing, rows) {
+            guard let found, found.row.batch != entries[index].batch else { continue }
             entries[index].batch = 0
             guard found.row.batch != 0 else { continue }
             var row = found.row

@@ -163,7 +163,7 @@ extension NodeJudge {
     ) -> Charge {
         var finding = Finding(
             judgement.pauseRule, attributes, providers: [attempt.sourceKey.provider])
-        // Nodes that state no address may share one by NAT, where more mail would do harm.
+        // More mail from the other nodes would do harm if the provider counts them as one.
         let isShared =
             attempt.mayShareAddress && attempt.substitute != .none
             && judgement.replyClass.keepsAddress

@@ -212,6 +212,17 @@ extension NodeJudge {
         self.store(charge)
     }
 
+    /// Keeps the charges of a source in force under its new name.
+    package mutating func moveCharges(from former: String, to source: String, at time: QueueTime) {
+        for charge in self.charges.all(at: time) where charge.attributes[.source] == former {
+            var moved = charge.moved(to: source, at: time)
+            let known = self.charges[moved.key]
+            moved.version = known?.version ?? 0
+            if known?.isInForce(at: time) != true { self.store(moved) }
+            self.end(charge, at: time)
+        }
+    }
+
     private mutating func noteRefusal(
         _ kind: FailureKind, _ reply: Reply, isVague: Bool, _ attempt: Attempt
     ) {

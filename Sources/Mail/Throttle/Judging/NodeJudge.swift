@@ -35,7 +35,7 @@ package struct Attempt: Sendable {
     /// Another host has just failed to take the mail.
     package var isAtSecondHost = false
     package var substitute = Substitute.none
-    /// Neither this node nor any open substitute states an address, so they may share one by NAT.
+    /// The provider may count this node and its substitutes as one sender, as it does behind NAT.
     package var mayShareAddress = false
     /// The connection uses IPv6, although `Attribute.source` names the whole node.
     package var usesUnstatedIPv6 = false

@@ -43,6 +43,9 @@ package struct Provider: Equatable, Sendable {
     package var rate: RateLimit?
     /// Nil: that of the route, or of `[delivery]`.
     package var messagesPerConnection: Int?
+    /// Without a pool, the limits apply to the whole cluster. That holds for a smart host, and for
+    /// a provider whose connections or rate the operator has limited.
+    package var isShared = false
 
     package init(
         name: String, isNamed: Bool, connections: Limit, rate: RateLimit? = nil,

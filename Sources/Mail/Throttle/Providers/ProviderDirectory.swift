@@ -33,6 +33,8 @@ package struct ProviderDirectory: Equatable, Sendable {
 
     private let defaultConnections: Provider.Limit
     private let defaultRate: Settings.Rate?
+    /// The operator has stated a limit for all providers.
+    private let sharesAll: Bool
     private var providers: [String: Provider] = [:]
     private var rules: [String: [Settings.ReplyRule]] = [:]
     private var statedDomains = Patterns()
@@ -46,6 +48,7 @@ package struct ProviderDirectory: Equatable, Sendable {
         self.defaultConnections = Provider.Limit(start: count, most: count)
         let cells = settings.delivery.cells
         self.defaultRate = settings.defaultRate?.divided(by: cells)
+        self.sharesAll = settings.defaultRate != nil || settings.delivery.statedConnections != nil
         func part(start: Int, most: Int) -> Provider.Limit {
             Provider.Limit(start: max(1, start / cells), most: max(1, most / cells))
         }
@@ -59,6 +62,7 @@ package struct ProviderDirectory: Equatable, Sendable {
                     isCeiling: builtIn.rate != nil),
                 messagesPerConnection: builtIn.messagesPerConnection)
             if let rate = self.defaultRate { self.providers[builtIn.name]?.rate?.limit(to: rate) }
+            self.providers[builtIn.name]?.isShared = self.sharesAll || builtIn.isSubmission
             self.builtInDomains.add(builtIn.domains, of: builtIn.name)
             if !settings.providers.contains(where: { $0.name == builtIn.name && !$0.mx.isEmpty }) {
                 self.builtInHosts.add(builtIn.mx, of: builtIn.name)
@@ -80,9 +84,13 @@ package struct ProviderDirectory: Equatable, Sendable {
             }
             provider.messagesPerConnection =
                 stated.messagesPerConnection ?? provider.messagesPerConnection
+            if stated.connections != nil || stated.rate != nil { provider.isShared = true }
             self.providers[stated.name] = provider
             self.statedDomains.add(stated.domains, of: stated.name)
             self.statedHosts.add(stated.mx, of: stated.name)
+        }
+        for name in settings.nextHosts.compactMap({ self.statedHosts[$0.route.via.host] }) {
+            self.providers[name]?.isShared = true
         }
     }
 
@@ -106,6 +114,7 @@ package struct ProviderDirectory: Equatable, Sendable {
     package func provider(named name: String) -> Provider {
         if let known = self.providers[name] { return known }
         var provider = Provider(name: name, isNamed: false, connections: self.defaultConnections)
+        provider.isShared = self.sharesAll || QueueGroup.isHop(name)
         // The operator's own mailboxes are no provider.
         if let rate = self.defaultRate, QueueGroup(name).usesPools {
             provider.rate = .init(start: rate, isCeiling: true)

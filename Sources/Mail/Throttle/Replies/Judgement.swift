@@ -34,6 +34,11 @@ package struct Judgement: Equatable, Sendable {
 
     package static let unmatched = Judgement(replyClass: .unknown, scope: .message, rule: "none")
 
+    /// The host wants fewer messages on each connection.
+    package static let messageLimit = Judgement(
+        replyClass: .rateLimited, scope: .source, rule: "messages-per-connection",
+        action: .fewerMessages)
+
     package var replyClass: ReplyClass
     package var scope: ReplyScope
     /// The name of a built-in rule, or the provider and pattern of one in the settings.
@@ -53,6 +58,13 @@ package struct Judgement: Equatable, Sendable {
         self.rule = rule
         self.action = action
         self.alerts = alerts
+    }
+
+    /// The reply has no cause that excludes the number of messages on its connection.
+    package var mayBeMessageLimit: Bool {
+        [.unknown, .temporary, .protocol, .rateLimited, .relayDenied, .badDomain]
+            .contains(self.replyClass)
+            && self.action != .fewerMessages && self.scope != .senderDomain && !self.isStated
     }
 
     /// Call this for a 4xx greeting of a host that serves other connections. If the reply gives no

@@ -33,6 +33,11 @@ package struct LearntLimit: Hashable, Sendable {
         self.value = current + min(max(1, current / 10), most - current)
     }
 
+    mutating func divide(by parts: Int, least: UInt32) {
+        self.value = max(min(self.value, least), self.value / UInt32(clamping: parts))
+        self.floor /= UInt32(clamping: parts)
+    }
+
     mutating func double(from current: UInt32, most: UInt32) { self.value = min(2 * current, most) }
 
     /// Releases before 0.6.0 read the floor as a value that the provider has accepted, and the

@@ -31,8 +31,9 @@ package struct ThrottleTuner: Sendable {
         static let assumedRate: UInt32 = 36_000
         /// After this time without a refusal, messages per connection are as configured again.
         static let messagesMemory = Duration.seconds(3600)
-        /// A connection carries this many times the usual messages if the host counts connections.
-        static let longConnection = 16
+        /// A connection carries this many messages if its host has earned them, or counts
+        /// connections.
+        static let longConnection = Settings.Delivery().messagesPerConnection
         /// How long an unchanged record is kept.
         static let namedMemory = Duration.seconds(7 * 86_400)
         static let unnamedMemory = Duration.seconds(86_400)
@@ -97,6 +98,9 @@ package struct ThrottleTuner: Sendable {
         }
     }
 
+    /// Every host takes this many messages on one connection.
+    package static let usualMessages = 10
+
     /// The built-in rules that say nothing about the messages on one connection.
     private static let unrelatedRules = Set(
         BuiltInRules.all.filter { $0.action != .fewerMessages }.map(\.rule))
@@ -154,12 +158,15 @@ package struct ThrottleTuner: Sendable {
         return shown
     }
 
-    /// - Parameter usual: the route's number, or that of `[delivery]`.
-    package func messagesPerConnection(usual: Int) -> Int {
+    /// - Parameters:
+    ///   - stated: the limit of the route or of `[delivery]`.
+    ///   - isEarned: the host will say so if it wants fewer messages.
+    package func messagesPerConnection(stated: Int?, isEarned: Bool) -> Int {
         // A host that refuses even a single connection probably counts new ones, not open ones.
-        let factor =
-            self.state.connections.value == 1 && self.isRateLowered ? Limit.longConnection : 1
-        let wanted = self.provider.messagesPerConnection ?? usual * factor
+        let isLong = isEarned || self.state.connections.value == 1 && self.isRateLowered
+        let wanted =
+            self.provider.messagesPerConnection ?? stated
+            ?? (isLong ? Limit.longConnection : Self.usualMessages)
         return self.state.messagesMax == 0
             ? wanted : min(wanted, Int(clamping: self.state.messagesMax))
     }
@@ -347,6 +354,25 @@ package struct ThrottleTuner: Sendable {
         next.state.warmUp.beginDay(self.record, plan)
         next.record.allowance = self.record.sent + next.state.warmUp.daily
         next.record.allowanceUntil = next.state.warmUp.isOver ? .zero : self.now + WarmUp.day
+        return next.proposal
+    }
+
+    /// Returns this address's part of the limits that several addresses have learnt together. The
+    /// result is nil if the address has a record of its own, or if nothing has been learnt.
+    package func inheriting(from shared: ThrottleRecord, among addresses: Int) -> ThrottleRecord? {
+        let state = ThrottleState(shared)
+        guard !self.isKnown, shared.isCurrent(at: self.now),
+            state.rate.value > 0 || state.connections.value > 0 || !state.replies.isEmpty
+        else { return nil }
+        var next = self
+        next.state = state
+        next.state.warmUp = self.state.warmUp
+        next.state.rate.divide(by: addresses, least: Limit.leastRate)
+        next.state.connections.divide(by: addresses, least: 1)
+        next.record.pausedUntil = shared.pausedUntil
+        next.record.stoppedSince = shared.stoppedSince
+        next.record.reason = shared.reason
+        next.beginStep()
         return next.proposal
     }
 

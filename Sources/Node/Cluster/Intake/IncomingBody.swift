@@ -31,7 +31,9 @@ final class IntakeLane {
 
     /// Replaces `encoded` by the block of `content`.
     func encode(_ content: UnsafeRawBufferPointer, for node: Node) {
-        let pays = content.count >= node.shared.zstandardBytesMin.load(ordering: .relaxed)
+        let pays =
+            node.shared.hasSeveralCopies.load(ordering: .relaxed)
+            || content.count >= IncomingBody.largeBlockBytes && BlockCodec.hasRepeats(content)
         self.encoded.removeAll(keepingCapacity: true)
         BlockCodec.encode(content, with: pays ? self.zstandard : nil, into: &self.encoded)
     }

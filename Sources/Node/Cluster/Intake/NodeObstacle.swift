@@ -93,8 +93,7 @@ extension Node {
         case .ready: obstacle = self.copiesObstacle ?? (self.isQueueFull ? .overQuota : .none)
         }
         self.shareSuppressionPolicy()
-        let bytesMin = self.copies > 1 ? 0 : IncomingBody.largeBlockBytes
-        self.shared.zstandardBytesMin.store(bytesMin, ordering: .relaxed)
+        self.shared.hasSeveralCopies.store(self.copies > 1, ordering: .relaxed)
         self.shared.obstacle.store(obstacle.rawValue, ordering: .relaxed)
     }
 }

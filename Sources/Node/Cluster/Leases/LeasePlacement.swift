@@ -12,6 +12,7 @@ import QueueModel
 import Raft
 import Replication
 import Storage
+import Throttle
 
 struct LeasePlacement {
     /// The name of `delivery.connections` in `NodeVitals.figures`.
@@ -41,6 +42,10 @@ extension NodeContext {
         if let view = self.placement.view, now < view.until { return view.spreading }
         var spreading = Spreading()
         spreading.connections = self.clusterSettings.providerConnections
+        spreading.publicAddresses = self.machine.queue.publicAddresses
+        spreading.isShared = { [providers = self.clusterSettings.providers] in
+            providers.provider(named: $0).isShared
+        }
         let (own, leader) = (self.identity.node, self.machine.replica.raft.leader)
         spreading.leader = leader == self.machine.id ? own : self.directory.name(of: leader)
         if !self.withholdsMail(own) { spreading.versions[own] = self.kept.basis }

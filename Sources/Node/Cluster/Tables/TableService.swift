@@ -196,6 +196,27 @@ package struct TableService: Sendable {
             .first { $0.row.key == key }
     }
 
+    /// Returns the row of each key. The reads are submitted together, so that none waits for the
+    /// answer to another.
+    package func rows<Row: TableRow>(
+        _ type: Row.Type, keys: [RowKey]
+    ) async throws(NodeError) -> [Versioned<Row>?] {
+        let view = try await self.access.read { $0.records.tables.view(of: Row.table, at: $1) }
+        let reads = keys.map { key in
+            Task { () -> Result<Versioned<Row>?, NodeError> in
+                do throws(NodeError) {
+                    let page = try await self.page(type, view, prefix: key, after: nil, limit: 1)
+                    return .success(page.rows.first { $0.row.key == key })
+                } catch {
+                    return .failure(error)
+                }
+            }
+        }
+        var rows: [Versioned<Row>?] = []
+        for read in reads { rows.append(try await read.value.get()) }
+        return rows
+    }
+
     /// Returns the first `limit` wanted rows, in the order of their keys.
     package func rows<Row: TableRow>(
         _ type: Row.Type, prefix: RowKey = RowKey(), limit: Int = .max,

@@ -28,6 +28,12 @@ package final class ClusterThrottle: ThrottleSource {
         self.node.throttle.board.withLock { $0.table[provider: provider] }
     }
 
+    package var sharedRecords: [ThrottleRecord] {
+        self.node.throttle.board.withLock { $0.table }.records.filter(\.key.source.isEmpty)
+    }
+
+    package var sessionLevel: UInt8 { self.node.throttle.board.withLock { $0.sessionLevel } }
+
     package var charges: ChargeBook { self.node.throttle.board.withLock { $0.table.charges } }
 
     package var sourceMap: SourceMap { self.node.throttle.board.withLock { $0.sourceMap } }

@@ -20,6 +20,7 @@ final class NodeThrottle: @unchecked Sendable {
         var nodes = 1
         var owners: [String: Int] = [:]
         var sourceMap = SourceMap()
+        var sessionLevel: UInt8 = 0
         /// Queue time, and when it was that.
         var time = QueueTime.zero
         var readAt = Instant.zero
@@ -72,13 +73,16 @@ final class NodeThrottle: @unchecked Sendable {
             let addresses = lists.flatMap { Set($0.pools.flatMap(\.addresses)) }
             self.owners = (lists, addresses.reduce(into: [:]) { $0[$1, default: 0] += 1 })
         }
-        let board = Board(
-            table: self.context.machine.queue.throttle,
-            nodes: max(1, self.context.machine.queue.roster.openSessions.count),
-            owners: self.owners.counts,
-            sourceMap: self.context.machine.queue.outliers.sourceMap(
-                in: self.context.machine.queue.roster),
-            time: self.context.machine.queueTime(at: now), readAt: now)
+        let board = self.context.read { machine in
+            var owners = self.owners.counts
+            for address in machine.queue.publicAddresses.values { owners[address, default: 0] += 1 }
+            let roster = machine.queue.roster
+            return Board(
+                table: machine.queue.throttle, nodes: max(1, roster.openSessions.count),
+                owners: owners, sourceMap: machine.queue.outliers.sourceMap(in: roster),
+                sessionLevel: machine.session == .none ? 0 : machine.queue.level,
+                time: machine.queueTime(at: now), readAt: now)
+        }
         self.board.withLock { $0 = board }
     }
 

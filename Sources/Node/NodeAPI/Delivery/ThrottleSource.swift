@@ -9,11 +9,15 @@ package import QueueModel
 package protocol ThrottleSource: AnyObject, Sendable {
     /// Nodes that may deliver.
     var nodes: Int { get }
-    /// For each address of any node's pools, how many members have it.
+    /// For each address that has limits of its own, how many members have it.
     var owners: [String: Int] { get }
     var now: QueueTime { get }
     /// Ascending by source.
     func records(of provider: String) -> [ThrottleRecord]
+    /// The records whose limits several addresses share, sorted by provider.
+    var sharedRecords: [ThrottleRecord] { get }
+    /// The cluster's feature level, or zero while this process has no session.
+    var sessionLevel: UInt8 { get }
     var charges: ChargeBook { get }
     var sourceMap: SourceMap { get }
     func propose(_ record: ThrottleRecord)

@@ -23,6 +23,7 @@ extension ProblemKind {
         .providerFailing,
         .sourcePaused,
         .warmUp,
+        .sharedAddress,
         .dnssecUnavailable,
         .stsUnavailable,
     ]
@@ -82,6 +83,17 @@ extension ProblemKind {
         remedy: """
             wait: the rate rises while the provider accepts mail; if the cause is fixed: \
             `posthouse provider resume PROVIDER`
+            """)
+
+    package static let sharedAddress = ProblemKind(
+        "shared_address", .note, about: .source, settings: ["delivery.public_address"],
+        meaning: """
+            Several nodes have the same public address, or do not know theirs. They share one set \
+            of [limits](../Guides/Throttling.md) at each provider, so they add no volume.
+            """,
+        remedy: """
+            nothing if the volume is enough; otherwise give each node its own public address, and \
+            state it with `posthouse setup DOMAIN --public-address ADDRESS` behind NAT
             """)
 
     package static let poolPaused = ProblemKind(

@@ -11,6 +11,7 @@ import Spool
 package enum BlockCodec {
     /// Content bytes of one block, at most.
     package static let blockBytesMax = BlockHeader.contentBytesMax
+    private static let sampleBytes = 2048
     /// Makes room for a block with one copy. A debug build would append zeros one by one.
     private static let zeros = [UInt8](repeating: 0, count: blockBytesMax)
 
@@ -45,6 +46,15 @@ package enum BlockCodec {
             BlockHeader.seal(
                 base + start, stored: packed ?? content.count, content: content.count,
                 packed == nil ? .raw : zstandard == nil ? .lz4 : .zstandard)
+        }
+    }
+
+    /// Returns whether the end of the content repeats itself, as text does. The base64 of a picture
+    /// does not. Zstandard would still save a quarter of it, but at twenty times the CPU of LZ4.
+    package static func hasRepeats(_ content: UnsafeRawBufferPointer) -> Bool {
+        let sample = UnsafeRawBufferPointer(rebasing: content.suffix(Self.sampleBytes))
+        return withUnsafeTemporaryAllocation(byteCount: sample.count, alignment: 8) {
+            Self.compressLZ4(sample, into: $0) != nil
         }
     }
 

@@ -133,12 +133,20 @@ package struct AdminClient {
         _ endpoint: HTTPEndpoint<Parameters, Query, Body, Value>, _ parameters: Parameters,
         query: Query = Query(), body: [UInt8] = [], sink: Sink? = nil
     ) throws(CommandFailure) -> [UInt8] {
+        try self.response(endpoint, parameters, query: query, body: body, sink: sink).body
+    }
+
+    func response<Parameters, Query, Body, Value>(
+        _ endpoint: HTTPEndpoint<Parameters, Query, Body, Value>, _ parameters: Parameters,
+        query: Query, body: [UInt8] = [], sink: Sink? = nil, accepting mediaType: String? = nil
+    ) throws(CommandFailure) -> HTTPClient.Response {
         let declaration = endpoint.declaration
         var request = HTTPClient.Request(
             declaration.method.rawValue, endpoint.target(parameters, query),
             bytesMax: Self.answerBytesMax)
         request.body = body
         request.sink = sink
+        if let mediaType { request.headers.append(("Accept", mediaType)) }
         if let form = Body.forms.first { request.headers.append(("Content-Type", form.mediaType)) }
         let response =
             declaration.reportsProgress && sink == nil
@@ -147,7 +155,7 @@ package struct AdminClient {
             throw self.addingRelease(to: self.failure(response), response)
         }
         try self.checkRelease(in: response, hasHadEffect: declaration.method != .get || sink != nil)
-        return response.body
+        return response
     }
 
     func answer<Value: Document>(_ bytes: [UInt8]) throws(CommandFailure) -> Answer<Value> {

@@ -3,6 +3,7 @@
 import API
 import ArgumentParser
 import CommandIO
+import Networking
 import Primitives
 
 struct TraceSearch: ParsableArguments {
@@ -31,19 +32,19 @@ struct TraceSearch: ParsableArguments {
     /// Prints all pages as CSV, the newest row first.
     func export(_ trace: TraceQuery, limit: Int, _ api: APISession) throws(CommandFailure) {
         var query = try self.query(trace, api.terminal)
+        // Only JSON tells the gaps.
+        query.limit = 1
+        let first = try api.client.call(API.search, query: query).json
+        for line in EventLine.gaps(of: first) { api.terminal.tell(line) }
+        api.terminal.write(MailCSV.eventHeader)
         var left = limit
-        var isFirst = true
         repeat {
             query.limit = min(left, SearchQuery.limits.upperBound)
-            let answer = try api.client.call(API.search, query: query)
-            if isFirst {
-                for line in EventLine.gaps(of: answer.json) { api.terminal.tell(line) }
-                api.terminal.write(MailCSV.eventHeader)
-            }
-            isFirst = false
-            let page = answer.value
-            api.terminal.write(MailCSV.lines(page.rows.map(\.event)))
-            left -= page.rows.count
+            let page = try api.client.response(
+                API.search, Nothing(), query: query, accepting: MailCSV.mediaType)
+            let rows = page.body.dropFirst(MailCSV.eventHeader.utf8.count)
+            api.terminal.write(String(decoding: rows, as: UTF8.self))
+            left -= rows.count { $0 == UInt8(ascii: "\n") }
             query.after = page.next
         } while query.after != nil && left > 0
     }

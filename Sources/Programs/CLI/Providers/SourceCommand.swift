@@ -61,7 +61,7 @@ struct SourceListCommand: APICommand {
 }
 
 struct SourceOptions: ParsableArguments {
-    @Argument(help: "An IP address, or the name of a node that has no configured source address.")
+    @Argument(help: "An IP address, or the name of a node without a pool.")
     var address: String
     @Option(help: "Apply only to this provider, given as a name, a domain or HOST:PORT.")
     var provider: String?

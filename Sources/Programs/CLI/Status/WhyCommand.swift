@@ -109,7 +109,7 @@ private struct WhyPage {
         }
         if let warmUp = source.warmUp { rest.append("warm-up today \(Self.text(warmUp))") }
         rest += source.replies.map { "\(self.time($0.at ?? "-")) \(Self.text($0))" }
-        return [(title, "\(source.source ?? "any address (no pool)")   \(state)\(until)")]
+        return [(title, "\(source.source ?? "all addresses together")   \(state)\(until)")]
             + rest.map { ("", $0) }
     }
 }

@@ -44,6 +44,8 @@ struct DomainPlanner: Sendable {
         self.mail.returnAlias = nearest?.records.first { $0.purpose == "return_path" }
             .map { ($0.name, $0.value) }
         self.mail.mayNameNodes = showsCluster && account == nil
+        self.mail.includeNames = nodes.includeNames
+        self.mail.isOfAccount = account != nil
         self.nodes = nodes
         self.incoming = IncomingPlanner(settings, nodes: nodes, only: domain)
         self.hidesZone =

@@ -17,6 +17,8 @@ struct SendingNodes: Sendable {
     private var silence: String?
     /// The accounts that have added the domain that was asked about.
     private(set) var accounts: [String] = []
+    /// See `DNSPlan.Mail.includeNames`.
+    var includeNames: [String]
     /// The addresses of `--from`, which replace all others.
     var given: [IPAddress] = []
     /// Only the addresses of these pools count; nil: all do.
@@ -27,6 +29,7 @@ struct SendingNodes: Sendable {
     init(_ document: SendersDocument) {
         self.described = document.nodes
         self.accounts = document.accounts
+        self.includeNames = document.includeNames
         guard !document.silent.isEmpty else { return }
         let names = document.silent.joined(separator: ", ")
         self.silence = "\(names) not checked: down"

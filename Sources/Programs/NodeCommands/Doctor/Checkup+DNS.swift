@@ -8,11 +8,15 @@ import DNSPlanning
 import Management
 import NIOPosix
 import Networking
+import NodeAPI
 package import Operations
 import Primitives
 package import Settings
 
 extension Checkup {
+    /// A finding must be renewed before it lapses, so one check must not take much longer.
+    private static let accountsTime = Duration.seconds(900)
+
     package func plan(
         _ request: DNSPlanRequest, _ settings: Settings, nodes: () async -> SendersDocument
     ) async throws -> DNSPlanDocument {
@@ -28,9 +32,9 @@ extension Checkup {
         }
         var sending = SendingNodes(senders)
         if let account {
-            let shared = try await self.domains.pools(ofPlatform: account)
-            let pools = shared ?? [self.providers.pool(of: account)]
-            sending.pools = pools.flatMap { Self.pools(from: $0, settings) }
+            sending.pools = try await self.pools(of: account, settings)
+            // The record of a dedicated pool's domain must not allow all other addresses.
+            if sending.pools != Self.pools(from: "", settings) { sending.includeNames = [] }
         }
         let hasFiles = known.domains.contains { !$0.files.isEmpty }
         let files = hasFiles ? await BlockingWork.run { KeyFiles(settings.dkim.keys) } : KeyFiles()
@@ -69,6 +73,14 @@ extension Checkup {
         }
     }
 
+    /// The pools from which an account's or a platform's mail may leave.
+    func pools(of account: String, _ settings: Settings) async throws -> [String] {
+        let shared = try await self.domains.pools(ofPlatform: account)
+        return (shared ?? [self.providers.pool(of: account)]).flatMap {
+            Self.pools(from: $0, settings)
+        }
+    }
+
     /// A pool, and the pools to which its mail overflows.
     private static func pools(from first: String, _ settings: Settings) -> [String] {
         let isKnown = settings.pools.contains { $0.name == first }
@@ -82,6 +94,16 @@ extension Checkup {
         try await self.domains.accounts(with: domain)
     }
 
+    package func includeNames(_ settings: Settings) async throws -> [String] {
+        guard !settings.feedback.isOn, try await self.domains.hasDomainsOfAccounts() else {
+            return []
+        }
+        // The domain of the nodes' names is the likeliest to stay.
+        let domains = try await self.ownDomains().domains.map(\.domain)
+        let usual = domains.filter { ".\(settings.node.hostname)".hasSuffix(".\($0)") }
+        return (usual + domains).withoutDuplicates.map(DNSPlan.includeName(in:))
+    }
+
     package func ownRecords(
         _ settings: Settings, _ all: SendersDocument, former: [OwnRecordCheck: String]
     ) async throws -> [(check: OwnRecordCheck, problem: String?)] {
@@ -93,20 +115,29 @@ extension Checkup {
         let domains = try await self.ownDomains().domains.map(\.domain)
         let checked = returning.map { [$0] } ?? domains
         let subjects: [String?] = [nil] + checked
-        let (problems, undecided) = try await self.compute(settings, isFresh: true) { zone in
+        var (problems, undecided) = try await self.compute(settings, isFresh: true) { zone in
             let standing = NodeStanding(of: own.name, among: nodes.sources(for: "", zone), zone)
-            return (standing.problems(forSPFOf: checked), subjects.filter(standing.isUndecided))
+            let undecided = subjects.filter(standing.isUndecided)
+            return (standing.problems(forSPFOf: checked), Set(undecided))
         }
+        let records = try await self.accountRecords(settings, nodes, within: Self.accountsTime)
+        problems += Self.problems(in: records, of: own.name)
+        undecided.formUnion(records.filter { $0.forbidden == nil }.map(\.domain))
+        let isTranslated = own.pools.isEmpty && !own.publicAddresses.isEmpty
         let sources: [String?] = stated.isEmpty ? [nil] : stated
-        let senders: [String?] = [nil] + (returning == nil ? domains : [])
+        let senders: [String?] =
+            [nil] + (returning == nil ? (domains + records.map(\.domain)).withoutDuplicates : [])
         return sources.flatMap { source -> [(check: OwnRecordCheck, problem: String?)] in
             // Behind NAT, the address that receivers see stands for the node's private ones.
-            let address = source.flatMap { IPAddress($0) }.flatMap { $0.isPrivate ? nil : $0 }
+            let address = source.flatMap { IPAddress($0) }.flatMap {
+                $0.isPrivate || $0.isV4 && isTranslated ? nil : $0
+            }
             let its = problems.filter { address == nil || $0.address == address }
             return senders.map { sender -> (check: OwnRecordCheck, problem: String?) in
                 let problem = its.first { ($0.domain == returning ? nil : $0.domain) == sender }
                 // After a failed lookup, the last result stays in force.
-                let isOpen = undecided.contains { ($0 == returning ? nil : $0) == sender }
+                let isOpen =
+                    undecided.contains(sender) || sender == nil && undecided.contains(returning)
                 let check = OwnRecordCheck(source: source, senderDomain: sender)
                 let text = problem.map { "\($0.text); posthouse dns prints the records" }
                 return (check, text ?? (isOpen ? former[check] : nil))
@@ -115,7 +146,7 @@ extension Checkup {
     }
 
     /// - Parameter isFresh: do not use the node's cache, since a record may just have changed.
-    private func compute<Value>(_ settings: Settings, isFresh: Bool, _ body: (Zone) -> Value)
+    func compute<Value>(_ settings: Settings, isFresh: Bool, _ body: (Zone) -> Value)
         async throws -> Value
     {
         let fresh =

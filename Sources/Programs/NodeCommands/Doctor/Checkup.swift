@@ -215,6 +215,7 @@ package final class Checkup: DoctorChecks {
         var document = DoctorDocument()
         let nodes = SendingNodes(all)
         let incoming = Task { await self.incoming(settings, nodes).map(\.withRemedy) }
+        let ofAccounts = Task { await self.accountChecks(settings, nodes, within: Limit.lookups) }
         let deadline = SystemClock.bootTime() + Limit.lookups
         let remedy = "run posthouse check sender DOMAIN"
         do {
@@ -248,7 +249,7 @@ package final class Checkup: DoctorChecks {
         let received = await incoming.value.filter { new in
             !document.checks.contains { $0.text == new.text && $0.publish == new.publish }
         }
-        document.checks += received
+        document.checks += received + (await ofAccounts.value)
         return document
     }
 

@@ -10,8 +10,10 @@ import ArgumentParser
 import CLI
 import CommandIO
 import DKIM
+import NodeAPI
 import OpenSSL
 import Operations
+import Primitives
 import Settings
 import SettingsFiles
 
@@ -152,9 +154,15 @@ struct JoinCommand: CLICommand {
     private func start(
         _ service: RelayService, _ client: JoinClient, _ file: String, _ terminal: Terminal
     ) throws(CommandFailure) {
-        let machine = try Installation(file, terminal)
+        var machine = try Installation(file, terminal)
+        let isRunning = AdminClient.running(file) != nil
         // The join has succeeded, so a missing plan is no failure.
-        let answer = AdminClient.running(file) == nil ? try? self.askForPlan(client, machine) : nil
+        var answer = isRunning ? nil : try? self.askForPlan(client, machine)
+        if answer?.deliversDirectly == true, self.findPublicAddress(machine, terminal) {
+            machine = try Installation(file, terminal)
+            // Without a plan for the new address, the running node is asked below.
+            answer = try? self.askForPlan(client, machine)
+        }
         try service.start()
         var plan = answer?.plan
         // Only the running node is left to ask. Without its answer, general advice follows.
@@ -174,6 +182,24 @@ struct JoinCommand: CLICommand {
         terminal.tell(
             "to deliver directly, this node needs a host name with reverse DNS, and a place in "
                 + "SPF: \(step)posthouse dns prints the records")
+    }
+
+    /// - Returns: whether an address has been stored.
+    private func findPublicAddress(_ machine: Installation, _ terminal: Terminal) -> Bool {
+        let hostname = machine.settings.node.hostname
+        do {
+            let found = try machine.publicAddresses(given: [], hostname: hostname, domain: "") {
+                guard terminal.isInteractive else { return nil }
+                return SavedText.trimmed((terminal.ask("\($0): ") ?? "")[...]).nilIfEmpty
+            }
+            guard let address = found.first else { return false }
+            try machine.write(hostname: hostname, publicAddresses: found, terminal)
+            terminal.tell("this node sends from \(address), through NAT")
+            return true
+        } catch {
+            terminal.tell("warning: no public address is stored: \(error.message)")
+            return false
+        }
     }
 
     /// A node that has not run yet knows neither the cluster's routes nor its domains.

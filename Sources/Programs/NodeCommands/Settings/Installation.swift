@@ -4,7 +4,9 @@
 
 import CLI
 import CommandIO
+import DNSPlanning
 import Glibc
+import Networking
 import NodeAPI
 import OpenSSL
 import Primitives
@@ -204,6 +206,28 @@ struct Installation {
         }
         try SetupFiles.write(path, text, like: original)
         terminal.tell("wrote \(path)")
+    }
+
+    /// Returns the public addresses to store. Behind NAT, they come from the DNS or from the
+    /// operator, unless the settings or the options state them. No outside service is asked.
+    func publicAddresses(
+        given: [String], hostname: String, domain: String, ask: (String) -> String?
+    ) throws(CommandFailure) -> [String] {
+        let delivery = self.settings.delivery
+        let bound = delivery.source.compactMap { IPAddress($0) }
+        let visible = bound.isEmpty ? (Interfaces.addresses ?? []).filter(\.isV4) : bound
+        guard given.isEmpty, delivery.publicAddresses.isEmpty, self.settings.pools.isEmpty,
+            !visible.contains(where: \.isPublic)
+        else { return try Self.checkedPublicAddresses(given) }
+        var found: IPAddress?
+        if Settings.isPublic(hostname: hostname) {
+            found = try DNSClient(self.settings).compute {
+                // After a failed lookup, the operator is asked.
+                try? SendingSources.confirmedAddress(of: hostname, domain: domain, $0)
+            }
+        }
+        let question = "This machine is behind NAT. Its public address [not known yet]"
+        return try Self.checkedPublicAddresses((found?.description ?? ask(question)).asArray)
     }
 
     /// Checks the values of `--public-address`, and returns them in their usual spelling.

@@ -73,18 +73,17 @@ extension SetupPlan {
     }
 
     private mutating func choosePublicAddress() throws(CommandFailure) {
-        var given = self.options.publicAddress
-        let delivery = self.settings.delivery
-        let known = delivery.publicAddresses + delivery.source + self.settings.pools.map(\.name)
-        let isHidden = !Self.ownAddresses.contains { $0.isV4 && !$0.isPrivate }
+        let given = self.options.publicAddress
         let isSeen =
             self.route.map { self.provider?.checksRelayAddress(hasUser: !$0.user.isEmpty) == true }
-        if given.isEmpty, known.isEmpty, self.isNew, isHidden, isSeen ?? true {
-            let answer = self.ask("This machine is behind NAT. Its public address [not known yet]")
-            given = answer.asArray
+        if self.isNew, isSeen ?? true {
+            let name = try self.options.hostname.map(KeyName.checkedDomain) ?? self.hostname
+            self.publicAddresses = try self.machine.publicAddresses(
+                given: given, hostname: name, domain: self.domain, ask: self.ask)
+        } else {
+            self.publicAddresses = try Installation.checkedPublicAddresses(given)
         }
-        self.publicAddresses = try Installation.checkedPublicAddresses(given)
-        guard !given.isEmpty else { return }
+        guard !self.publicAddresses.isEmpty else { return }
         self.notes.append("sends from \(self.publicAddresses.joined(separator: ", ")), through NAT")
     }
 

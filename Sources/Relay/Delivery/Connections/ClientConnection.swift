@@ -292,8 +292,7 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
         let age = TimeAmount(self.owner.routing.connectionAge)
         if self.contact.isStopping || now - self.contact.openedAt > age
             || self.egress.isOverShare(now)
-            || self.contact.transactions
-                >= self.destination.messagesPerConnection(from: self.egress)
+            || self.contact.transactions >= self.contact.messageLimit
             || self.owner.needsSlot(of: self, now)
             || self.destination.wantsSlot(of: self) || !self.destination.provider.redirect(self)
         {
@@ -549,6 +548,7 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
         if retry != nil { self.contact.isStopping = true }
         self.owner.settle(piece, retry ?? result, on: self)
         self.contact.transactions += 1
+        self.contact.eximSigns.hear(result[0])
         guard self.session.isIdle else { return self.leave() }
         self.pull()
     }
@@ -567,6 +567,9 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
         }
         self.blame.noteSymptom(of: failure)
         self.wasRefusedByHost = failure.speaker == .host
+        if failure.speaker == .us, failure.stage == .finalDot {
+            self.reactions.missVerdict(failure)
+        }
         var isExcused = false
         if let piece, let result = failure.result {
             if let retry = self.chunkFallback.retryByData(piece, after: result) {
@@ -777,9 +780,9 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
                 if self.awaitsPadding { return self.continueProbe() }
                 self.owner.trial?.received(self.session.withoutSecrets(reply))
                 self.prepareOut()
-                if self.isOpening, self.session.stage == .greeting,
-                    self.contact.isOwnCluster(greeting: reply)
-                {
+                let isGreeting = self.isOpening && self.session.stage == .greeting
+                if isGreeting { self.contact.eximSigns.hear(greeting: reply) }
+                if isGreeting, self.contact.isOwnCluster(greeting: reply) {
                     self.hasReachedOwnCluster = true
                     self.out.writeStaticString("QUIT\r\n")
                     return self.leave()

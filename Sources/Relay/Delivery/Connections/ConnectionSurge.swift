@@ -16,7 +16,8 @@ struct ConnectionSurge {
         /// Mail that waits for throttled providers must not prolong it for ever.
         static let ticks = 30
         /// During a surge, so many pieces may wait for each connection, and for so long.
-        static let messages = 10
+        /// A provider's window has more, so that a lasting backlog still gets all connections.
+        static let messages = 6
         static let stallTimeout = TimeAmount.seconds(5)
     }
 

@@ -37,6 +37,9 @@ final class HostContact {
     /// When the last transaction began or, before the first one, the connection.
     var begunAt: NIODeadline
     var transactions = 0
+    var eximSigns = EximSigns()
+    /// The last transactions in a row that the host has refused, if `isBeyondUsualLength`.
+    private var lateRefusals: ClosedRange<Int>?
     /// The connection takes no more work.
     var isStopping = false
 
@@ -87,6 +90,34 @@ final class HostContact {
             $0.domains.contains("*") || $0.domains.isEmpty && !$0.to.isStated
         }
         return signsIn || takesAll == true ? .smartHost : .routed
+    }
+
+    /// The connection is replaced after this many transactions.
+    var messageLimit: Int {
+        self.egress.tuner.messagesPerConnection(
+            stated: self.destination.hostOptions.messagesPerConnection,
+            isEarned: self.eximSigns.areAbsent && self.speaksForProvider)
+    }
+
+    /// The present transaction is beyond the number that every host is known to take.
+    var isBeyondUsualLength: Bool {
+        self.transactions >= ThrottleTuner.usualMessages
+            && self.destination.hostOptions.messagesPerConnection == nil
+            && self.egress.tuner.provider.messagesPerConnection == nil
+    }
+
+    /// Returns whether the host seems to object to the number of messages. Any host defers some
+    /// recipients and rejects some mailboxes, which counts only for the third message in a row.
+    func noteLateRefusal(_ reply: Reply, _ judgement: Judgement, at stage: ReplyStage) -> Bool {
+        let isRejection = reply.isPermanent && judgement.action == .nothing && !judgement.isStated
+        guard self.isBeyondUsualLength, judgement.mayBeMessageLimit || isRejection else {
+            return false
+        }
+        let row = self.lateRefusals.flatMap { $0.upperBound + 1 >= self.transactions ? $0 : nil }
+        let refused = (row?.lowerBound ?? self.transactions)...self.transactions
+        self.lateRefusals = refused
+        let isFinal = stage == .mail || reply.code == 421 || reply.isPermanent
+        return isFinal && judgement.mayBeMessageLimit || refused.count >= 3
     }
 
     var origin: ConnectionSource {
@@ -217,11 +248,12 @@ final class HostContact {
         self.destination.compareSources(&attempt, of: lease)
         attempt.isAtSmartHost = self.hostRole == .smartHost
         attempt.isIncoming = lease.delivery.client == .stranger
-        attempt.usesUnstatedIPv6 =
-            !self.host.address.isV4 && attempt.mail[.source] == attempt.mail[.node]
+        let isUnbound = self.egress.address == nil && self.owner.routing.source.isEmpty
+        attempt.usesUnstatedIPv6 = isUnbound && !self.host.address.isV4
         attempt.hasOtherFamily =
-            attempt.usesUnstatedIPv6
-            || self.destination.hasBothFamilies && attempt.mail[.source] == attempt.mail[.node]
+            attempt.usesUnstatedIPv6 || isUnbound && self.destination.hasBothFamilies
+        // A smart host counts the mail of a login, from whichever address it comes.
+        if isUnbound, self.options.isRouted { attempt.mayShareAddress = true }
         attempt.isAtKnownProvider =
             self.egress.tuner.provider.isNamed || self.hostRole != .exchanger
     }

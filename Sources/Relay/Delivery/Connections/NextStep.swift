@@ -34,6 +34,9 @@ struct NextStepRules {
         awaitsBetterHost: @autoclosure () -> Bool, from origin: @autoclosure () -> ConnectionSource
     ) -> NextStep {
         guard let judgement, let reply = ending.refusal else { return self.nextStep(ending) }
+        if judgement.action == .fewerMessages, self.canRestart {
+            return .newConnection(binding: nil)
+        }
         let origin = origin()
         let deferral = Verdict(.deferred, reply, by: .host, at: self.host)
         if judgement.isThrottling {

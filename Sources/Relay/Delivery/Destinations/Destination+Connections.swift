@@ -184,11 +184,6 @@ extension Destination {
 
     // MARK: - Connection events
 
-    /// Maximum messages per connection.
-    func messagesPerConnection(from egress: Egress) -> Int {
-        egress.tuner.messagesPerConnection(usual: self.hostOptions.messagesPerConnection)
-    }
-
     func connectionOpened() {
         self.approach.opened(self.owner.now)
         self.wasRefused = false

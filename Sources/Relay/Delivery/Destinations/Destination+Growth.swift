@@ -16,12 +16,13 @@ extension Destination {
         // Further connections wait for the first one's TLS session, and resume it.
         var awaitsFirst = isSurge
         for egress in self.egresses {
-            let (times, limit) = (egress.times, self.messagesPerConnection(from: egress))
+            let times = egress.times
             let timeout = self.stallTimeout(of: egress)
             let messages = isSurge ? ConnectionSurge.Limit.messages : times.messagesPerOpening
             if times.hasOpened { awaitsFirst = false }
             for connection in egress.connections
             where now < connection.takenAt + timeout && self.expectsTurn(on: connection) {
+                let limit = connection.contact.messageLimit
                 room +=
                     connection.isOpening
                     ? min(limit, max(1, messages))

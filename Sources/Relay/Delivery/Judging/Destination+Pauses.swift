@@ -111,9 +111,7 @@ extension Destination {
     }
 
     private func source(_ egress: Egress, _ host: PlannedHost) -> String {
-        let routing = self.owner.routing
-        return (egress.address ?? routing.source(for: host.address))?.description
-            ?? routing.nodeSource
+        egress.address?.description ?? self.owner.routing.pools.node.source(for: host.address)
     }
 
     /// Returns nil if no charge applies. Only an operator's pause stops a probe that has begun.

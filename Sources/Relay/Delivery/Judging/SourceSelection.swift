@@ -20,11 +20,10 @@ extension DeliveryLoop {
     func places(for lease: Lease, at provider: String) -> [SourcePlace] {
         guard let throttle = self.throttle else { return [] }
         let throttling = lease.delivery.throttling
-        let node = self.routing.nodeSource
-        let stated = self.routing.statedSources
+        let node = self.routing.pools.node.nodeName
         let own =
             self.routing.pools[throttling.pool]?.own.map(\.description)
-            ?? (stated.isEmpty ? [node] : stated)
+            ?? self.routing.pools.node.sources
         var places =
             own.map { SourcePlace(node: node, source: $0) }
             + throttle.sourceMap.places(of: throttling.pool).filter { $0.node != node }
@@ -37,7 +36,7 @@ extension DeliveryLoop {
     func attempt(of lease: Lease, at provider: String, from source: String?) -> Attempt {
         let throttling = lease.delivery.throttling
         var mail: Attributes = [
-            .node: self.routing.nodeSource, .route: lease.nextHost, .provider: provider,
+            .node: self.routing.pools.node.nodeName, .route: lease.nextHost, .provider: provider,
             .client: String(throttling.sender),
             .stream: throttling.isBulk ? "bulk" : "transactional",
         ]
@@ -67,10 +66,9 @@ extension DeliveryLoop {
         let places = self.places(for: lease, at: provider)
         let usable = choice.usable(among: places)
         lease.isConfined = usable.count < places.count
-        let kept = Set(usable.filter { $0.node == self.routing.nodeSource }.map(\.source))
-        let dropped = places.filter {
-            $0.node == self.routing.nodeSource && !kept.contains($0.source)
-        }
+        let node = self.routing.pools.node.nodeName
+        let kept = Set(usable.filter { $0.node == node }.map(\.source))
+        let dropped = places.filter { $0.node == node && !kept.contains($0.source) }
         guard let first = dropped.first else { return true }
         guard let other = kept.min() else {
             attempt.mail[.source] = first.source

@@ -7,7 +7,6 @@
 package import MailPolicy
 package import OpenSSL
 package import Primitives
-import QueueModel
 package import SMTP
 package import Settings
 import Throttle
@@ -36,15 +35,15 @@ package struct HostOptions: Hashable, Sendable {
     package var beginsWithTLS = false
     package var credentials: ClientOptions.Credentials?
     package var oauth: OAuthClient?
-    /// A connection is replaced after this many messages.
-    package var messagesPerConnection: Int
+    /// The operator has stated that a connection is replaced after this many messages.
+    package var messagesPerConnection: Int?
     /// A route names the host.
     package var isRouted = false
     /// The client certificate to present to the host.
     package var identity: CertificateFiles?
     /// A file with the authorities that replace the system's.
     package var authority: String?
-    package init(messagesPerConnection: Int) {
+    package init(messagesPerConnection: Int?) {
         self.messagesPerConnection = messagesPerConnection
     }
 }
@@ -98,12 +97,10 @@ package struct Routing: Sendable {
     var pools: Pools
     /// Local addresses to send from; the first of the host's family is used.
     package var source: [IPAddress]
-    /// What a block of this node is recorded under while `source` is empty.
-    let nodeSource: String
     package var port: Int
     package var connections: Int
     package var recipientsPerTransaction: Int
-    package var messagesPerConnection: Int
+    package var messagesPerConnection: Int?
     /// For the recipients of reports; nil without aliases.
     let aliases: RecipientRewriting?
     /// Its characters begin the tag of a local part.
@@ -127,7 +124,6 @@ package struct Routing: Sendable {
 
     package init(_ settings: Settings, relayIdentity: RelayIdentity) {
         let delivery = settings.delivery
-        self.nodeSource = ThrottleKey.source(ofNode: settings.node.name)
         self.table = RouteTable(settings)
         self.aliases =
             settings.aliasTable == nil ? nil : RecipientRewriting(settings, local: self.table.local)
@@ -149,7 +145,7 @@ package struct Routing: Sendable {
         self.port = delivery.port
         self.connections = max(1, delivery.connections)
         self.recipientsPerTransaction = max(1, delivery.recipientsPerTransaction)
-        self.messagesPerConnection = max(1, delivery.messagesPerConnection)
+        self.messagesPerConnection = delivery.statedMessagesPerConnection
         let own = "postmaster@\(settings.node.hostname)"
         self.postmaster = delivery.postmaster.isEmpty ? own : delivery.postmaster
         self.hasPostmaster = self.postmaster != own
@@ -208,11 +204,6 @@ package struct Routing: Sendable {
             return (.address(address, port: route.via.port), hostOptions)
         }
         return (.host(host.lowercased(), port: route.via.port), hostOptions)
-    }
-
-    /// Those of `source` that are used.
-    var statedSources: [String] {
-        self.source.filter { self.source(for: $0) == $0 }.prefix(2).map(\.description)
     }
 
     /// The local address to send from to `address`; nil: the system's choice.

@@ -66,12 +66,8 @@ extension Destination {
 
     /// Call when the hosts, the provider or the settings have changed.
     func chooseEgresses() {
-        var addresses: [IPAddress?] = [nil]
-        if let pool = self.pool {
-            addresses = self.boundAddresses(in: pool) ?? self.usableAddresses(in: pool)
-        }
         self.hasBothFamilies = self.findBothFamilies()
-        self.egresses = addresses.map { self.provider.egress($0) }.filter { egress in
+        self.egresses = self.sources.map { self.provider.egress($0) }.filter { egress in
             self.hosts.hosts.contains { egress.reaches($0.planned.address) }
         }
         guard !self.hosts.hosts.isEmpty else { return }
@@ -79,6 +75,19 @@ extension Destination {
             connection.contact.isStopping = true
             connection.quit()
         }
+    }
+
+    private var sources: [Egress.Source] {
+        if let pool = self.pool {
+            return (self.boundAddresses(in: pool) ?? self.usableAddresses(in: pool)).map {
+                .pool($0)
+            }
+        }
+        let node = self.owner.routing.pools.node
+        guard node.hasOwnLimits, let address = node.publicAddress, !self.hostOptions.isRouted,
+            !self.provider.provider.isShared
+        else { return [.cluster] }
+        return [.node(address)]
     }
 
     /// If only excluded addresses reach the hosts, they are used after all. The judge then decides

@@ -33,7 +33,25 @@ final class Egress {
         static let allowanceParts: UInt64 = 10
     }
 
+    /// Whose limits the connections count against.
+    enum Source: Hashable {
+        /// The connections are bound to this address of a pool.
+        case pool(IPAddress)
+        /// This is the node's public address, which no connection is bound to.
+        case node(IPAddress)
+        /// All nodes count as one sender.
+        case cluster
+
+        var description: String {
+            switch self {
+            case .pool(let address), .node(let address): address.description
+            case .cluster: ""
+            }
+        }
+    }
+
     let key: ThrottleKey
+    let source: Source
     /// Nil: no pool is used.
     let address: IPAddress?
     private unowned let owner: DeliveryLoop
@@ -63,9 +81,10 @@ final class Egress {
     private var ticks = (waiting: 0, lacking: 0)
     private var lacksConnection = false
 
-    init(_ address: IPAddress?, at provider: Provider, owner: DeliveryLoop) {
-        self.key = ThrottleKey(provider: provider.name, source: address?.description ?? "")
-        self.address = address
+    init(_ source: Source, at provider: Provider, owner: DeliveryLoop) {
+        self.key = ThrottleKey(provider: provider.name, source: source.description)
+        self.source = source
+        self.address = if case .pool(let address) = source { address } else { nil }
         self.owner = owner
         self.provider = provider
         self.tuner = ThrottleTuner(provider, self.key, nil, now: .zero)
@@ -78,7 +97,7 @@ final class Egress {
     func refresh(_ provider: Provider, _ now: NIODeadline) {
         self.provider = provider
         self.helo = self.address.map { self.owner.helo(of: $0, now) } ?? self.owner.routing.helo
-        self.quota = self.address.map { "\(provider.name)|\($0)" } ?? provider.name
+        self.quota = self.source == .cluster ? provider.name : "\(provider.name)|\(self.key.source)"
         if let throttle = self.owner.throttle {
             let time = throttle.now
             self.tuner = self.owner.tuner(provider, self.key, throttle, now: time)
@@ -275,7 +294,9 @@ final class Egress {
     }
 
     /// Call after `refresh`.
-    func tick(hasWaitingMail: Bool) {
+    ///
+    /// - Parameter mayStepUp: the provider has not just paused one of our addresses.
+    func tick(hasWaitingMail: Bool, mayStepUp: Bool) {
         self.ticks.waiting = hasWaitingMail ? self.ticks.waiting + 1 : 0
         self.ticks.lacking = hasWaitingMail && self.lacksConnection ? self.ticks.lacking + 1 : 0
         self.lacksConnection = false
@@ -284,7 +305,7 @@ final class Egress {
         else { return }
         self.requestOwnShares()
         let lacks = self.ticks.lacking >= Limit.lackingTicks
-        if let record = self.tuner.stepping(lacksConnections: lacks) {
+        if mayStepUp, let record = self.tuner.stepping(lacksConnections: lacks) {
             self.owner.throttle?.propose(record)
             // Old refusals of several clients must not make one client's refusals count for ever.
             if !self.refusedMail.isException { self.refusedMail = RefusedMail() }

@@ -1,4 +1,4 @@
-// Pools.swift - the pools of source addresses, and which of their addresses this machine has.
+// Pools.swift - the pools of source addresses, and the addresses that this machine has.
 //
 // A machine has a proxy's address for as long as the proxy lets it in.
 
@@ -35,6 +35,8 @@ struct Pools: Equatable, Sendable {
 
     /// The default pool first.
     private(set) var all: [Pool]
+    /// These are used if there is no pool.
+    var node: NodeAddresses
     /// It has an IPv6 address that may reach other networks.
     private(set) var machineHasIPv6 = false
     /// By public address, in the order of the settings.
@@ -44,6 +46,7 @@ struct Pools: Equatable, Sendable {
     init(_ settings: Settings, local: [IPAddress]) {
         let pools = settings.poolsWithOwnAddresses.map(Pool.init)
         let name = settings.defaultPool
+        self.node = NodeAddresses(settings)
         self.all = pools.filter { $0.name == name } + pools.filter { $0.name != name }
         for (text, proxy) in settings.pools.flatMap(\.proxied) {
             guard let address = IPAddress(text), !self.proxies(of: address).contains(proxy) else {

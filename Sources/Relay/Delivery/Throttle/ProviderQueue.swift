@@ -7,6 +7,7 @@
 //           of one must not visit all the others.
 // Threads   confined to the loop that the provider's name selects.
 
+import Charges
 import NIOCore
 import NodeAPI
 import Primitives
@@ -22,7 +23,7 @@ final class ProviderQueue {
     /// The waiting pieces of all destinations, which keep this sum.
     var waiting = 0
     private(set) var egresses: [Egress] = []
-    private var egressesByAddress: [IPAddress?: Egress] = [:]
+    private var egressesBySource: [Egress.Source: Egress] = [:]
     /// By pool, for the large ones. They are independent, so their order does not matter.
     var windows: [String: PoolWindow] = [:]
     private(set) var turns = ProviderTurns()
@@ -59,18 +60,19 @@ final class ProviderQueue {
         self.destinations.isEmpty && self.egresses.allSatisfy { $0.isUnused(now) }
     }
 
-    func egress(_ address: IPAddress?) -> Egress {
-        if let known = self.egressesByAddress[address] { return known }
-        let egress = Egress(address, at: self.provider, owner: self.owner)
+    func egress(_ source: Egress.Source) -> Egress {
+        if let known = self.egressesBySource[source] { return known }
+        let egress = Egress(source, at: self.provider, owner: self.owner)
         self.egresses.append(egress)
-        self.egressesByAddress[address] = egress
+        self.egressesBySource[source] = egress
         return egress
     }
 
     /// The leases that keep the provider's connections busy on all nodes.
     var window: UInt32 {
         let listed = self.owner.routing.pools.all.reduce(0) { $0 + $1.addresses.count }
-        let addresses = listed == 0 ? 0 : max(listed, self.owner.throttle?.owners.count ?? 0)
+        let isShared = self.egresses.allSatisfy { $0.source == .cluster }
+        let addresses = isShared ? 0 : max(listed, self.owner.throttle?.owners.count ?? 0)
         let connections = self.egresses.map(\.tuner.connections).max() ?? 0
         return UInt32(clamping: Self.leasesPerConnection * connections * max(1, addresses))
     }
@@ -207,9 +209,15 @@ final class ProviderQueue {
         self.moveWindows(now)
         self.refresh(now)
         let waiting = self.destinations.filter { $0.waiting > 0 }
+        // The other addresses get the mail of a paused one, and must not speed up because of that.
+        let time = self.owner.judge.time
+        let paused = self.records.filter {
+            $0.stoppedSince != .zero && time < $0.stoppedSince + Threshold.Limit.lastingCharge
+        }
         for egress in self.egresses {
-            let waits = waiting.contains { $0.uses(egress) }
-            egress.tick(hasWaitingMail: waits)
+            egress.tick(
+                hasWaitingMail: waiting.contains { $0.uses(egress) },
+                mayStepUp: paused.allSatisfy { $0.key == egress.key || $0.key.senderDomain != nil })
         }
     }
 }
@@ -242,7 +250,9 @@ extension ProviderQueue {
     }
 
     private func moveWindows(_ now: NIODeadline) {
-        guard !self.windows.isEmpty else { return }
+        guard !self.windows.isEmpty || self.egresses.count(where: { $0.address == nil }) > 1 else {
+            return
+        }
         let hasWaitingMail = self.waiting > 0
         for pool in self.owner.routing.pools.all
         where self.windows[pool.name]?.tick(in: pool, hasWaitingMail: hasWaitingMail) == true {
@@ -256,13 +266,13 @@ extension ProviderQueue {
             guard !chosen.contains(ObjectIdentifier(egress)), egress.isUnused(now) else {
                 return false
             }
-            self.egressesByAddress[egress.address] = nil
+            self.egressesBySource[egress.source] = nil
             return true
         }
     }
 
     func heloChanged(of address: IPAddress, _ now: NIODeadline) {
-        guard let egress = self.egressesByAddress[address] else { return }
+        guard let egress = self.egressesBySource[.pool(address)] else { return }
         egress.refresh(self.provider, now)
         // The answers for many addresses arrive together, and one pump serves them all.
         self.wake(at: now + .milliseconds(1))

@@ -80,6 +80,11 @@ struct Reactions {
         if stage == .connect, reply.isTransient, self.hostWorks {
             judgement.assumeConnectionLimit()
         }
+        if self.contact.noteLateRefusal(reply, judgement, at: stage) {
+            self.shortenConnections(after: reply)
+            // A reply that asks for less mail is obeyed too.
+            if judgement.action == .nothing { return .messageLimit }
+        }
         self.owner.meters.count(judgement.replyClass)
         // A mailbox server is no provider: its reply codes are reliable, and it is not throttled.
         if self.contact.options.dialect == .lmtp {
@@ -105,6 +110,7 @@ struct Reactions {
                 self.lowerLimits(after: refusal)
             }
         case .fewerConnections, .fewerMessages:
+            if judgement.action == .fewerMessages { self.contact.isStopping = true }
             let isLast =
                 judgement.action == .fewerConnections && self.egress.tuner.connections == 1
             if isLast {
@@ -126,6 +132,20 @@ struct Reactions {
             }
         }
         return judgement
+    }
+
+    /// Handles a connection that has ended without the answer to a final dot.
+    func missVerdict(_ failure: ClientFailure) {
+        if self.contact.isBeyondUsualLength { self.shortenConnections(after: failure.reply) }
+    }
+
+    /// The host loses the messages that it has earned. If the reply has another cause, a new
+    /// connection will get it again.
+    private func shortenConnections(after reply: Reply) {
+        self.contact.isStopping = true
+        var refusal = ThrottleTuner.Refusal(reply, .messageLimit, begunAt: self.contact.beginning)
+        refusal.messages = ThrottleTuner.usualMessages
+        _ = self.egress.react(to: refusal, nodes: 1, self.owner.now)
     }
 
     /// Handles a reply about a rate or a block, once for each transaction.
@@ -236,7 +256,7 @@ struct Reactions {
             "reply": "\(DeliveryLoop.text(reply))",
             "remedy": "Run `posthouse why \(self.destination.domain)`.",
         ]
-        metadata["source"] = self.egress.address.map { "\($0)" }
+        metadata["source"] = self.egress.key.source.nilIfEmpty.map { "\($0)" }
         if judgement.alerts {
             self.owner.log.warning("a site refuses our mail", metadata: metadata)
         } else {

@@ -229,6 +229,9 @@ final class ConnectionRecord {
         if self.contact.egress.address == nil {
             facts[text: .localAddress] = self.sourceAddress?.description
         }
+        if self.contact.egress.address == nil, !self.contact.options.isRouted {
+            self.addPublicAddress(to: &facts)
+        }
         facts[text: .cipher] = self.cipher
         if !session.isUnderTLS, let reason = session.tlsRefusal ?? self.contact.plaintextReason {
             facts[text: .tlsFallback] = Self.shortened(reason, to: EvidenceLimit.reasonBytes)
@@ -241,10 +244,21 @@ final class ConnectionRecord {
         return facts
     }
 
+    private func addPublicAddress(to facts: inout Facts<AttemptFact>) {
+        if case .node(let address) = self.contact.egress.source {
+            facts[text: .publicAddress] = address.description
+        } else if let address = self.contact.owner.routing.pools.node.publicAddress {
+            facts[text: .publicAddress] = address.description
+            facts[text: .sharedLimits] = ""
+        }
+    }
+
     /// The queue counts an outcome with `provider` and `source` as mail that was offered there.
     private func factsOfFailedOpening(_ session: borrowing ClientSession) -> Facts<AttemptFact> {
         var facts = self.commonFacts(session)
-        for fact in [AttemptFact.provider, .source, .atMX] { facts[bytes: fact] = nil }
+        for fact in [AttemptFact.provider, .source, .publicAddress, .sharedLimits, .atMX] {
+            facts[bytes: fact] = nil
+        }
         facts[text: .localAddress] = self.sourceAddress?.description
         facts[text: .unopened] = ""
         return facts

@@ -169,7 +169,7 @@ extension MailQueue {
             admin.verb == .retry
             || admin.verb == .release && self.entryLevel >= FeatureLevel.lastAttempts
         // A suspension protects all senders, so no account ends it.
-        if letsGo, !admin.isBySender {
+        if letsGo, !admin.isBySender, !admin.keepsSuspensions {
             self.core.resume(
                 self.core[whole].destination, time: self.time, entryLevel: self.entryLevel)
         }

@@ -17,7 +17,7 @@
 //           Docs/Internals/Delivery.md#outliers.
 
 package import Charges
-import Primitives
+package import Primitives
 import QueueModel
 import Tables
 
@@ -27,7 +27,7 @@ package struct OutlierTable {
     static let sweepInterval = Duration.seconds(10)
 
     var paths: [MailPath: PathRecord] = [:]
-    /// The dictionary has each node's `delivery.source`.
+    /// The dictionary has each node's `SourceMap.Member.stated`.
     var addresses: [UInt16: [String]] = [:]
     /// The time of the next sweep is zero while there are no records.
     var sweepAt = QueueTime.zero
@@ -60,6 +60,14 @@ package struct OutlierTable {
 }
 
 extension MailQueue {
+    /// The members whose mail without a pool has the limits of their own public address.
+    package var publicAddresses: [NodeName: String] {
+        guard self.level >= FeatureLevel.publicAddresses else { return [:] }
+        return self.outliers.sourceMap(in: self.roster).members.reduce(into: [:]) {
+            $0[$1.name] = $1.publicAddress
+        }
+    }
+
     mutating func take(_ report: ReachReport, by session: SessionID) -> CommandResult {
         guard let index = self.roster.openSessionIndex(of: session) else {
             return .refused(.sessionClosed)

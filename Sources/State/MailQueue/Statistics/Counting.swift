@@ -175,7 +175,9 @@ extension Statistics {
     ) {
         self.prepareBatch(for: now, in: &records)
         attempt.withBytes(of: .provider) { self.key.add(name: $0) }
-        attempt.withBytes(of: .source) { self.key.add(name: $0) }
+        attempt.withBytes(of: attempt.has(.source) ? .source : .publicAddress) {
+            self.key.add(name: $0)
+        }
         if records.level >= FeatureLevel.streams {
             self.key.add(event.stream)
             self.key.add(name: list)

@@ -64,6 +64,10 @@ package struct Command: Hashable, Sendable {
             open.resumption = nil
             command.action = .openSession(open)
         }
+        if level < FeatureLevel.keptSuspensions, case .admin(var admin) = self.action {
+            admin.keepsSuspensions = false
+            command.action = .admin(admin)
+        }
         if case .raise = self.action { command.level = max(level, FeatureLevel.raising) }
         return command
     }
@@ -393,6 +397,9 @@ package struct QueueAction: Hashable, Sendable {
     package var parts: [Part]
     /// The mail's own account asks; see Confinement.swift. Requires `FeatureLevel.sendersVerbs`.
     package var isBySender = false
+    /// An earlier command of the same action has ended the suspensions of these destinations, so
+    /// this one leaves new suspensions in force. Requires `FeatureLevel.keptSuspensions`.
+    package var keepsSuspensions = false
     /// The id of a move or a limit. It is zero for the other verbs.
     package var rule: UInt64
 

@@ -220,12 +220,15 @@ extension Command {
         }
     }
 
-    /// A bit beside the verb.
+    /// These bits stand beside the verb.
     private static let bySender: UInt8 = 128
+    private static let keepingSuspensions: UInt8 = 64
 
     private func encodeAdmin(_ admin: QueueAction, into writer: inout ByteWriter) {
         let isBySender = admin.isBySender && self.level >= FeatureLevel.sendersVerbs
-        writer.u8(admin.verb.rawValue | (isBySender ? Self.bySender : 0))
+        let keeps = admin.keepsSuspensions && self.level >= FeatureLevel.keptSuspensions
+        let flags = (isBySender ? Self.bySender : 0) | (keeps ? Self.keepingSuspensions : 0)
+        writer.u8(admin.verb.rawValue | flags)
         writer.list(admin.deliveries)
         writer.string(admin.reason)
         if self.level >= FeatureLevel.recipientVerbs { admin.encodeParts(into: &writer) }
@@ -236,11 +239,13 @@ extension Command {
         at level: UInt8, from reader: inout ByteReader
     ) throws(CodecError) -> QueueAction {
         let byte = try reader.u8()
-        let flag = level >= FeatureLevel.sendersVerbs ? byte & Self.bySender : 0
-        guard let verb = QueueAction.Verb(rawValue: byte ^ flag) else { throw .unknown("verb") }
+        var flags = level >= FeatureLevel.sendersVerbs ? byte & Self.bySender : 0
+        if level >= FeatureLevel.keptSuspensions { flags |= byte & Self.keepingSuspensions }
+        guard let verb = QueueAction.Verb(rawValue: byte ^ flags) else { throw .unknown("verb") }
         let deliveries: [DeliveryID] = try reader.list(atMost: Self.idsMax)
         var admin = QueueAction(verb: verb, deliveries: deliveries, reason: try reader.string())
-        admin.isBySender = flag != 0
+        admin.isBySender = flags & Self.bySender != 0
+        admin.keepsSuspensions = flags & Self.keepingSuspensions != 0
         if level >= FeatureLevel.recipientVerbs { try admin.decodeParts(from: &reader) }
         if verb.steers { admin.rule = try reader.varint() }
         return admin

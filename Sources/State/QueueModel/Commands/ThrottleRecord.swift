@@ -12,9 +12,9 @@ package struct ThrottleKey: Hashable, Sendable {
     fileprivate static let nodeMark = "node "
 
     package var provider: String
-    /// The source is usually a pool's address, and is empty for all mail that uses no pool. A block
-    /// of only a part of that mail has the source "IPv4", "IPv6", a node, or the node's
-    /// `delivery.source`.
+    /// The source is a pool's address or a node's public address. It is empty for the limits that
+    /// several addresses share. A stored block may also have the source "IPv4", "IPv6", a node, or
+    /// the node's `delivery.source`.
     package var source: String
 
     package init(provider: String, source: String) {

@@ -22,7 +22,7 @@ package struct SentCopy: Hashable, Sendable {
     package var messageID = ""
     /// Its `recipients` is 0 if the history no longer has the message.
     package var message = MessageDetails()
-    /// The facts of the attempt that delivered the copy: `.provider` and `.source`.
+    /// The facts of the attempt that delivered the copy: its provider and its source.
     package var attempt = Facts<AttemptFact>()
     /// The time of the copy's `delivered` event, or else the nearest time that is known.
     package var deliveredAt = WallTime(milliseconds: 0)

@@ -202,10 +202,10 @@ def test_slots(rig: ShortcutRig) -> None:
 def test_message_limits(rig: ShortcutRig) -> None:
     """A host takes one message on each connection."""
     rig.start()
-    for status, result in (("4.0.0", "delivered"), ("4.4.5", "delivered"), ("4.5.3", "delivered"),
-                           ("4.3.1", "deferred")):
-        with rig.case(status):
-            reply = f"452 {status} No more messages in this session"
+    replies = {f"452 {status} No more messages in this session": "delivered"
+               for status in ("4.0.0", "4.4.5", "4.5.3", "4.3.1")}
+    for reply, result in (replies | {"452 4.3.1 Insufficient system storage": "deferred"}).items():
+        with rig.case(reply):
             host = rig.add_host(script=lambda stage, session, reply=reply:
                                 reply if stage == "mail" and session.messages else None)
             rig.delivered(host, rig.submit(host.name))

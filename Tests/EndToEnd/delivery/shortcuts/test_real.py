@@ -98,3 +98,19 @@ def test_exim(rig: ShortcutRig) -> None:
     rig.callback(server.close)
     exchange(rig, f"{server.address}:{rig.smtp_port}")
     check_chunks(rig, len(re.findall(" <= .* K ", server.log)))
+
+
+class NamelessExim(RefusingExim):
+    def _settings(self, port: int, node_ports: Sequence[int]) -> str:
+        return "smtp_banner = mx.far.test ESMTP\n" + super()._settings(port, node_ports)
+
+
+def test_exim_leaves_no_message_for_its_queue_run(rig: ShortcutRig) -> None:
+    server = NamelessExim(rig.smtp_port, [rig.host.port])
+    rig.callback(server.close)
+    rig.add_route(DOMAIN, f"smtp://{server.address}:{rig.smtp_port}")
+    rig.relay.settings["delivery"]["connections_per_destination"] = 1
+    rig.start()
+    for to in [rig.submit(DOMAIN) for _ in range(25)]:
+        rig.ends(to, "delivered")
+    rig.equal("postponed messages", server.log.count("no immediate delivery"), 0)

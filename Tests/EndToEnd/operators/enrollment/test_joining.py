@@ -9,7 +9,7 @@ import subprocess
 import pytest
 
 from kit import releases
-from kit.node import SLOWNESS_LABELS, toml
+from kit.node import AMBIENT_LABELS, toml
 from kit.smtp_client import tls_context
 from kit.system import LOOPBACK, PATIENCE_SECONDS, Failure, free_port, wait_for
 from operators.enrollment.machines import Ended, Machine, MachineRig
@@ -33,7 +33,7 @@ def shows(machine: Machine, wanted: str) -> None:
         return " ".join([
             status["status"], str(status["can_lose"]),
             *(f"{node['name']}:{node['role']}" for node in status["nodes"]),
-            *(one for one in labels if one not in SLOWNESS_LABELS and not one.startswith("dns"))])
+            *(one for one in labels if one not in AMBIENT_LABELS and not one.startswith("dns"))])
 
     try:
         wait_for(wanted, lambda: summary() == wanted, 0.2)

@@ -3,6 +3,7 @@
 import contextlib
 import json
 import threading
+import tomllib
 from concurrent.futures import ThreadPoolExecutor
 
 from kit.messages import DOMAIN, MESSAGE, SENDER
@@ -129,6 +130,21 @@ def test_removal(rig: MachineRig) -> None:
         plan = wait_for("the plan", lambda: d.do(*words, content=token) or None)
         for line in ("d.shop.test. A 203.0.113.28", "in-addr.arpa. PTR d.shop.test.", "(SPF)"):
             rig.check(line, line in plan, plan)
+
+
+def test_join_finds_the_address_behind_nat(rig: MachineRig) -> None:
+    a, b, c = rig.machines("abc")
+    a.found()
+    for name, number in (("b", 26), ("c", 27)):
+        rig.dns.put(f"{name}.shop.test", "A", f"203.0.113.{number}")
+    rig.dns.put("26.113.0.203.in-addr.arpa", "PTR", "b.shop.test.")
+    for machine, expected in ((b, ["203.0.113.26"]), (c, None)):
+        machine.settings["delivery"]["source"] = [LOOPBACK]
+        words = [*machine.joining(a), "--hostname", f"{machine.name}.shop.test"]
+        machine.do(*words, content=a.token())
+        written = [tomllib.loads(path.read_text()).get("delivery", {}).get("public_address")
+                   for path in (machine.folder / "posthouse.d").iterdir()]
+        rig.equal(f"the address of {machine.name}", next(filter(None, written), None), expected)
 
 
 def test_tokens(rig: MachineRig) -> None:

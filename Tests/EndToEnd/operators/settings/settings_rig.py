@@ -5,7 +5,7 @@ import contextlib
 
 from kit.http_client import Answer
 from kit.next_host import NextHost
-from kit.node import SLOWNESS_LABELS, Node, Table, toml
+from kit.node import AMBIENT_LABELS, Node, Table, toml
 from kit.rig import Rig
 from kit.system import LOOPBACK, Failure, wait_for
 
@@ -32,7 +32,7 @@ def status(node: Node) -> dict[str, str]:
     document = node.get("/v1/cluster")
     found: dict[str, str] = {}
     for line in document["reasons"] + document["notes"]:
-        if line["label"] not in SLOWNESS_LABELS:
+        if line["label"] not in AMBIENT_LABELS:
             found[line["label"]] = found.get(line["label"], "") + line["sentence"] + "\n"
     return found
 

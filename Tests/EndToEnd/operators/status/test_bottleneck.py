@@ -15,7 +15,7 @@ def verdict(node: Node, cause: str) -> Table:
     return wait_for(f"the bottleneck {cause} on {node.name}", look, 1)
 
 
-def test_pool_would_help(rig: Rig) -> None:
+def test_stated_limit(rig: Rig) -> None:
     rig.cluster()
     rig.dns.put("large.test", "MX", "1 mx.large.test.")
     rig.dns.put("mx.large.test", "A", LOOPBACK)
@@ -30,13 +30,11 @@ def test_pool_would_help(rig: Rig) -> None:
         rig.expect_mail(to := rig.recipient("large.test"))
         rig.relay.send(to)
     for node in rig.relays:
-        found = verdict(node, "addresses")
+        found = verdict(node, "providers")
         rig.check("the provider and the advice",
-                  "for large," in found["sentence"] and "[[pool]]" in found["remedy"], found)
-        rig.equal("nodes that are wanted", found["nodes_wanted"], 3)
-    rig.relay.wait_for_metric('bottleneck{cause="addresses"}', 1)
-    rig.relay.wait_for_metric("nodes_wanted_ratio", 1)
-    wait_for("the line", lambda: "count as one" in rig.relay.run("cluster", "status").stdout)
+                  "for large," in found["sentence"] and "why large" in found["remedy"], found)
+    rig.relay.wait_for_metric('bottleneck{cause="providers"}', 1)
+    wait_for("the line", lambda: "whole cluster" in rig.relay.run("cluster", "status").stdout)
     rig.relay.command("queue", "drop", "--all", "--yes")
     verdict(rig.relay, "nothing")
 

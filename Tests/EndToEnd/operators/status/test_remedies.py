@@ -59,6 +59,8 @@ def run(rig: Rig, command: tuple[str, ...]) -> subprocess.CompletedProcess[str]:
     usual = "1" if command[0] == "config" else "shop.test"
     values = {"FILE": str(rig.folder / "seal.key"), "ADDRESS": "jo@shop.test", "ROLE": "read",
               "RATE": "100/h", "KEY": "relay.max_errors"}
+    if "--public-address" in command:
+        values["ADDRESS"] = "203.0.113.5"
     words = [values.get(word, usual) if re.fullmatch("[A-Z_]+", word) else word
              for word in command]
     if command[0] != "help":

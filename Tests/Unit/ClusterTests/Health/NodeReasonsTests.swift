@@ -18,6 +18,9 @@ import Testing
 
 @Suite("What nodes say of their cluster", .timeLimit(.minutes(3)))
 struct NodeReasonsTests {
+    /// No node has a public address.
+    private static let usualNotes = ["shared_address -"]
+
     private func labels(_ reasons: [StatusReason]) -> [String] {
         reasons.map { "\($0.label.rawValue) \($0.node ?? "-")" }
     }
@@ -93,7 +96,7 @@ struct NodeReasonsTests {
         for place in 0..<3 {
             try await rig.wait {
                 let status = await rig.status(place)
-                return status.health == .healthy && status.notes == []
+                return status.health == .healthy && self.labels(status.notes) == Self.usualNotes
             }
         }
         let leader = try await rig.leader()
@@ -102,12 +105,13 @@ struct NodeReasonsTests {
         _ = try await rig.change(ClusterChange(.drain, node: name), at: leader)
         for place in 0..<3 {
             try await rig.wait {
-                self.labels(await rig.status(place).notes) == ["draining \(name)"]
+                self.labels(await rig.status(place).notes).sorted()
+                    == ["draining \(name)"] + Self.usualNotes
             }
         }
         _ = try await rig.change(ClusterChange(.undrain, node: name), at: leader)
         for place in 0..<3 {
-            try await rig.wait { await rig.status(place).notes == [] }
+            try await rig.wait { self.labels(await rig.status(place).notes) == Self.usualNotes }
         }
         try await rig.end()
     }
@@ -124,7 +128,8 @@ struct NodeReasonsTests {
         for place in 0..<3 {
             try await rig.wait {
                 let status = await rig.status(place)
-                return status.health == .healthy && status.local.voters == 3 && status.notes == []
+                return status.health == .healthy && status.local.voters == 3
+                    && self.labels(status.notes) == Self.usualNotes
             }
             // The new number follows the change of the voters in an entry of its own.
             try await rig.wait {

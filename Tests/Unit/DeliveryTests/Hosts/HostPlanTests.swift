@@ -238,7 +238,7 @@ struct RoutingTests {
     func `an address literal needs no MX`(domain: String, address: String) {
         let way = Self.routing().way(to: domain)
         #expect(way.target == .address(IPAddress(address)!, port: 25))
-        #expect(way.hostOptions == HostOptions(messagesPerConnection: 10))
+        #expect(way.hostOptions == HostOptions(messagesPerConnection: nil))
     }
 
     @Test func `a route by name, by literal, by address; its TLS and its password`() {
