@@ -10,6 +10,7 @@ RATE = "messages/s end to end"
 BUSIEST_NODE, BUSIEST_THREAD = "CPU of the busiest node, µs", "CPU of the busiest thread, µs"
 LARGEST_SHARE, WORKERS_SHARE = "largest share of deliveries, %", "workers' share of deliveries, %"
 HANDSHAKES, QUERIES = "full handshakes per message", "DNS queries per message"
+FAR_RATE = "messages/s to one provider"
 ALLOWANCE = "allowance that is used, %"
 
 
@@ -83,6 +84,9 @@ def scale_figures(results: Results, nodes: int, name: str) -> dict[str, float]:
         return ratio(figure(scene, BUSIEST_NODE), figure(other_scene, BUSIEST_NODE, size))
 
     return {
+        **{f"one provider: the rate of {size} nodes against one":
+           ratio(figure("addresses", FAR_RATE, size), figure("addresses", FAR_RATE, 1))
+           for size in (3, nodes)},
         f"all mail through one node: {LARGEST_SHARE}": figure("one-node", LARGEST_SHARE),
         "there, the busiest node's CPU against a single node's": busiest("one-node", "even", 1),
         f"one newsletter: {LARGEST_SHARE}": figure("newsletter", LARGEST_SHARE),

@@ -1,7 +1,8 @@
 """scenes - what more nodes gain: each node's share of the deliveries, and what it costs.
 
-A node's costs are divided by the messages of the whole cluster. With perfect scaling, the busiest
-of nine nodes has a third of the CPU of the busiest of three.
+Each node has its own public address. A node's costs are divided by the messages of the whole
+cluster. With perfect scaling, the busiest of nine nodes has a third of the CPU of the busiest of
+three.
 """
 
 import contextlib
@@ -19,16 +20,18 @@ from real_mail import report, world
 from real_mail.relays import ANYBODY, PASSWORD, USER, VOTERS, Posthouse, read
 from real_mail.trial import COUNTERS, Trial
 
-SCENES = ("even", "one-node", "newsletter", "backlog", "pool", "idle")
+SCENES = ("addresses", "even", "one-node", "newsletter", "backlog", "pool", "idle")
 # Messages a second that the provider of the scene `pool` allows each address.
 POOL_RATE = 4
+# The messages a second that one address can send to the far provider, with a margin.
+FAR_RATE = 50
 SETTLING_SECONDS, STALL_SECONDS, LIST_RECIPIENTS = 5, 120, 1000
 Usage = defaultdict[str, float]
 
 
 def sizes(scene: str, nodes: list[int]) -> list[int]:
     """Of the wanted sizes, those that the scene needs."""
-    if scene == "even":
+    if scene in ("addresses", "even"):
         return nodes
     needs_single = scene in ("newsletter", "backlog")
     return [size for size in nodes if size == max(nodes) or size == 1 and needs_single]
@@ -39,7 +42,7 @@ class Cluster(Posthouse):
 
     def settings(self, base: Path, node: int, delivers: bool) -> Table:
         settings = super().settings(base, node, delivers)
-        settings["delivery"]["chunking"] = False
+        settings["delivery"] |= {"chunking": False, "public_address": [self.addresses[node]]}
         return settings
 
     def command(self, *words: str) -> None:
@@ -97,6 +100,10 @@ class Scene:
 
         if self.name == "pool":
             self.messages = POOL_RATE * self.nodes * 2 * (self.seconds + SETTLING_SECONDS)
+        if self.name == "addresses":
+            self.messages = FAR_RATE * self.nodes * (3 * self.seconds + 2 * SETTLING_SECONDS)
+        if self.name == "even":
+            self.messages, self.sessions = self.messages * self.nodes, self.sessions * self.nodes
         self.trial = Trial(base, self.messages)
         with self.trial.running(resolver, start, True):
             self.batch = self.trial.messages[self.trial.sent:]
@@ -110,6 +117,8 @@ class Scene:
 
     def play(self) -> None:
         match self.name:
+            case "addresses":
+                self.measure_far_provider()
             case "even":
                 self.measure(lambda: self.submit(self.cluster.addresses, self.sessions))
             case "one-node":
@@ -205,6 +214,21 @@ class Scene:
         with self.counting() as used:
             time.sleep(self.seconds)
         self.note_roles(used, self.seconds, "per second")
+
+    def measure_far_provider(self) -> None:
+        """Counts arrivals while a backlog waits for the connections of all addresses."""
+        notice = min(range(world.BODIES),
+                     key=lambda body: (self.trial.base / f"bodies/{body}.eml").stat().st_size)
+        for message in self.batch:
+            message.body, message.domain, message.refusal = notice, world.FAR_DOMAIN, 0
+        self.cluster.command("queue", "hold", "--all", "--for", "1h", "--yes")
+        self.submit(self.cluster.addresses, self.sessions)
+        start = time.monotonic() + 2 * SETTLING_SECONDS
+        end = start + 3 * self.seconds
+        self.cluster.command("queue", "release", "--all", "--yes")
+        time.sleep(max(0, end - time.monotonic()))
+        arrived = sum(start <= message.ended / 1e9 < end for message in self.batch)
+        self.note(report.FAR_RATE, arrived / (end - start))
 
     def measure_allowance(self) -> None:
         """Counts arrivals while mail waits. The rest of the mail is not waited for."""

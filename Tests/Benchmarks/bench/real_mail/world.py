@@ -17,6 +17,8 @@ from author import letters, zipf
 from kit.system import run
 
 DOMAINS, PROVIDERS, BODIES = 1000, 200, 100
+# This domain gets mail only in one scene. Its host is so far away that connections set the rate.
+FAR_DOMAIN, FAR_HOST, FAR_ADDRESS = DOMAINS, "mx.far.example", f"127.250.{PROVIDERS}.1"
 RELAY_NAME, SENDER_DOMAIN, SELECTOR = "relay.shop.example", "shop.example", "s1"
 DNS_ADDRESS = "127.0.0.53"
 # Seconds that the resolver takes for a question that is not in its cache.
@@ -143,6 +145,8 @@ class Resolver:
         for provider in range(PROVIDERS):
             for host, address in hosts(provider).items():
                 self.add(host, A, socket.inet_aton(address))
+        self.add(f"d{FAR_DOMAIN}.example", MX, struct.pack(">H", 10) + wire(FAR_HOST))
+        self.add(FAR_HOST, A, socket.inet_aton(FAR_ADDRESS))
         text = b"v=DKIM1; k=rsa; p=" + base64.b64encode(
             openssl("rsa", "-in", dkim_key(folder), "-pubout", "-outform", "DER"))
         self.add(f"{SELECTOR}._domainkey.{SENDER_DOMAIN}", TXT,
