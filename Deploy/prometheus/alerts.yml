@@ -47,6 +47,13 @@ groups:
         annotations:
           summary: "Much mail of {{ $labels.job }} is refused, late or failing."
           runbook: Docs/Reference/Alerts.md#posthousemailimpaired
+      - alert: PosthouseMailLate
+        expr: max by (job, namespace, service) (posthouse_warnings{kind="mail_late"}) > 0
+        for: 15s
+        labels: {severity: warning}
+        annotations:
+          summary: "Transactional mail of {{ $labels.job }} is late."
+          runbook: Docs/Reference/Alerts.md#posthousemaillate
       - alert: PosthouseNodeSick
         expr: |
           max by (job, namespace, service, member, kind) (

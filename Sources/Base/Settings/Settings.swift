@@ -247,6 +247,7 @@ package struct Settings: Hashable, Sendable {
         package var expire = Duration.seconds(5 * 86_400)
         /// Zero: no notice.
         package var delayNotice = Duration.seconds(4 * 3600)
+        package var lateAfter = Duration.seconds(900)
         /// Nil: "auto". A stated number also limits the built-in providers.
         package var statedConnections: Int?
         package var connectionsPerDestination: Int {

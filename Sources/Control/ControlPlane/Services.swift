@@ -71,7 +71,7 @@ package final class Services: Sendable {
         self.history = HistoryService(node, accounts: accounts, keys: keys, queue: self.queue)
         self.history.attach(to: admission, settings)
         self.history.serveTranscripts()
-        self.stats = StatsService(node, accounts: accounts)
+        self.stats = StatsService(node, accounts: accounts, queue: self.queue)
         self.webhooks = WebhookService(node, accounts: accounts, history: self.history)
         self.accounts = AccountService(
             node, accounts: accounts, keys: keys, queue: self.queue, webhooks: self.webhooks)

@@ -41,7 +41,8 @@ package enum MetricCatalogue {
             alert: "more than half deferred for 30 min"),
         entry(
             "site_delivery_seconds", .gauge,
-            "Mean time from acceptance to delivery, over the last one to two minutes.",
+            "Mean time from acceptance to delivery, over the last one to two minutes. Waiting mail "
+                + "counts with its time so far.",
             labels: "site: the 50 busiest named ones"),
         entry(
             "accounts", .gauge, "Accounts that the cluster keeps.",

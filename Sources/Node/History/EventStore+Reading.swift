@@ -143,40 +143,40 @@ extension EventStore {
     /// recipient's address gives only that recipient's events.
     ///
     /// - Parameter since: messages without an event from this time on are left out.
-    package func trace(
-        _ texts: [String], since: WallTime?, limit: Int, account: AccountID? = nil,
+    package func search(
+        for texts: [String], since: WallTime?, limit: Int, account: AccountID? = nil,
         recipient: Int? = nil, local: LocalAddresses? = nil,
         scope: AccountScope? = nil
-    ) throws(HistoryFault) -> Trace {
+    ) throws(HistoryFault) -> Search {
         let ids = texts.compactMap { QueueID(text: $0) }
         let keys = texts.flatMap { SearchAddress($0, local: local).keys }
-        func search(_ ids: [QueueID]) -> Search {
+        func begin(_ ids: [QueueID]) -> Search {
             var search = Search(keys, ids: ids, since: since?.milliseconds ?? 1, limit: limit)
             search.account = account
             search.scope = scope
             search.recipient = recipient
             return search
         }
-        var trace = try self.trace(search(ids))
+        var found = try self.run(begin(ids))
         // A Message-ID without a domain can look like a queue id.
-        if trace.messages.isEmpty, !ids.isEmpty {
-            trace = try self.trace(search([]))
+        if found.trace.messages.isEmpty, !ids.isEmpty {
+            let byName = try self.run(begin([]))
+            if !byName.trace.messages.isEmpty { found = byName }
         }
+        let messages = found.trace.messages
         var names: Set<String>? = (account?.name ?? scope?.owner).map { [$0] }
         var start = since
         // A queue id names one message, which only its own account's later losses can affect.
-        if ids.count == 1, trace.messages.count == 1, let event = trace.messages[0].first,
-            event.id == ids[0]
-        {
+        if ids.count == 1, messages.count == 1, let event = messages[0].first, event.id == ids[0] {
             names = [event.message.account.name]
             start = event.kind == .accepted ? event.time : nil
         }
-        (trace.gaps, trace.oldest) = self.extent(since: since, of: [])
-        trace.gaps = self.thinnedGaps(since: start, of: names) + trace.gaps
-        return trace
+        found.extent = self.extent(since: since, of: [])
+        found.extent.gaps = self.thinnedGaps(since: start, of: names) + found.extent.gaps
+        return found
     }
 
-    private func trace(_ given: Search) throws(HistoryFault) -> Trace {
+    private func run(_ given: Search) throws(HistoryFault) -> Search {
         try self.repairing {
             var search = given
             var blocks = Limit.traceBlocks
@@ -185,7 +185,7 @@ extension EventStore {
                 if segment.index.newest < search.since, search.unfinished.isEmpty { continue }
                 try self.reading(segment) { try self.search(segment, &search, &blocks) }
             }
-            return search.trace
+            return search
         }
     }
 

@@ -26,7 +26,7 @@ extension EventStore {
         try self.repairing {
             var search = given
             let clusters = self.clusters
-            while !search.isAtEnd, !search.isFull {
+            while !search.isAtEnd, !search.isFull, search.queuePosition == nil {
                 if search.cursor.before == nil { search.enter(self.cluster) }
                 let cluster = search.cursor.before?.cluster
                 let segments = self.segments.filter { $0.cluster == cluster }
@@ -38,6 +38,8 @@ extension EventStore {
                 }
                 if let next = clusters.drop(while: { $0 != cluster }).dropFirst().first {
                     search.enter(next)
+                } else if search.includesQueue {
+                    search.enter(MailSearch.queue)
                 } else {
                     search.endPhase()
                 }
@@ -210,14 +212,14 @@ extension MailSearch {
         self.cursor.before.map { position.precedes($0.position) } ?? true
     }
 
-    fileprivate mutating func pass(_ position: EventPosition, at time: Int64) {
+    mutating func pass(_ position: EventPosition, at time: Int64) {
         guard self.isLeft(position) else { return }
         self.cursor.before?.position = position
         if time > 0 { self.reached = WallTime(milliseconds: time) }
     }
 
     /// Returns the events that may match, each with the position in front of it.
-    fileprivate func candidates(in block: Block) throws -> [(EventPosition, RecordReader)] {
+    func candidates(in block: Block) throws -> [(EventPosition, RecordReader)] {
         var (entries, found) = (EntryReader(block.entries), [(EventPosition, RecordReader)]())
         while let entry = try entries.next() {
             guard entry.index > 0, self.period.contains(entry.time) else { continue }

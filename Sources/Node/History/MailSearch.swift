@@ -48,6 +48,9 @@ package struct MailSearch: Sendable {
     /// No log reaches this index, so a search from here begins with the newest event.
     private static let indexBeyondLog: UInt64 = 1 << 62
 
+    /// A cursor with this cluster lies in the queued mail; see EventStore+Queued.swift.
+    static let queue = ClusterID(raw: .max)
+
     /// One request may search for this long.
     package static let timeMax = Duration.seconds(2)
     /// A search occupies the store for this long at a time.
@@ -74,6 +77,8 @@ package struct MailSearch: Sendable {
     /// A newer event of these recipients was read. The sets only save lookups, so they may forget.
     private var seen: (new: Set<Recipient>, old: Set<Recipient>) = ([], [])
 
+    /// If this is set, the caller must search the queue whenever `queuePosition` is not nil.
+    package var includesQueue = false
     /// The newest row comes first.
     package private(set) var rows: [Event] = []
     package internal(set) var cursor: SearchCursor
@@ -99,6 +104,11 @@ package struct MailSearch: Sendable {
     }
 
     package var isFull: Bool { self.rows.count >= self.limit || self.bytes >= Self.bytesMax }
+
+    /// The log index of the newest queued message that is still to be searched.
+    package var queuePosition: UInt64? {
+        self.cursor.before.flatMap { $0.cluster == Self.queue ? $0.position.index + 1 : nil }
+    }
 
     /// This many further rows fit into the page.
     var room: Int { max(1, self.limit - self.rows.count) }

@@ -3,7 +3,7 @@
 import Primitives
 import QueueModel
 
-struct Search {
+package struct Search: Sendable {
     /// Bounds the answer. An event counts as its stored bytes and the names of its JSON members.
     static let bytesMax = 32 << 20
     private static let jsonBytes = 900
@@ -28,6 +28,8 @@ struct Search {
     /// Messages whose acceptance has not been reached.
     private(set) var unfinished: Set<QueueID> = []
     private var hasMore = false
+    /// What the history lacks, and when it begins.
+    var extent: (gaps: [Gap], oldest: WallTime?) = ([], nil)
     private var bytes = 0
 
     /// - Parameter ids: if there are any, `keys` are not looked for.
@@ -43,9 +45,10 @@ struct Search {
         self.hasMore || time < self.since ? Set(self.unfinished.map(SearchKey.of)) : self.asked
     }
 
-    mutating func cut() { (self.hasMore, self.unfinished) = (true, []) }
+    package mutating func cut() { (self.hasMore, self.unfinished) = (true, []) }
 
-    mutating func take(_ block: Block, of cluster: ClusterID) throws {
+    /// - Parameter isQueued: the events stand for queued mail, and must repeat no stored ones.
+    mutating func take(_ block: Block, of cluster: ClusterID, isQueued: Bool = false) throws {
         var bytes = self.bytes
         let found = try block.events(of: cluster) { records in
             guard bytes <= Self.bytesMax, !self.hasMore || self.events[records.id] != nil,
@@ -59,6 +62,13 @@ struct Search {
         self.bytes = bytes
         defer { if bytes > Self.bytesMax { self.cut() } }
         for event in found.reversed() where !event.kind.isAboutAccount {
+            if isQueued,
+                self.events[event.id]?.contains(where: {
+                    $0.kind == .accepted && $0.details.recipient == event.details.recipient
+                }) == true
+            {
+                continue
+            }
             if self.events[event.id] == nil {
                 guard event.time.milliseconds >= self.since else { continue }
                 guard self.ids.count < self.limit else {
@@ -91,8 +101,13 @@ struct Search {
         return self.asked.contains(where: event.has)
     }
 
-    var trace: Trace {
-        Trace(messages: self.ids.map { (self.events[$0] ?? []).reversed() }, hasMore: self.hasMore)
+    /// Whether older events could add to the trace.
+    package var wantsMore: Bool { self.completed.isEmpty && !self.keys(at: .max).isEmpty }
+
+    package var trace: Trace {
+        Trace(
+            messages: self.ids.map { (self.events[$0] ?? []).reversed() }, hasMore: self.hasMore,
+            gaps: self.extent.gaps, oldest: self.extent.oldest)
     }
 }
 

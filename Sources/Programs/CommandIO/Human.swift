@@ -33,20 +33,7 @@ package enum Human {
 
     /// "3h 2m": two units at most; "now" for nothing.
     package static func span(milliseconds: Int64) -> String {
-        let seconds = milliseconds / 1000
-        if seconds <= 0 { return "now" }
-        let units: [(String, Int64)] = [("d", 86_400), ("h", 3600), ("m", 60), ("s", 1)]
-        for (index, (unit, length)) in units.enumerated() where seconds >= length {
-            let rest = seconds % length
-            guard index + 1 < units.count, seconds / length < 10 else {
-                return "\(seconds / length)\(unit)"
-            }
-            let next = units[index + 1]
-            let more = rest / next.1
-            return more == 0
-                ? "\(seconds / length)\(unit)" : "\(seconds / length)\(unit) \(more)\(next.0)"
-        }
-        return "now"
+        milliseconds < 1000 ? "now" : Duration.milliseconds(milliseconds).roughText
     }
 
     /// One digit behind the point under 10.

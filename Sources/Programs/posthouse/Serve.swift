@@ -260,9 +260,15 @@ private final class Opened: Sendable {
 }
 
 extension Logger {
-    /// Logs the warnings of `check config` at each start and reload.
+    private static let loggedHints = Mutex<Set<String>>([])
+
+    static func isNew(hint: String) -> Bool {
+        Self.loggedHints.withLock { $0.insert(hint).inserted }
+    }
+
+    /// Logs the warnings of `check config`. A reload repeats none that this process has logged.
     func warn(of faults: [SettingsFault]) {
-        for fault in faults {
+        for fault in faults where Self.isNew(hint: fault.what) {
             self.warning(
                 "a setting is valid, but may need attention",
                 metadata: [

@@ -327,7 +327,7 @@ final class Server: Sendable {
         logger.warn(of: UsageWarnings.all(settings))
         guard !SystemAuthorities.exist else { return }
         let warning = settings.warningWithoutAuthorities(remedy: SystemAuthorities.remedy)
-        if let warning { logger.warning("\(warning)") }
+        if let warning, Logger.isNew(hint: warning.what) { logger.warning("\(warning)") }
     }
 
     /// This node's own names and addresses. Mail relayed to them would loop.

@@ -427,6 +427,8 @@ extension DeliveryLoop {
                 fields.add("to", lease.delivery.recipients[place].recipient.address)
                 fields.add("original_to", lease.delivery.recipients[place].recipient.original)
                 let isDiscarded = verdict.facts.has(.discarded)
+                fields.add("account", lease.delivery.envelope.facts[text: .account])
+                fields.add("message_id", lease.delivery.envelope.facts[text: .messageID])
                 fields.add("result", isDiscarded ? "discarded" : verdict.kind.label)
                 fields.add("reply", Self.text(verdict.reply))
                 fields.add("class", verdict.replyClass?.label)

@@ -199,7 +199,7 @@ final class Mail {
                 let times = try samples.map { names in
                     if isCold { try Self.evict(folder) }
                     let began = seconds()
-                    let trace = try store.trace([names[place]], since: nil, limit: 100)
+                    let trace = try store.search(for: [names[place]], since: nil, limit: 100).trace
                     invariant(!trace.messages.isEmpty, "\(names[place]) is found")
                     return Int((seconds() - began) * 1000)
                 }.sorted()

@@ -269,7 +269,7 @@ private func describe(_ filter: QueueFilter) -> String {
     return "[\(parts.joined(separator: ","))]"
 }
 
-private let exampleReport: ClusterReport = {
+let exampleStatus: ClusterStatus = {
     var status = ClusterDocument(reading: [
         "leader": "a", "cluster_id": .text(Base32.text(33)), "possible_duplicates": 2,
         "queue": [
@@ -286,9 +286,10 @@ private let exampleReport: ClusterReport = {
         "sessions": ["in": 2, "out": 1],
     ])
     node.diskFreeRatio = 0.5
-    return ClusterReport(document: status, term: 4, nodes: [.init(document: node, state: .ready)])
+    var whole = ClusterStatus(
+        document: status, term: 4, nodes: [NodeReport(document: node, state: .ready)])
+    whole.problems = [StatusReason(.draining, on: "a", "a is drained", remedy: "undrain it")]
+    whole.document.flow = .init("idle", "")
+    whole.completeDocument()
+    return whole
 }()
-
-let exampleStatus = ClusterStatus(
-    report: exampleReport, health: .healthy,
-    notes: [StatusReason(.draining, on: "a", "a is drained", remedy: "undrain it")])

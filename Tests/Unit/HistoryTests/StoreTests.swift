@@ -55,11 +55,13 @@ import Testing
             let event = events[first]
             let names = [event.id.text.lowercased(), event.messageID, event.address.uppercased()]
             for name in names + [String(event.messageID.dropFirst().dropLast())] {
-                let trace = try store.trace([name], since: nil, limit: 10)
+                let trace = try store.search(for: [name], since: nil, limit: 10).trace
                 #expect(trace.messages == [Array(events[first...first + 1])], "\(name)")
             }
         }
-        #expect(try store.trace(["nobody@there.example"], since: nil, limit: 10).messages == [])
+        #expect(
+            try store.search(for: ["nobody@there.example"], since: nil, limit: 10).trace.messages
+                == [])
     }
 
     @Test func `a limited trace has the newest messages, each from its start`() throws {
@@ -68,7 +70,8 @@ import Testing
         self.log.settle(old, .delivered)
         self.log.feed(store)
         for (since, limit) in [(nil, 3), (self.log.time + .seconds(-1), 100)] {
-            let trace = try store.trace(["app@shop.example"], since: since, limit: limit)
+            let trace = try store.search(for: ["app@shop.example"], since: since, limit: limit)
+                .trace
             #expect(trace.messages.map { $0[0].address.prefix(4) } == ["old@", "u599", "u598"])
             #expect(trace.messages.allSatisfy { $0.count == 2 } && trace.hasMore == (since == nil))
         }
@@ -124,7 +127,9 @@ import Testing
             let file = try self.shelf.files(".idx")[0]
             try self.flip(file, at: try Data(contentsOf: file).count * part * part / 64)
             let store = self.shelf.open()
-            #expect(try store.trace(["u3@there.example"], since: nil, limit: 1).messages.count == 1)
+            #expect(
+                try store.search(for: ["u3@there.example"], since: nil, limit: 1).trace.messages
+                    .count == 1)
             #expect(try store.all().events == self.log.events())
             store.close()
         }
@@ -178,7 +183,7 @@ import Testing
         let own = try reopened.all(filter)
         #expect(own.events.map(\.id) == [id] && own.gaps.isEmpty)
         func gaps(_ text: String) throws -> [Set<String>?] {
-            try reopened.trace([text], since: nil, limit: 1).gaps.map(\.accounts)
+            try reopened.search(for: [text], since: nil, limit: 1).trace.gaps.map(\.accounts)
         }
         #expect(try gaps("u0@there.example") == [[""]])
         #expect(try gaps(id.text).isEmpty)
@@ -289,7 +294,7 @@ import Testing
         let id = self.log.send(.enqueue(message))
         let store = self.shelf.open()
         self.log.feed(store)
-        let trace = try store.trace([id.text], since: nil, limit: 1)
+        let trace = try store.search(for: [id.text], since: nil, limit: 1).trace
         #expect(
             trace.hasMore && (1900...Search.bytesMax / 16_000).contains(trace.messages[0].count))
     }

@@ -13,10 +13,8 @@ import Testing
 @Suite("Why a cluster is not healthy")
 struct HealthReasonsTests {
     /// Three voters, all there; asked is `a`.
-    private func whole() -> HealthInputs {
-        var facts = HealthInputs(node: "a")
-        facts.voters = ["a", "b", "c"].map { .init(name: $0, presence: .reached) }
-        facts.members = ["a", "b", "c"].map { .init(name: $0, isVoter: true) }
+    private func whole() -> ClusterStatus {
+        var facts = ClusterStatus(voters: ["a", "b", "c"])
         facts.copies = .init(reached: 2, placed: 2, wanted: 2, needed: 2, absent: [], takers: 3)
         return facts
     }
@@ -28,26 +26,28 @@ struct HealthReasonsTests {
 
     @Test func `a whole cluster has no reason and no note`() {
         let facts = self.whole()
-        #expect(facts.health == .healthy && facts.reasons == [] && facts.notes == [])
+        #expect(
+            facts.judged.health == .healthy && facts.judged.reasons == []
+                && facts.judged.notes == [])
         var empty = facts
         empty.copies = nil
-        #expect(empty.health == .healthy)
+        #expect(empty.judged.health == .healthy)
     }
 
     @Test func `a single node is starting until it has opened its listeners`() throws {
-        var facts = HealthInputs(node: "a")
+        var facts = ClusterStatus(voters: ["a"])
         facts.isAlone = true
-        facts.awaitsListeners = true
-        #expect(facts.health == .degraded)
-        #expect(try self.only(facts.reasons).label == .nodeStarting)
+        facts.nodes[0].state = .starting
+        #expect(facts.judged.health == .degraded)
+        #expect(try self.only(facts.judged.reasons).label == .nodeStarting)
     }
 
     @Test func `a voter that is not reached is named, with why and what to do`() throws {
         var facts = self.whole()
-        facts.voters[1].presence = .absent
-        facts.voters[1].lastError = "connection refused"
-        #expect(facts.health == .degraded)
-        let reason = try self.only(facts.reasons)
+        facts.set(.absent, at: 1)
+        facts.nodes[1].document.lastError = "connection refused"
+        #expect(facts.judged.health == .degraded)
+        let reason = try self.only(facts.judged.reasons)
         #expect(reason.label == .voterUnreachable && reason.node == "b")
         #expect(reason.sentence == "voter b is unreachable: connection refused")
         #expect(
@@ -55,115 +55,127 @@ struct HealthReasonsTests {
                 == "start b, or make it reachable; use an empty data directory if its disk "
                 + "is lost; if it is permanently lost: posthouse cluster remove b"
         )
-        facts.voters[1].desired = .leaving
-        #expect(try self.only(facts.reasons).remedy.contains("posthouse cluster undrain b"))
-        facts.voters[1].lastError = String(repeating: "x", count: 300)
+        facts.nodes[1].desired = .leaving
+        #expect(try self.only(facts.judged.reasons).remedy.contains("posthouse cluster undrain b"))
+        facts.nodes[1].document.lastError = String(repeating: "x", count: 300)
         #expect(
-            try self.only(facts.reasons).sentence
+            try self.only(facts.judged.reasons).sentence
                 == "voter b is unreachable: " + String(repeating: "x", count: 200))
-        facts.voters[1].name = nil
-        let unnamed = try self.only(facts.reasons)
+        facts.nodes.remove(at: 1)
+        let unnamed = try self.only(facts.judged.reasons)
         #expect(unnamed.node == nil && unnamed.sentence.contains("unknown name"))
         #expect(unnamed.remedy == "start the node that is not running")
     }
 
     @Test func `a voter that came back with another disk is no absent one`() throws {
         var facts = self.whole()
-        facts.voters[2].presence = .replaced
-        let reason = try self.only(facts.reasons)
-        #expect(facts.health == .degraded)
+        facts.set(.replaced, at: 2)
+        let reason = try self.only(facts.judged.reasons)
+        #expect(facts.judged.health == .degraded)
         #expect(reason.label == .voterReplaced && reason.node == "c")
         #expect(reason.remedy.hasPrefix("wait"))
     }
 
     @Test func `what only the peers know is a reason here too`() throws {
         var facts = self.whole()
-        facts.peerAlarms = [("c", .sessionRefused)]
-        let alarm = try self.only(facts.reasons)
+        facts.nodes[2].vitals?.setOwnProblems([StatusReason(.sessionRefused, "it was rolled back")])
+        let alarm = try self.only(facts.judged.reasons)
         #expect(alarm.label == .sessionRefused && alarm.node == "c")
         facts = self.whole()
-        facts.cutVoters = [("b", "c")]
-        #expect(try self.only(facts.reasons).sentence == "voters b and c cannot reach each other")
+        facts.nodes[1].vitals?.unreached = ["c"]
+        #expect(facts.judged.reasons == [])
+        facts.nodes[2].vitals?.unreached = ["b"]
+        #expect(
+            try self.only(facts.judged.reasons).sentence == "voters b and c cannot reach each other"
+        )
         facts = self.whole()
         facts.hasQuorum = false
-        facts.unreachedLeader = "b"
-        #expect(try self.only(facts.reasons).remedy == "repair the network between a and b")
+        facts.set(.absent, at: 1)
+        facts.nodes[2].vitals?.leader = "b"
+        #expect(facts.judged.reasons[0].remedy == "repair the network between a and b")
     }
 
     @Test func `a voter on an old disk is to be emptied, not started`() throws {
         var facts = self.whole()
-        facts.voters[2].presence = .refused
-        let reason = try self.only(facts.reasons)
+        facts.set(.refused, at: 2)
+        let reason = try self.only(facts.judged.reasons)
         #expect(reason.label == .voterRefused && reason.node == "c")
         #expect(reason.remedy.hasPrefix("stop c; start it again with an empty data directory"))
         #expect(reason.remedy.contains("clone") && reason.remedy.contains("new name"))
         // Asked itself, it names nobody else.
         facts = self.whole()
-        facts.node = "c"
+        facts.document.node = "c"
         facts.hasQuorum = false
-        facts.alarms = [.sessionRefused]
-        facts.voters[0].presence = .absent
-        facts.voters[1].presence = .absent
+        facts.nodes[2].vitals?.setOwnProblems([StatusReason(.sessionRefused, "it was rolled back")])
+        facts.set(.absent, at: 0)
+        facts.set(.absent, at: 1)
         #expect(
-            facts.reasons[0].remedy.hasPrefix("stop c; start it again with an empty data directory")
+            facts.judged.reasons[0].remedy.hasPrefix(
+                "stop c; start it again with an empty data directory")
         )
     }
 
     @Test func `when a majority of the disks is lost nobody is sent to start nodes`() {
         var facts = self.whole()
         facts.hasQuorum = false
-        facts.voters[1].presence = .replaced
-        facts.voters[2].presence = .absent
-        #expect(facts.reasons[0].remedy == "start c")
-        facts.voters[2].presence = .replaced
-        #expect(facts.reasons[0].remedy.hasPrefix("restore the last data directory of b or c,"))
-        #expect(!facts.reasons.contains { $0.remedy.hasPrefix("wait") })
+        facts.set(.replaced, at: 1)
+        facts.set(.absent, at: 2)
+        #expect(facts.judged.reasons[0].remedy == "start c")
+        facts.set(.replaced, at: 2)
+        #expect(
+            facts.judged.reasons[0].remedy.hasPrefix("restore the last data directory of b or c,"))
+        #expect(!facts.judged.reasons.contains { $0.remedy.hasPrefix("wait") })
     }
 
     @Test func `a cluster whose nodes are all drained is degraded, also one of one`() throws {
         var facts = self.whole()
-        for place in facts.members.indices { facts.members[place].isDraining = true }
-        let reason = try self.only(facts.reasons)
+        for place in facts.nodes.indices { facts.nodes[place].isDrained = true }
+        let reason = try self.only(facts.judged.reasons)
         #expect(reason.label == .allDrained && reason.node == nil)
         #expect(reason.remedy == "posthouse cluster undrain a")
-        facts.members[2].isDraining = false
-        #expect(facts.health == .healthy)
-        facts.members[2].isReached = false
-        #expect(facts.health == .degraded)
-        var alone = HealthInputs(node: "a")
+        facts.nodes[2].isDrained = false
+        #expect(facts.judged.health == .healthy)
+        facts.set(.absent, at: 2)
+        #expect(facts.judged.reasons.contains { $0.label == .allDrained && $0.plannedFor == .zero })
+        var alone = ClusterStatus(voters: ["a"])
         alone.isAlone = true
-        alone.members = [.init(name: "a", isVoter: true, isDraining: true)]
-        #expect(try self.only(alone.reasons).sentence == "a is drained: no node delivers mail")
+        alone.nodes[0].isDrained = true
+        #expect(alone.judged.reasons.map(\.plannedFor) == [PlannedWork.stop])
+        #expect(
+            try self.only(alone.judged.reasons).sentence == "a is drained: no node delivers mail")
     }
 
     @Test func `without a quorum that is the first reason, with who is to be started`() {
         var facts = self.whole()
         facts.hasQuorum = false
-        facts.voters[1].presence = .absent
-        facts.voters[2].presence = .absent
-        #expect(facts.health == .noQuorum)
+        facts.set(.absent, at: 1)
+        facts.set(.absent, at: 2)
+        #expect(facts.judged.health == .noQuorum)
         #expect(
-            facts.reasons.map(\.label) == [.noQuorum, .voterUnreachable, .voterUnreachable])
-        #expect(facts.reasons[0].sentence.hasSuffix("1 of 3 voters are reachable from a"))
+            facts.judged.reasons.map(\.label) == [.noQuorum, .voterUnreachable, .voterUnreachable])
+        #expect(facts.judged.reasons[0].sentence.hasSuffix("1 of 3 voters are reachable from a"))
         #expect(
-            facts.reasons[0].remedy == "start b or c; if they are running, repair the network of a")
-        facts.voters[1].presence = .reached
-        facts.voters[2].presence = .reached
-        #expect(facts.reasons.map(\.label) == [.noQuorum])
-        #expect(facts.reasons[0].remedy.hasPrefix("wait a few seconds"))
+            facts.judged.reasons[0].remedy
+                == "start b or c; if they are running, repair the network of a")
+        facts.set(.reached, at: 1)
+        facts.set(.reached, at: 2)
+        #expect(facts.judged.reasons.map(\.label) == [.noQuorum])
+        #expect(facts.judged.reasons[0].remedy.hasPrefix("wait a few seconds"))
     }
 
     @Test func `before there is a cluster the reason says for whom the node waits`() throws {
-        var facts = HealthInputs(node: "a")
+        var facts = ClusterStatus(voters: ["a"])
+        facts.document.local.voters = 0
         facts.hasQuorum = false
-        facts.waitsFor = "waits for all seeds; missing: b"
-        let reason = try self.only(facts.reasons)
-        #expect(facts.health == .noQuorum && reason.label == .notFounded && reason.node == "a")
+        facts.document.local.waitsFor = "waits for all seeds; missing: b"
+        let reason = try self.only(facts.judged.reasons)
+        #expect(
+            facts.judged.health == .noQuorum && reason.label == .notFounded && reason.node == "a")
         #expect(reason.sentence == "a waits for all seeds; missing: b")
     }
 
     @Test func `too few copies: unreachable, set too low, too few nodes, or under way`() throws {
-        typealias Copies = HealthInputs.Copies
+        typealias Copies = ClusterStatus.Copies
         let cases: [(Copies, ProblemKind, String)] = [
             (
                 Copies(reached: 1, placed: 2, wanted: 2, needed: 2, absent: ["d"], takers: 3),
@@ -193,8 +205,8 @@ struct HealthReasonsTests {
         for (copies, label, sentence) in cases {
             var facts = self.whole()
             facts.copies = copies
-            #expect(facts.health == .degraded)
-            let reason = try self.only(facts.reasons)
+            #expect(facts.judged.health == .degraded)
+            let reason = try self.only(facts.judged.reasons)
             #expect(reason.label == label && reason.sentence == sentence)
             #expect(reason.node == (copies.absent.count == 1 ? "d" : nil))
             #expect(!reason.remedy.isEmpty)
@@ -202,144 +214,143 @@ struct HealthReasonsTests {
         // Two voters survive no loss: one copy is as good as they are.
         var two = self.whole()
         two.copies = .init(reached: 1, placed: 1, wanted: 1, needed: 1, absent: [], takers: 2)
-        #expect(two.health == .healthy)
+        #expect(two.judged.health == .healthy)
     }
 
-    @Test func `every alarm is a reason, also of a node alone`() {
-        for isAlone in [false, true] {
-            for alarm in Alarm.allCases {
+    @Test func `every alarm is a reason, and a removal only on the removed node`() {
+        for kind in ProblemKind.all where kind.alarmName != nil {
+            for place in [0, 1] {
                 var facts = self.whole()
-                facts.isAlone = isAlone
-                facts.alarms = [alarm]
-                facts.stateDiffers = ["b", "c"]
-                #expect(facts.health == .degraded)
-                #expect(facts.reasons.map(\.label) == [alarm.label])
-                #expect(facts.reasons[0].node == "a" && !facts.reasons[0].remedy.isEmpty)
+                facts.nodes[place].vitals?.setOwnProblems([StatusReason(kind, "x")])
+                let isShown = place == 0 || kind != .removed
+                #expect(facts.judged.reasons.map(\.label) == (isShown ? [kind] : []))
+                #expect(facts.judged.reasons.allSatisfy { $0.node == facts.nodes[place].name })
             }
         }
+    }
+
+    @Test func `a removed node does not report its peers as lost`() {
         var facts = self.whole()
-        facts.alarms = [.stateDiffers, .bodyDamaged]
-        facts.stateDiffers = ["b", "c"]
-        #expect(facts.reasons[0].sentence.hasPrefix("the state of b and c differs"))
-        #expect(facts.reasons[1].sentence == "a message body on the disk of a is damaged")
+        facts.hasQuorum = false
+        facts.set(.absent, at: 1)
+        facts.nodes[0].vitals?.setOwnProblems([StatusReason(.removed, "a was removed")])
+        #expect(facts.judged.reasons.map(\.label) == [.removed])
     }
 
     @Test func `an alarm about the largest owners is critical only if mail has stopped`() {
-        var facts = self.whole()
-        facts.alarms = [.quota, .disk]
-        facts.partialAlarms = [.quota]
-        #expect(facts.health == .degraded)
-        #expect(facts.reasons.map(\.severity) == [.warning, .critical])
+        let partial = StatusReason(.quota, on: "a", "the queue is almost full").unconfirmed
         var outage = StatusReason(.mailRefused, "no node accepts mail")
-        outage.cause = facts.reasons[0].identity
-        #expect(StatusReason.linkingCauses(facts.reasons + [outage])[0].severity == .critical)
+        outage.cause = partial.identity
+        #expect(partial.severity == .warning && partial.isGrave)
+        #expect(StatusReason.linkingCauses([partial, outage])[0].severity == .critical)
     }
 
     @Test func `scripts know alarms by these names`() {
         #expect(
-            Alarm.allCases.map { "\($0.rawValue): \($0.label.rawValue)" } == [
-                "disk: alarm_disk", "quota: alarm_quota", "clock: alarm_clock",
-                "removed: alarm_removed", "state_differs: alarm_state_differs",
-                "body_lost: alarm_body_lost",
-                "a body on this disk is damaged: alarm_body_damaged",
-                "garbage pass refused: live bodies would go: alarm_garbage_refused",
-                "session_refused: alarm_session_refused", "no_copies: alarm_no_copies",
+            ProblemKind.all.compactMap(\.alarmName).sorted() == [
+                "body_damaged", "body_lost", "clock", "disk", "garbage_refused", "no_copies",
+                "quota", "removed", "session_refused", "state_differs",
             ])
-        #expect(!ProblemKind.voterUnreachable.isAlarm)
     }
 
-    @Test func `a removed retention time is a note, and the cluster stays healthy`() throws {
+    @Test func `only an announced absence is planned`() {
         var facts = self.whole()
-        facts.unstatedRetention = ["history.keep_content = 7d"]
-        #expect(facts.health == .healthy)
-        let note = try self.only(facts.notes)
-        #expect(note.label == .retentionUnstated && note.sentence.contains("keep_content = 7d"))
+        facts.set(.absent, at: 1)
+        facts.copies = .init(reached: 1, placed: 2, wanted: 2, needed: 2, absent: ["b"], takers: 2)
+        #expect(facts.judged.reasons.map(\.plannedFor) == [.zero, .zero])
+        facts.nodes[1].hasStoppedInOrder = true
+        #expect(facts.judged.reasons.map(\.plannedFor) == [PlannedWork.stop, PlannedWork.stop])
+        facts.nodes[1].isDrained = true
+        #expect(facts.judged.reasons.allSatisfy { $0.plannedFor == PlannedWork.maintenance })
+        facts.copies?.reached = 0
+        #expect(facts.judged.reasons.first { $0.label == .copiesUnreachable }?.plannedFor == .zero)
     }
 
     @Test func `a log that an earlier release could read is a note, with who needs it`() throws {
         var facts = self.whole()
         facts.levelReadiness = LevelReadiness(
             level: 6, lacking: [.init(name: "b", level: 6), .init(name: "c", level: nil)])
-        #expect(facts.health == .healthy)
-        let lacking = try self.only(facts.notes)
+        #expect(facts.judged.health == .healthy)
+        let lacking = try self.only(facts.judged.notes)
         #expect(lacking.label == .featureLevel && lacking.node == nil)
         #expect(lacking.sentence.hasSuffix(": b runs an earlier release; c was not heard yet"))
         facts.levelReadiness?.lacking = []
-        let waiting = try self.only(facts.notes)
+        let waiting = try self.only(facts.judged.notes)
         #expect(waiting.sentence.contains("until the upgrade is finalized"))
         #expect(waiting.remedy.hasSuffix("posthouse cluster finalize"))
         facts.isAlone = true
-        #expect(facts.notes == [waiting])
+        #expect(facts.judged.notes == [waiting])
     }
 
     @Test func `a node that waits for a finalization says how to end the wait`() throws {
         var facts = self.whole()
         facts.awaitsRaise = true
-        #expect(facts.health == .degraded)
-        #expect(try self.only(facts.reasons).remedy.contains("posthouse cluster finalize"))
+        #expect(facts.judged.health == .degraded)
+        #expect(try self.only(facts.judged.reasons).remedy.contains("posthouse cluster finalize"))
     }
 
     @Test func `what operators have begun, and small things, are notes`() throws {
-        typealias Member = HealthInputs.Member
-        let cases: [(Member, ProblemKind, String)] = [
+        let cases: [(NodeReport, ProblemKind, String)] = [
             (
-                Member(name: "d", isVoter: false, isReached: false, lastError: "no route"),
-                .workerUnreachable, "d is unreachable: no route"
+                NodeReport("d", isVoter: false) {
+                    $0.state = .unreachable
+                    $0.document.lastError = "no route"
+                }, .workerUnreachable, "d is unreachable: no route"
             ),
             (
-                Member(name: "d", isVoter: true, desired: .leaving, isDraining: true), .leaving,
+                NodeReport("d") { ($0.desired, $0.isDrained) = (.leaving, true) }, .leaving,
                 "d is being removed"
             ),
-            (Member(name: "d", isVoter: true, desired: .dead), .leaving, "d is being removed"),
+            (NodeReport("d") { $0.desired = .dead }, .leaving, "d is being removed"),
             (
-                Member(name: "d", isVoter: false, desired: .promoted), .promotion,
+                NodeReport("d", isVoter: false) { $0.desired = .promoted }, .promotion,
                 "d is being promoted to a voter"
             ),
             (
-                Member(name: "d", isVoter: true, desired: .demoted), .demotion,
+                NodeReport("d") { $0.desired = .demoted }, .demotion,
                 "d is being demoted to a worker"
             ),
             (
-                Member(name: "d", isVoter: true, isDraining: true), .draining,
+                NodeReport("d") { $0.isDrained = true }, .draining,
                 "d is drained: it starts no new deliveries or sessions"
             ),
-            (Member(name: "d", isVoter: true, isStopping: true), .stopping, "d is stopping"),
+            (NodeReport("d") { $0.vitals?.phase = .stopping }, .stopping, "d is stopping"),
             (
-                Member(name: "d", isVoter: true, refusesBodies: true), .noBodies,
+                NodeReport("d") { $0.refusesBodies = true }, .noBodies,
                 "d accepts no mail and no copies: its disk is low on space"
             ),
             (
-                Member(name: "d", isVoter: true, lag: 10_001), .behind,
+                NodeReport("d") { $0.document.lag = 10_001 }, .behind,
                 "d is 10001 log entries behind"
             ),
         ]
         for (member, label, sentence) in cases {
             var facts = self.whole()
-            facts.members.append(member)
-            #expect(facts.health == .healthy)
-            let note = try self.only(facts.notes)
+            facts.nodes.append(member)
+            #expect(facts.judged.health == .healthy)
+            let note = try self.only(facts.judged.notes)
             #expect(note.label == label && note.sentence == sentence && note.node == "d")
             #expect(!note.remedy.isEmpty)
         }
         // What is done is no note, and a voter that is absent is a reason already.
         var facts = self.whole()
-        facts.members += [
-            Member(name: "d", isVoter: true, desired: .promoted),
-            Member(name: "e", isVoter: false, desired: .demoted),
-            Member(name: "f", isVoter: true, isReached: false),
-            Member(name: "g", isVoter: true, lag: 10_000),
+        facts.set(.absent, at: 1)
+        facts.nodes += [
+            NodeReport("d") { $0.desired = .promoted },
+            NodeReport("e", isVoter: false) { $0.desired = .demoted },
+            NodeReport("g") { $0.document.lag = 10_000 },
         ]
-        #expect(facts.notes == [])
+        #expect(facts.judged.notes == [])
     }
 
     @Test func `a list has a limit, and says what it leaves out`() {
         var facts = self.whole()
-        facts.voters = (0..<StatusReason.listMax).map { .init(name: "n\($0)", presence: .absent) }
-        #expect(StatusReason.limited(facts.reasons).count == StatusReason.listMax)
-        #expect(facts.reasons.last?.label == .voterUnreachable)
-        facts.voters.append(.init(name: "one more", presence: .absent))
-        #expect(StatusReason.limited(facts.reasons).count == StatusReason.listMax)
-        #expect(StatusReason.limited(facts.reasons).last?.label == .more)
-        #expect(StatusReason.limited(facts.reasons).last?.sentence == "2 more are not shown")
+        facts.nodes += (0..<StatusReason.listMax).map { NodeReport("n\($0)") { $0.vote = .absent } }
+        #expect(facts.judged.reasons.count == StatusReason.listMax)
+        #expect(facts.judged.reasons.last?.label == .voterUnreachable)
+        facts.set(.absent, at: 1)
+        #expect(facts.judged.reasons.count == StatusReason.listMax)
+        #expect(facts.judged.reasons.last?.label == .more)
+        #expect(facts.judged.reasons.last?.sentence == "2 more are not shown")
     }
 }

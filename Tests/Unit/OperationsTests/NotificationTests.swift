@@ -52,6 +52,17 @@ struct NotificationTests {
         #expect(endless == ["160 begun"])
     }
 
+    @Test func `planned work is reported only when it has lasted too long`() {
+        var told: [NotifiedProblem] = []
+        var voter = StatusReason(.voterUnreachable, on: "b", "b is unreachable")
+        voter.plannedFor = PlannedWork.stop
+        var copies = StatusReason(.copiesUnreachable, on: "b", "some copies are on b")
+        #expect(StatusReason.linkingCauses([voter, copies])[0].plannedFor == .zero)
+        copies.plannedFor = PlannedWork.stop
+        let both = StatusReason.linkingCauses([voter, copies])
+        #expect(self.messages(for: 1000, told: &told) { _ in both } == ["900 begun"])
+    }
+
     @Test func `a slow founding is not reported`() {
         var told: [NotifiedProblem] = []
         let waiting = [StatusReason(.notFounded, on: "a", "a waits for all seeds")]

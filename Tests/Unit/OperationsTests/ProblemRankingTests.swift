@@ -15,12 +15,10 @@ import Testing
     private static let now = WallTime(milliseconds: 1_000_000_000)
 
     private func ranking(_ warnings: [StatusReason] = []) -> ProblemList {
-        var report = ClusterReport(document: ClusterDocument())
-        report.document.queue = ClusterDocument.Queue()
-        report.document.queue?.deferred = 5
-        return ProblemList(
-            status: ClusterStatus(report: report, health: .healthy, warnings: warnings),
-            now: Self.now)
+        var status = ClusterStatus(voters: ["a"])
+        status.document.queue?.deferred = 5
+        status.problems = warnings
+        return ProblemList(status: status, now: Self.now)
     }
 
     private func provider(_ name: String, _ state: String, deferred: Int) -> SitesDocument.Site {
@@ -64,7 +62,7 @@ import Testing
         var ranking = self.ranking()
         ranking.providers.known = ["google"]
         ranking.providers.document.providers = [self.provider("google", "suspended", deferred: 1)]
-        ranking.status.report.document.queue?.deferred = 0
+        ranking.status.document.queue?.deferred = 0
         #expect(ranking.document.problems.isEmpty)
     }
 
@@ -82,22 +80,35 @@ import Testing
         }
     }
 
-    @Test func `the suspect is the version of the last day that brought the host in`() {
+    @Test func `the last change is shown for a day, with problems that settings can cause`() {
         var generator = Generator(seed: 1)
         let rest = Sealed.sample(&generator)
-        let fault = StatusReason(.hostUnusable, on: "a", "down", remedy: "").about(.host, "new:25")
-        func suspect(age: Int, last: String = "new:25 other:25") -> UInt64? {
-            var ranking = self.ranking([fault])
-            ranking.versions = ["old:25", "new:25", last].enumerated().map {
-                SettingsVersion(
-                    UInt64($0 + 1), time: Self.now + .seconds(-age), by: "",
-                    summary: "apply: route",
-                    text: $1, hasFiles: false, rest: rest)
-            }
-            return ranking.document.problems[0].suspect?.version
+        func change(age: Int, _ kind: ProblemKind) -> UInt64? {
+            var ranking = self.ranking([StatusReason(kind, "x")])
+            ranking.lastChange = SettingsVersion(
+                2, time: Self.now + .seconds(-age), by: "", summary: "", text: "", hasFiles: false,
+                rest: rest)
+            return ranking.document.problems[0].lastChange?.version
         }
-        #expect(suspect(age: 86_399) == 2 && suspect(age: 86_400) == nil)
-        #expect(suspect(age: 1, last: "old:25") == nil && suspect(age: 1, last: "new:26") == nil)
+        #expect(change(age: 86_399, .hostUnusable) == 2 && change(age: 1, .providerPaused) == nil)
+        #expect(change(age: 86_400, .hostUnusable) == nil)
+    }
+
+    @Test func `late mail comes before other warnings and other providers`() {
+        let warnings = [ProblemKind.providerPaused, .mailLate].map {
+            self.warning($0, provider: "x")
+        }
+        #expect(self.ranking(warnings).document.problems.first?.label == "mail_late")
+        let loads = [
+            GroupLoad(
+                name: "yahoo.com", provider: "yahoo.com", deferred: 900,
+                suspendedUntil: QueueTime.zero + .seconds(60)),
+            GroupLoad(name: "gmail.com", provider: "gmail.com", due: 5),
+        ]
+        let ranked = ProviderState.ranked(
+            ThrottleSnapshot(settings: ThrottleSettings(Settings())), loads, hour: [],
+            late: ["google": 3])
+        #expect(ranked.listed.map(\.name) == ["google", "yahoo"])
     }
 
     @Test func `the list is limited`() {
@@ -132,12 +143,9 @@ import Testing
         var ranking = self.ranking()
         var zone = ClusterDocument.Zone()
         zone.nodes = ["b", "c"]
-        ranking.status.zones = [zone]
-        ranking.status.report.nodes = zone.nodes.map { name in
-            var node = ClusterDocument.Node()
-            node.name = name
-            return ClusterReport.Node(
-                document: node, state: lost.contains(name) ? .unreachable : .ready)
+        ranking.status.document.zones = [zone]
+        ranking.status.nodes = zone.nodes.map { name in
+            NodeReport(name) { $0.state = lost.contains(name) ? .unreachable : .ready }
         }
         let expected: [String] = lost == zone.nodes ? ["zone_down"] : []
         #expect(ranking.document.problems.map(\.label) == expected)

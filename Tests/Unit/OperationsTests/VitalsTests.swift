@@ -96,15 +96,36 @@ import Testing
     }
 
     @Test func `a node's condition and the conditions that it relays reach its peers`() throws {
-        var condition = NodeCondition(.stopping)
-        condition.isStalled = true
-        condition.leader = "a"
-        condition.alarms = ["disk"]
-        condition.unreached = ["c", "d"]
         var vitals = NodeVitals()
-        vitals.condition = condition
-        vitals.relayed["e"] = NodeCondition(.ready)
+        vitals.phase = .stopping
+        vitals.isStalled = true
+        vitals.leader = "a"
+        vitals.unreached = ["c", "d"]
+        vitals.setOwnProblems([StatusReason(.disk, on: "b", "the disk of b is full")])
+        vitals.relayed["e"] = NodeVitals()
         #expect(try NodeVitals(bytes: vitals.bytes) == vitals)
+        var relay = NodeVitals()
+        relay.relayed["b"] = vitals.condition
+        let relayed = try #require(try NodeVitals(bytes: relay.bytes).relayed["b"])
+        #expect(
+            relayed.has(.disk) && relayed.phase == .stopping && relayed.unreached == ["c", "d"])
+    }
+
+    @Test func `a rolled-back disk is told as release 0.6 tells and reads it`() throws {
+        let name = Array("session_refused".utf8)
+        let record: [UInt8] = [227, 21, 0, 0, 0, 1, 15] + name + [0]
+        #expect(try NodeVitals(bytes: record).has(.sessionRefused))
+        var vitals = NodeVitals()
+        vitals.setOwnProblems([StatusReason(.sessionRefused, "it was rolled back")])
+        #expect(vitals.bytes.starts(with: record))
+    }
+
+    @Test func `neither another node's alarm nor an unconfirmed one makes a node sick`() throws {
+        var vitals = NodeVitals()
+        vitals.setOwnProblems([StatusReason(.quota, on: "b", "some mail is refused").unconfirmed])
+        vitals.symptoms.append(StatusReason(.sessionRefused, on: "c", "c was rolled back"))
+        let heard = try NodeVitals(bytes: vitals.bytes)
+        #expect(heard.alarms.isEmpty && !heard.has(.sessionRefused) && heard.symptoms.count == 2)
     }
 
     @Test func `a report skips unknown records, and keeps faults within its limit`() throws {

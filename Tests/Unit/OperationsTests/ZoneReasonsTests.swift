@@ -17,8 +17,8 @@ struct ZoneReasonsTests {
     private func inputs(
         _ nodes: [NodeName] = ["a1", "a2", "b1", "c1"], voters: [NodeName] = ["a1", "b1", "c1"],
         down: [NodeName] = [], mail: [NodeName] = ["a1", "b1"], copies: Int = 2
-    ) -> HealthInputs {
-        var inputs = HealthInputs(node: "a1")
+    ) -> ClusterStatus {
+        var inputs = ClusterStatus(voters: ["a1"])
         let members = nodes.map { name in
             var member = ZoneTolerance.Member(
                 name: name, zone: name == "x" ? nil : "\(name.prefix(1))")
@@ -26,19 +26,19 @@ struct ZoneReasonsTests {
             return member
         }
         let holders = mail.map { Holder(node: $0, incarnation: Incarnation(raw: 1)) }
-        inputs.zones = ZoneTolerance(
+        inputs.tolerance = ZoneTolerance(
             members: members, voterSets: [voters],
             placements: [PlacementView(holders: holders, messages: 7)], copies: copies)
-        return inputs
+        return inputs.judged
     }
 
-    private func losable(_ inputs: HealthInputs) -> [String] {
-        inputs.zones?.zones.filter { inputs.zones?.canLose($0) == true }.map(\.name) ?? []
+    private func losable(_ inputs: ClusterStatus) -> [String] {
+        inputs.tolerance?.zones.filter { inputs.tolerance?.canLose($0) == true }.map(\.name) ?? []
     }
 
     @Test func `three zones with a voter each can lose any, and nothing is said`() {
         let inputs = self.inputs()
-        #expect(inputs.zones?.canLoseZone == true && inputs.reasons == [] && inputs.notes == [])
+        #expect(inputs.tolerance?.canLoseZone == true && inputs.reasons == [] && inputs.notes == [])
     }
 
     @Test func `of two zones one is needed, and the cluster is healthy`() {
@@ -55,7 +55,8 @@ struct ZoneReasonsTests {
         let nodes = ["a1", "a2", "a3", "b1", "c1"]
         let spreading = self.inputs(nodes, down: ["a2"], mail: ["a2", "a3"])
         #expect(spreading.reasons.map(\.label) == [.zoneCopiesUnderWay] && spreading.notes == [])
-        #expect(self.losable(spreading) == ["b", "c"] && spreading.zones?.messagesInOneZone == 7)
+        #expect(
+            self.losable(spreading) == ["b", "c"] && spreading.tolerance?.messagesInOneZone == 7)
         let stranded = self.inputs(nodes, down: ["a2", "a3"], mail: ["a2", "a3"])
         #expect(stranded.reasons == [] && self.losable(stranded) == [])
         #expect(stranded.notes.first?.remedy == "start a2 and a3")
@@ -72,16 +73,17 @@ struct ZoneReasonsTests {
             ),
         ]
         for (inputs, start) in cases {
-            #expect(inputs.health == .healthy && inputs.zones?.canLoseZone == false)
+            #expect(inputs.health == .healthy && inputs.tolerance?.canLoseZone == false)
             #expect(inputs.notes.first?.sentence.hasPrefix(start) == true, "\(inputs.notes)")
         }
     }
 
     @Test(arguments: [0, 1, 2])
     func `no copy is promised of mail that has none within reach`(placed: Int) {
-        var inputs = HealthInputs(node: "a")
+        var inputs = ClusterStatus(voters: ["a"])
         inputs.copies = .init(
             reached: 0, placed: placed, wanted: 2, needed: 2, absent: ["d"], takers: 3)
+        inputs = inputs.judged
         #expect(inputs.reasons.map(\.label) == [placed == 0 ? .copiesLost : .copiesUnreachable])
         #expect(inputs.reasons.allSatisfy { !($0.sentence + $0.remedy).contains("created") })
     }

@@ -238,6 +238,11 @@ extension Catalogue {
                     + "notification."
             ),
             Key(
+                "late_after", .duration("1s", to: "60d"), \.lateAfter,
+                "Transactional mail that has waited this long counts as late. The problem "
+                    + "`mail_late` reports it."
+            ),
+            Key(
                 "connections_per_destination", .integerOrAuto(1...10_000),
                 \.statedConnections,
                 "The maximum number of concurrent connections to one provider, across all nodes, "

@@ -21,7 +21,8 @@ package struct SitesDocument: Document {
         visitor.visit(
             "silent_nodes", &self.silentNodes, "Nodes whose rates and connections are missing.")
         visitor.visit(
-            "sites", &self.providers, "By state, the worst first; then the largest first.")
+            "sites", &self.providers,
+            "Late mail first; then by state, the worst first; then by size.")
     }
 
     package struct Site: Document {
@@ -31,6 +32,7 @@ package struct SitesDocument: Document {
         package var state = State.open.rawValue
         package var until: String?
         package var queue = WhyDocument.Waiting()
+        package var late = 0
         package var rate = WhyDocument.Limit()
         package var connections = WhyDocument.Limit()
         package var addresses = 0
@@ -49,6 +51,7 @@ package struct SitesDocument: Document {
                 "[The worst state](States.md#states-of-providers) that applies.")
             visitor.visit("until", &self.until, "When the first pause or suspension ends.")
             visitor.visit("queue", &self.queue, "Deliveries.")
+            visitor.visit("late", &self.late, "Recipients of [late mail](MailFlow.md#late-mail).")
             visitor.visit(
                 "messages_per_hour", &self.rate, "The sum over the addresses that may send now.")
             visitor.visit("connections", &self.connections, "Likewise.")

@@ -35,6 +35,8 @@ package struct StatsQuery: Document {
     package var limit: Int?
     package var offset: Int?
     package var format: String?
+    /// With `by: account`, only transactional mail counts. It is no part of the HTTP interface.
+    package var isTransactional = false
 
     package init() {}
 
@@ -157,7 +159,9 @@ package struct StatsRow: Document {
             "reported_complaints", &self.reportedComplaints, "Complaints from those providers.")
         visitor.visit(
             "complaint_rate", &self.complaintRate, "Their share of `reportable`. Null: unknown.")
-        visitor.visit("delivery_mean_ms", &self.deliveryMean, "From acceptance, or from `send_at`.")
+        visitor.visit(
+            "delivery_mean_ms", &self.deliveryMean,
+            "From acceptance, or from `send_at`. Waiting mail counts with its time so far.")
         visitor.visit(
             "delivery_p50_ms", &self.deliveryMedian,
             "Half were delivered within this time. Null without any, or above a day.")

@@ -19,17 +19,14 @@ package struct CellsDocument: Document {
         self.status = (isHealthy ? ClusterHealth.healthy : works ? .degraded : .noQuorum).rawValue
         for cluster in clusters {
             if let queue = cluster.queue { self.add(queue) }
-            self.rates.accepted += cluster.rates.accepted
-            self.rates.delivered += cluster.rates.delivered
-            self.rates.deferred += cluster.rates.deferred
-            self.rates.bounced += cluster.rates.bounced
         }
+        self.rates = ClusterDocument.Rates(of: clusters.flatMap(\.nodes))
     }
 
     private mutating func add(_ part: ClusterDocument.Queue) {
         for count in [
             \ClusterDocument.Queue.messages, \.recipients, \.due, \.leased, \.deferred, \.held,
-            \.scheduled,
+            \.scheduled, \.sending,
         ] {
             self.queue[keyPath: count] &+= part[keyPath: count]
         }

@@ -2,6 +2,8 @@
 //
 // Units     bytes, milliseconds where the name says `ms`, messages or recipients per second.
 
+import Primitives
+
 package enum ClusterHealth: String, Sendable {
     case healthy, degraded
     case noQuorum = "no_quorum"
@@ -19,6 +21,7 @@ package struct ClusterDocument: Document {
     package var nodes: [Node] = []
     package var queue: Queue?
     package var rates = Rates()
+    package var clusterRates = Rates()
     /// Nil until the node has caught up.
     package var totals: Totals?
     package var possibleDuplicates: UInt64 = 0
@@ -57,10 +60,13 @@ package struct ClusterDocument: Document {
         visitor.visit("nodes", &self.nodes)
         visitor.visit("queue", &self.queue, "Null until the node has caught up.")
         visitor.visit("rates", &self.rates, "Of the answering node, per second.")
+        visitor.visit("cluster_rates", &self.clusterRates, "Of all reachable nodes, per second.")
         visitor.visitIfPresent("totals", &self.totals, "Of the whole cluster.")
         visitor.visitIfPresent("bottleneck", &self.bottleneck, "What limits the rate.")
         visitor.visit("possible_duplicates", &self.possibleDuplicates)
-        visitor.visit("alarms", &self.alarms)
+        visitor.visit(
+            "alarms", &self.alarms,
+            "The answering node's reasons whose labels begin with `alarm_`, without that prefix.")
         visitor.visit("reasons", &self.reasons, "Why the cluster is not healthy.")
         visitor.visit("notes", &self.notes, "[Warnings](Status.md#warnings) come first.")
         visitor.visit("rules", &self.rules, "The standing rules.")
@@ -96,6 +102,11 @@ extension ClusterDocument {
         package var featureLevel: Int?
 
         package init() {}
+
+        /// What a lost node has last reported is not the present.
+        package func figure(_ name: String) -> Int64? {
+            self.state == "unreachable" ? nil : self.figures?.json[name]?.asInteger
+        }
 
         package mutating func visitMembers(_ visitor: inout MemberVisitor) {
             visitor.visit("name", &self.name)
@@ -152,6 +163,7 @@ extension ClusterDocument {
         package var helo = ""
         /// Its own addresses in pools; without pools, `delivery.source`.
         package var sources: [String] = []
+        package var publicAddress: String?
 
         package init() {}
 
@@ -159,6 +171,8 @@ extension ClusterDocument {
             visitor.visit("delivers", &self.delivers)
             visitor.visit("helo", &self.helo)
             visitor.visit("sources", &self.sources)
+            visitor.visitIfPresent(
+                "public_address", &self.publicAddress, "Of a node without pools.")
         }
     }
 
@@ -179,6 +193,7 @@ extension ClusterDocument {
         package var recipients = 0
         package var due = 0
         package var leased = 0
+        package var sending = 0
         package var deferred = 0
         package var held = 0
         package var scheduled = 0
@@ -192,7 +207,8 @@ extension ClusterDocument {
             visitor.visit("messages", &self.messages)
             visitor.visit("recipients", &self.recipients)
             visitor.visit("due", &self.due)
-            visitor.visit("leased", &self.leased)
+            visitor.visit("leased", &self.leased, "Assigned to a node.")
+            visitor.visit("sending", &self.sending, "The part of `leased` that has a connection.")
             visitor.visit("deferred", &self.deferred)
             visitor.visit("held", &self.held)
             visitor.visit("scheduled", &self.scheduled)
@@ -209,6 +225,17 @@ extension ClusterDocument {
         package var bounced = 0.0
 
         package init() {}
+
+        /// Sums the rates that the reachable nodes report.
+        package init(of nodes: [Node]) {
+            func sum(_ name: String) -> Double {
+                nodes.reduce(0) { $0 + Double($1.figure("\(name)_per_minute") ?? 0) / 60 }
+            }
+            self.accepted = sum("queued")
+            self.delivered = sum("delivered")
+            self.deferred = sum("deferred")
+            self.bounced = sum("failed")
+        }
 
         package mutating func visitMembers(_ visitor: inout MemberVisitor) {
             visitor.visit("accepted", &self.accepted)

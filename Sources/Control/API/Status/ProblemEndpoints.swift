@@ -56,7 +56,7 @@ package struct ProblemsDocument: Document {
         package var nodes: [String] = []
         package var waiting: Int?
         package var subject: Subject?
-        package var suspect: ConfigHistoryDocument.Version?
+        package var lastChange: ConfigHistoryDocument.Version?
         package var steps: [Step] = []
         package var causedBy: String?
         package var effects: [String]?
@@ -73,7 +73,8 @@ package struct ProblemsDocument: Document {
             visitor.visit("waiting", &self.waiting, "Deliveries that wait there, if known.")
             visitor.visit("subject", &self.subject)
             visitor.visit(
-                "suspect", &self.suspect, "A recent change of settings that may have caused it.")
+                "suspect", &self.lastChange,
+                "The last day's last change of the settings, if settings can cause the problem.")
             visitor.visit("steps", &self.steps, "The likeliest first.")
             visitor.visitIfPresent("reply", &self.reply, ReasonDocument.replyHelp)
             visitor.visitIfPresent("caused_by", &self.causedBy, ReasonDocument.causeHelp)

@@ -72,7 +72,7 @@ extension DoctorService {
     }
 
     private func senders(_ settings: Settings) async -> SendersDocument {
-        await self.senders(settings, ClusterDocument(await self.status.status()))
+        await self.senders(settings, await self.status.status().document)
     }
 
     func senders(_ query: SendersQuery) async throws -> SendersDocument {

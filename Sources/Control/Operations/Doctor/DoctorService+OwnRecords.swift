@@ -76,7 +76,7 @@ extension DoctorService {
             let sources: [String?] = [nil] + own.sources + own.pools.flatMap(\.addresses)
             return sources.map { (OwnRecordCheck(source: $0, senderDomain: nil), nil) }
         }
-        let cluster = ClusterDocument(await self.status.status())
+        let cluster = await self.status.status().document
         // A node that has just joined lacks the cluster's routes, which may name a smart host.
         guard cluster.queue != nil, await self.node.managedSettings() == current.version?.row
         else { return nil }

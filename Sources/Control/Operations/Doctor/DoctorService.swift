@@ -113,7 +113,7 @@ package final class DoctorService: Sendable {
 
     private func gather(_ checks: some DoctorChecks, request: [UInt8]) async -> DoctorDocument {
         let settings = await self.config.settings
-        let cluster = ClusterDocument(await self.status.status())
+        let cluster = await self.status.status().document
         let clocks = await self.clocks(against: cluster.node)
         let machines = Task { await self.machines(request) }
         let senders = await checks.senders(settings, await self.senders(settings, cluster))

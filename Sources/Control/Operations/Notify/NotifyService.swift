@@ -102,10 +102,12 @@ package actor NotifyService {
         self.reportFailures(sender)
         guard settings.notify.isOn else { return }
         let status = await self.status.status()
+        // An operator has removed or stopped this node, so its peers' absence is no news.
+        guard !status.hasOwn(.removed), status.own?.vitals?.phase != .stopping else { return }
         let silent = status.nodes.filter { $0.state == .unreachable || $0.state == .starting }
         self.watch.look(
             at: status.reasons + status.warnings, silent: silent.map(\.name),
-            isBlindToMail: status.flow.isBlind, SystemClock.bootTime())
+            isBlindToMail: status.isBlindToMail, SystemClock.bootTime())
         for name in sender.channels where self.channels[name]?.isBusy != true {
             // A channel that hangs must not delay the other channels.
             self.channels[name, default: Channel()].isBusy = true

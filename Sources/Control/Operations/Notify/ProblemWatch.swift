@@ -99,9 +99,10 @@ struct ProblemWatch {
             span.last = now
             self.graveSpans[key] = span
             let isEffect = problem.cause.map(identities.contains) == true
+            let patience = problem.label == .notFounded ? Limit.founding : problem.plannedFor
             let isLong =
-                problem.label == .notFounded
-                ? span.total >= Limit.founding
+                patience > .zero
+                ? span.total >= patience
                 : now - span.first >= Limit.beginning || span.total >= Limit.spells
             let hasLasted = isLong || problem.label.has(.summarizesPast)
             if hasLasted, !isEffect { self.lasting.append(problem) }

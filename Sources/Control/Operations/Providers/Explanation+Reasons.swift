@@ -24,33 +24,71 @@ extension Explanation {
         return sample.isEmpty || !self.isSampleWhole || sample.contains(where: isAffected)
     }
 
+    /// What a sample proves comes first. What may concern the mail beyond the sample follows.
     func reasons(_ document: WhyDocument, _ all: [ThrottleTuner]) -> [ReasonDocument] {
-        let concernsSenders = self.mayConcernMail {
+        var sampled = self
+        sampled.isSampleWhole = true
+        var reasons = sampled.possibleReasons(document, all)
+        if !self.isSampleWhole { reasons += self.possibleReasons(document, all) }
+        let isBusy = document.queue != WhyDocument.Waiting()
+        if reasons.isEmpty, isBusy {
+            reasons = all.filter(self.concernsMail).compactMap(self.refusal(of:))
+        }
+        guard reasons.isEmpty else {
+            return Array(reasons.withoutDuplicates(by: \.sentence).prefix(StatusReason.listMax))
+        }
+        guard isBusy else {
+            return [ReasonDocument("idle", "no mail is waiting for this destination", "nothing")]
+        }
+        return [
+            self.silence
+                ?? ReasonDocument("flowing", "mail is being sent within the limits", "nothing")
+        ]
+    }
+
+    private var concernsSenders: Bool {
+        self.mayConcernMail {
             [.domainLimited, .dkimRecordLost].contains($0.cause)
                 || $0.deferral?.verdict?.scope == .senderDomain
         }
-        let concernsAddresses = self.mayConcernMail {
-            $0.cause != .retry || $0.deferral?.verdict?.scope != .recipient
+    }
+
+    private var concernsAddresses: Bool {
+        self.mayConcernMail { $0.cause != .retry || $0.deferral?.verdict?.scope != .recipient }
+    }
+
+    /// Mail avoids a refused or paused address, and waits only if it finds no other one.
+    private var concernsRestrictions: Bool {
+        self.mayConcernMail {
+            ![.throttled, .accountRate, .limited, .turn, .sending, .held].contains($0.cause)
+                && ($0.cause != .retry || $0.deferral?.verdict?.scope != .recipient)
         }
-        let tuners = all.filter {
-            $0.record.key.senderDomain == nil ? concernsAddresses : concernsSenders
-        }
+    }
+
+    private func concernsMail(_ tuner: ThrottleTuner) -> Bool {
+        tuner.key.senderDomain == nil ? self.concernsAddresses : self.concernsSenders
+    }
+
+    private func possibleReasons(_ document: WhyDocument, _ all: [ThrottleTuner])
+        -> [ReasonDocument]
+    {
+        let tuners = all.filter(self.concernsMail)
         var notes =
             Set(self.senders.map(\.pool)).sorted().filter {
                 QueueGroup(document.provider).usesPools && self.throttle.lacks(pool: $0)
             }.map(self.throttle.note(onPool:))
-        if concernsAddresses, QueueGroup(document.provider).usesPools {
+        if self.concernsRestrictions, QueueGroup(document.provider).usesPools {
             notes += SourceStates(self.throttle).notes(at: document.provider)
             notes += self.throttle.reserveNotes(at: document.provider)
         }
-        if concernsSenders { notes += self.throttle.lostRecordNotes(at: document.provider) }
+        if self.concernsSenders { notes += self.throttle.lostRecordNotes(at: document.provider) }
         notes += tuners.filter { !self.throttle.hasLostRecord($0) }.compactMap(
             self.throttle.note(on:))
         var reasons =
             self.clusterReasons
             + notes.map { ReasonDocument($0.label.rawValue, $0.sentence, $0.remedy) }
             + self.queueReasons(document) + tuners.compactMap(self.pause(of:))
-            + self.limitReasons(document)
+            + self.limitReasons(document) + self.accountRateReasons
         if self.waiting.contains(where: { $0.cause == .domainLimited }) {
             reasons += tuners.filter {
                 $0.record.key.senderDomain != nil && $0.stop == nil && $0.hourlyRate != nil
@@ -75,18 +113,7 @@ extension Explanation {
         }
         reasons += self.routedReasons + self.awaited.map(self.takeover)
         if document.nextAttempt != nil { reasons += self.retryReasons }
-        let isBusy = document.queue != WhyDocument.Waiting()
-        if reasons.isEmpty, isBusy { reasons = tuners.compactMap(self.refusal(of:)) }
-        if reasons.isEmpty {
-            reasons = [
-                isBusy
-                    ? self.silence
-                        ?? ReasonDocument(
-                            "flowing", "mail is being sent within the limits", "nothing")
-                    : ReasonDocument("idle", "no mail is waiting for this destination", "nothing")
-            ]
-        }
-        return Array(reasons.prefix(StatusReason.listMax))
+        return reasons
     }
 
     private func takeover(from node: AwaitedNode) -> ReasonDocument {
@@ -271,7 +298,7 @@ extension Explanation {
             "wait: Posthouse has slowed down, and speeds up when the provider accepts mail")
     }
 
-    private func limitReasons(_ document: WhyDocument) -> [ReasonDocument] {
+    private var accountRateReasons: [ReasonDocument] {
         let paused = Set(self.accounts.filter { $0.pause != nil }.map(\.name))
         let rated = self.senders.filter(\.hasRate).map(\.name).withoutDuplicates
         var reasons: [ReasonDocument] = []
@@ -287,10 +314,16 @@ extension Explanation {
                         ? "wait, or posthouse account update \(name) --rate RATE"
                         : "wait, or raise the rate of its [[account]]"))
         }
+        return reasons
+    }
+
+    private func limitReasons(_ document: WhyDocument) -> [ReasonDocument] {
+        var reasons: [ReasonDocument] = []
         let used = document.sources.reduce(0) { $0 + $1.connections.used }
-        // Neither of these kinds of mail waits for the provider's own limits.
+        // None of these kinds of mail waits for the provider's own limits.
         let elsewhere: Int = self.routed.count { $0.state == .queued || $0.state == .leased }
-        let limited: Int = self.own.reduce(elsewhere) { $0 + $1.limited }
+        let rated: Int = self.waiting.count { $0.cause == .accountRate }
+        let limited: Int = self.own.reduce(elsewhere + rated) { $0 + $1.limited }
         guard document.queue.due + document.queue.leased > limited,
             document.providerQueue.due + document.providerQueue.leased > used + limited
         else { return reasons }

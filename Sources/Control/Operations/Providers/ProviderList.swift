@@ -33,6 +33,8 @@ struct ProviderState {
     var hour: StatsRow?
     var state = SitesDocument.State.open
     var waiting = 0
+    /// The recipients that `mail_late` reports.
+    var late = 0
     private var deferred = 0
     /// The part of `deferred` whose destinations are suspended.
     private var suspended = 0
@@ -41,7 +43,8 @@ struct ProviderState {
 
     /// The worst first, then the largest. Only a survey can tell whether a provider is `limited`.
     static func ranked(
-        _ throttle: ThrottleSnapshot, _ loads: [GroupLoad], hour: [StatsRow]
+        _ throttle: ThrottleSnapshot, _ loads: [GroupLoad], hour: [StatsRow],
+        late: [String: Int] = [:]
     ) -> (listed: [(name: String, standing: Self)], total: Int) {
         var providers: [String: Self] = [:]
         for load in loads {
@@ -55,6 +58,7 @@ struct ProviderState {
             guard let state = throttle.trouble(of: tuner) else { continue }
             providers[tuner.key.provider, default: Self()].worsen(to: state)
         }
+        for (name, count) in late { providers[name]?.late = count }
         let known = Set(throttle.settings.directory.names)
         var listed: [(name: String, standing: Self)] = []
         // Few of many thousand providers are listed, so most are compared only with the last one.
@@ -80,8 +84,10 @@ struct ProviderState {
         if load.suspendedUntil != nil { self.suspended += load.deferred }
     }
 
-    /// Mistyped domains are always suspended or deferring, and must not push providers down.
-    private var rank: Int {
+    /// Late mail comes first. Mistyped domains are always suspended or deferring, and must not
+    /// push providers down.
+    fileprivate var rank: Int {
+        guard self.late == 0 else { return -(1 << 41) - self.late }
         let isUsual =
             (self.state == .suspended || self.state == .deferring) && !self.isKnown
             && self.waiting < ProblemList.backlogMin
@@ -89,7 +95,7 @@ struct ProviderState {
         return ((isUsual ? .open : self.state).rank << 41) - size
     }
 
-    private mutating func worsen(to state: SitesDocument.State) {
+    fileprivate mutating func worsen(to state: SitesDocument.State) {
         if state.rank < self.state.rank { self.state = state }
     }
 
@@ -135,6 +141,7 @@ extension SitesDocument.Site {
         (self.provider, self.title, self.queue) = (name, providerTitle(name), why.providerQueue)
         self.state = (standing.state == .open && isLimited ? .limited : standing.state).rawValue
         let suspendedUntil = standing.state == .suspended ? why.suspendedUntil : nil
+        self.late = standing.late
         self.until = suspendedUntil ?? why.sources.compactMap(\.until).min()
         self.rate = Self.sum(open.map(\.rate))
         self.connections = Self.sum(open.map(\.connections))
@@ -187,13 +194,15 @@ extension ProviderService {
         let (throttle, loads) = try await self.throttleAndLoads()
         var overview = ProviderOverview()
         let hour = await self.lastHourByProvider()
-        let (listed, total) = ProviderState.ranked(throttle, loads, hour: hour?.rows ?? [])
+        let (listed, total) = ProviderState.ranked(
+            throttle, loads, hour: hour?.rows ?? [], late: self.lateMail.byProvider)
         var cost = SystemClock.bootTime() - start
         let surveys = listed.map { name, standing in
             let isInUse = standing.waiting > 0 || standing.hour != nil
             return Task { isInUse ? await self.node.survey(name) : ProviderSurvey() }
         }
         var silent: Set<String> = []
+        var ranked: [(rank: Int, shown: SitesDocument.Site)] = []
         for (provider, task) in zip(listed, surveys) {
             let survey = await task.value
             let begun = SystemClock.bootTime()
@@ -208,11 +217,14 @@ extension ProviderService {
                 shown.lastReply = WhyDocument.Heard()
                 shown.lastReply?.reply = verdict.reply.summary
             }
-            overview.document.providers.append(shown)
+            var standing = provider.standing
+            if shown.state == SitesDocument.State.limited.rawValue { standing.worsen(to: .limited) }
+            ranked.append((standing.rank, shown))
             if provider.standing.isKnown { overview.known.insert(provider.name) }
             silent.formUnion(survey.silent)
             cost += SystemClock.bootTime() - begun + .microseconds(300)
         }
+        overview.document.providers = ranked.sorted { $0.rank < $1.rank }.map(\.shown)
         overview.document.total = total + (hour.map { $0.names - $0.rows.count } ?? 0)
         overview.document.silentNodes = silent.sorted()
         return (overview, cost)

@@ -47,6 +47,7 @@ package final class ProviderService: ProviderServing {
     let statistics: StatisticsSource
     let routeTrier = Mutex<(any RouteTrier)?>(nil)  // existential: Delivery is beside this target
     let recentProviders = CachedAnswer<Result<ProviderOverview, NodeError>>()
+    let lateMail = LateMailWatch()
     private let configuration: Mutex<Configuration>
 
     package init(
@@ -115,7 +116,7 @@ package final class ProviderService: ProviderServing {
                 return row.rule.filter.canMatch(domain: domain, address: address, group: group)
             }
             return (
-                GroupLoad.dueSenders(in: groups, queue.core),
+                GroupLoad.dueSenders(in: groups, at: now, queue),
                 rules.map { RuleDocument($0, at: now) }
             )
         }

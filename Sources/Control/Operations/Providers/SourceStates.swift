@@ -301,7 +301,10 @@ struct SourceStates {
         if first.has(.blocked, .rate) {
             sentence = "mail waits unless it can avoid \(name), because \(first.sentence)"
         }
-        if label == .sourcePaused { sentence = "\(name) is out of use, because \(first.sentence)" }
+        if label == .sourcePaused {
+            let extent = first.provider == nil ? "" : "partly "
+            sentence = "\(name) is \(extent)out of use, because \(first.sentence)"
+        }
         if all.count > 1 { sentence += " (\(all.count - 1) more in posthouse source list)" }
         return StatusReason(label, on: node, sentence, remedy: first.remedy).about(.source, source)
             .quoting(first.reply)

@@ -121,7 +121,9 @@ struct ThrottleSnapshot: Sendable {
             .learntRate,
             "mail from \(key.senderDomain.map(String.init) ?? key.sourceText) to "
                 + "\(providerTitle(key.provider)) is slowed to \(tuner.hourlyRate ?? 0) messages "
-                + "per hour"
+                + "per hour",
+            remedy: ProblemKind.learntRate.remedy.replacing(
+                "PROVIDER", with: shellWord(key.provider))
         ).about(.provider, key.provider).quoting(tuner.state.replies.last?.text)
     }
 
@@ -339,6 +341,7 @@ struct ThrottleSettings: Sendable {
     let messagesPerConnection: Int?
     /// Of one node, to all providers.
     let connections: Int
+    let lateAfter: Duration
     /// Mail goes to the recipients' own hosts, unless a route selects it.
     let isDirect: Bool
 
@@ -353,8 +356,14 @@ struct ThrottleSettings: Sendable {
             Set(settings.routes.flatMap(\.accounts)).subtracting(self.pools.keys).sorted()
         self.defaultPool = usual
         self.connections = settings.delivery.connections
+        self.lateAfter = settings.delivery.lateAfter
         self.proxiedPools = Set(settings.pools.filter { !$0.proxies.isEmpty }.map(\.name))
         self.messagesPerConnection = settings.delivery.statedMessagesPerConnection
+    }
+
+    /// Returns whether the provider is built in, in the settings, or the host of a route.
+    func isNamed(provider name: String) -> Bool {
+        QueueGroup.isHop(name) || self.directory.provider(named: name).isNamed
     }
 
     /// Nodes assign a provider only to groups with a backlog. For others, the name may tell it.

@@ -4,7 +4,9 @@
 
 package import API
 package import Cluster
-import MailQueue
+package import MailQueue
+import Networking
+import Primitives
 import SMTP
 
 extension QueueService {
@@ -26,6 +28,29 @@ extension QueueService {
             }
         }
         return SummaryDocument(providers)
+    }
+
+    package func waitingTimes() async -> WaitingTimes {
+        await self.recentWaits.value {
+            let (settings, start) = (self.throttle, SystemClock.bootTime())
+            var (times, cursor) = (WaitingTimes(), QueueCursor())
+            do {
+                while !cursor.isDone {
+                    let slice = try await self.node.read(advancing: &cursor) { queue, now, cursor in
+                        let wall = SystemClock.wallTime()
+                        return WaitingTimes(at: now, wall: wall, cursor: &cursor, in: queue) {
+                            let name = settings.provider(ofQueued: $0)
+                            return (name, settings.isNamed(provider: name))
+                        }
+                    }
+                    times.add(slice)
+                }
+            } catch {
+                // A node that is catching up does not know what waits.
+                times = WaitingTimes()
+            }
+            return (times, SystemClock.bootTime() - start)
+        }
     }
 }
 

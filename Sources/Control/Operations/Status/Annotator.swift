@@ -62,8 +62,8 @@ enum Annotator {
         return changes
     }
 
-    static func lostNodes(_ report: ClusterReport, at now: WallTime) -> [Annotation] {
-        report.nodes.filter { $0.state == .unreachable }.map {
+    static func lostNodes(_ status: ClusterStatus, at now: WallTime) -> [Annotation] {
+        status.nodes.filter { $0.state == .unreachable }.map {
             // A leader that has just started has heard no node for longer than that.
             let since = now + .milliseconds(-min($0.seenMilliseconds, 15_000))
             return Annotation(.nodeDown, $0.name, "node \($0.name) is unreachable", at: since)

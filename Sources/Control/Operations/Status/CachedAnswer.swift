@@ -6,13 +6,16 @@ import Networking
 import Primitives
 
 actor CachedAnswer<Value: Sendable> {
-    /// An answer is kept this many times as long as it took, within `lifetimes`.
+    /// An answer is kept this many times as long as it took, within the two limits.
     private static var costFactor: Int { 100 }
-    private static var lifetimes: ClosedRange<Duration> { .seconds(2)...Duration.seconds(20) }
+    private static var lifetimeMin: Duration { .seconds(2) }
 
+    private let lifetimeMax: Duration
     private var latest: Task<(value: Value, cost: Duration), Never>?
     /// Nil while `latest` runs.
     private var expiry: Instant?
+
+    init(lifetimeMax: Duration = .seconds(20)) { self.lifetimeMax = lifetimeMax }
 
     func value(_ make: @escaping @Sendable () async -> (value: Value, cost: Duration)) async
         -> Value
@@ -23,9 +26,9 @@ actor CachedAnswer<Value: Sendable> {
         let task = Task { await make() }
         (self.latest, self.expiry) = (task, nil)
         let (value, cost) = await task.value
-        let lifetime = max(Self.lifetimes.lowerBound, cost * Self.costFactor)
+        let lifetime = max(Self.lifetimeMin, cost * Self.costFactor)
         if self.latest == task {
-            self.expiry = SystemClock.bootTime() + min(lifetime, Self.lifetimes.upperBound)
+            self.expiry = SystemClock.bootTime() + min(lifetime, self.lifetimeMax)
         }
         return value
     }

@@ -8,7 +8,7 @@
 // For example, a node that restarts and misses one check causes no warning. A node that is down for
 // an hour causes one warning that it is unreachable on each other node, and not one for each check.
 //
-// See       HealthInputs (the sentences); alarms have lines of their own.
+// See       StatusVerdict (the problems); alarms have lines of their own.
 
 import API
 import Cluster
@@ -17,6 +17,7 @@ import MailQueue
 import Metrics
 import NodeAPI
 import Primitives
+import Replication
 import Synchronization
 
 /// The reasons already logged, and those found by the last check. A reason is logged only after
@@ -36,7 +37,7 @@ struct HealthLog {
     ) -> (begun: [StatusReason], over: [StatusReason]) {
         var now: Set<Key> = []
         var begun: [StatusReason] = []
-        for reason in reasons where !reason.label.isAlarm {
+        for reason in reasons where reason.label.alarmName == nil {
             let key = Key(label: reason.name, node: reason.node)
             guard now.insert(key).inserted, self.found.contains(key), self.told[key] == nil else {
                 continue
@@ -72,26 +73,27 @@ final class HealthMonitor: Sendable {
     private let accounts = Mutex(
         GaugeFamily(label: "posthouse_account_problem", by: "account", "kind"))
     private let flowLog = Mutex(HealthLog())
+    private let lateLog = Mutex(HealthLog())
     private let log = Mutex(HealthLog())
     private let logger: Logger
 
     init(_ logger: Logger) { self.logger = logger }
 
-    func record(_ status: ClusterStatus) {
+    func record(_ status: ClusterStatus, _ flow: FlowVerdict) {
         self.healthy.record(status.reasons.isEmpty ? 1 : 0)
         self.oldest.record(status.queue?.oldestSeconds ?? 0)
         self.zones.record(status.zones?.count ?? 0)
         self.canLoseZone.record(status.canLoseZone == true ? 1 : 0)
-        self.inOneZone.record(status.messagesInOneZone)
+        self.inOneZone.record(status.tolerance?.messagesInOneZone ?? 0)
         for (label, gauge) in self.warnings {
             gauge.record(Int64(status.warnings.count { $0.label == label }))
         }
-        for (state, gauge) in self.flow { gauge.record(status.flow.state == state ? 1 : 0) }
+        for (state, gauge) in self.flow { gauge.record(flow.state == state ? 1 : 0) }
         var (symptoms, accounts) = (TrafficSample.Series(), TrafficSample.Series())
         for reason in status.reasons + status.warnings {
             if let node = reason.node { symptoms[[node, reason.name]] = 1 }
         }
-        for warning in status.flow.warnings {
+        for warning in flow.warnings {
             if let account = warning.subject?.name { accounts[[account, warning.name]] = 1 }
         }
         self.symptoms.withLock { $0.record(symptoms) }
@@ -110,6 +112,16 @@ final class HealthMonitor: Sendable {
         for outage in over {
             self.logger.notice("resolved: mail did not flow", metadata: ["label": "\(outage.name)"])
         }
+    }
+
+    func logLateMail(in warnings: [StatusReason]) {
+        let (begun, over) = self.lateLog.withLock {
+            $0.look(warnings.filter { $0.label == .mailLate })
+        }
+        for late in begun {
+            self.logger.warning("mail is late", metadata: ["reason": "\(late.sentence)"])
+        }
+        if !over.isEmpty { self.logger.notice("resolved: mail was late") }
     }
 
     func record(_ held: HeldReports) {

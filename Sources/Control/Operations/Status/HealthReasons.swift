@@ -1,9 +1,6 @@
-// HealthReasons.swift - derives health, reasons and notes from a node's view of the cluster.
+// HealthReasons.swift - derives the problems of the quorum, the members and the copies.
 //
-// Takes     plain values; Cluster's HealthInputs has them.
-// Gives     reasons, without a limit; the cluster is healthy if and only if there are none.
-//           Notes, which do not affect health: operations in progress and things to check.
-// Never     a node, links, clocks.
+// Never     a node, links, clocks: it reads only the reports in a `ClusterStatus`.
 // See       Docs/Reference/Status.md (what each means), HealthReasonsTests.
 
 import API
@@ -13,41 +10,56 @@ import Primitives
 import QueueModel
 import Replication
 
-extension HealthInputs {
+extension NodeReport {
+    /// How long the node may be away before somebody must be told.
+    fileprivate var plannedAbsence: Duration {
+        self.isDrained ? PlannedWork.maintenance : self.hasStoppedInOrder ? PlannedWork.stop : .zero
+    }
+}
+
+enum PlannedWork {
+    /// An upgrade or a reboot is over within this time.
+    static let stop = Duration.seconds(900)
+    /// An operator who drains or removes a node knows that it is away.
+    static let maintenance = Duration.seconds(86_400)
+}
+
+extension ClusterStatus {
     /// A node that lags by more entries gets a note. `posthouse_commit_lag` alerts at the same
     /// value.
     static let lagEntriesMax: UInt64 = 10_000
 
-    var health: ClusterHealth {
-        guard self.hasQuorum else { return .noQuorum }
-        return self.reasons.isEmpty ? .healthy : .degraded
+    var memberProblems: [StatusReason] {
+        guard !self.isAlone else { return self.drainReasons + self.startReasons + self.levelNotes }
+        return self.clusterReasons + self.levelNotes + self.zoneNotes
+            + self.nodes.flatMap(self.notes(on:))
     }
 
-    var reasons: [StatusReason] {
-        guard !self.isAlone else {
-            return self.drainReasons + self.alarmReasons + self.startReasons
-        }
+    private var clusterReasons: [StatusReason] {
         // A removed node cannot reach its peers, so do not report them as faulty.
-        if self.alarms.contains(.removed) { return [self.reason(for: .removed)] }
+        if self.hasOwn(.removed) { return [] }
         if self.awaitsRaise {
             let sentence = "\(self.node) handles no mail until the previous upgrade is finalized"
             return [StatusReason(.nodeStarting, sentence, remedy: LevelReadiness.waitRemedy)]
         }
-        return self.quorumReasons + self.voterReasons + self.cutReasons
-            + self.drainReasons + self.copyReasons
-            + self.zoneReasons + self.alarmReasons + self.startReasons
+        return self.quorumReasons + self.voterReasons + self.cutReasons + self.drainReasons
+            + self.copyReasons + self.zoneReasons + self.startReasons
     }
 
     /// A script that has waited for `cluster health` expects to be able to send mail.
     private var startReasons: [StatusReason] {
-        self.awaitsListeners ? [StatusReason(.nodeStarting, "this node is starting")] : []
+        guard self.own?.state == .starting, self.queue != nil else { return [] }
+        return [StatusReason(.nodeStarting, "this node is starting")]
     }
 
-    /// Without a limit on their number.
-    var notes: [StatusReason] {
-        let own = self.levelNotes + self.retentionNotes
-        guard !self.isAlone else { return own }
-        return own + self.zoneNotes + self.members.flatMap(self.notes(on:))
+    /// The peers to which this node has a working link.
+    private var heardPeers: [(report: NodeReport, vitals: NodeVitals)] {
+        self.nodes.compactMap { report in
+            guard report.name != self.node, report.state != .unreachable,
+                Duration.milliseconds(report.seenMilliseconds) < MemberPeers.silenceMax
+            else { return nil }
+            return report.vitals.map { (report, $0) }
+        }
     }
 
     func names(_ list: [NodeName], _ word: String = "and") -> String {
@@ -63,18 +75,22 @@ extension HealthInputs {
     // MARK: Voters.
 
     private var quorumReasons: [StatusReason] {
-        guard !self.hasQuorum else { return [] }
-        if let (sentence, remedy) = self.rejoining {
-            return [StatusReason(.notFounded, on: self.node, sentence, remedy: remedy)]
+        guard !self.hasQuorum, !self.problems.contains(where: { $0.label == .notFounded }) else {
+            return []
         }
-        guard !self.voters.isEmpty else {
+        let (reached, voters) = (self.local.votersReachable, self.local.voters)
+        guard voters > 0 else {
             return [
                 StatusReason(
                     .notFounded, on: self.node,
-                    "\(self.node) \(self.waitsFor ?? "belongs to no cluster yet")")
+                    "\(self.node) \(self.local.waitsFor ?? "belongs to no cluster yet")")
             ]
         }
-        if let leader = self.unreachedLeader {
+        let followed = self.heardPeers.compactMap { _, vitals in
+            vitals.leader.flatMap { vitals.unreached.contains($0) ? nil : $0 }
+        }
+        let lost = self.nodes.filter { $0.state == .unreachable }.map(\.name)
+        if let leader = followed.first(where: lost.contains) {
             return [
                 StatusReason(
                     .noQuorum,
@@ -82,8 +98,7 @@ extension HealthInputs {
                     remedy: "repair the network between \(self.node) and \(leader)")
             ]
         }
-        let reached = self.voters.count { $0.presence == .reached }
-        if 2 * reached > self.voters.count {
+        if 2 * reached > voters {
             return [
                 StatusReason(
                     .noQuorum,
@@ -96,7 +111,7 @@ extension HealthInputs {
         return [
             StatusReason(
                 .noQuorum,
-                "there is no working leader: \(reached) of \(self.voters.count) voters are "
+                "there is no working leader: \(reached) of \(voters) voters are "
                     + "reachable from \(self.node)",
                 remedy: self.quorumRemedy)
         ]
@@ -105,18 +120,18 @@ extension HealthInputs {
     /// Only disks that kept their votes and entries can form a majority. Replaced and rolled-back
     /// disks do not count.
     private var quorumRemedy: String {
-        if self.alarms.contains(.sessionRefused) {
+        if self.hasOwn(.sessionRefused) {
             return ProblemKind.voterRefused.remedy(on: self.node)
         }
-        let lost = self.voters.filter { $0.presence == .replaced || $0.presence == .refused }
-        if 2 * (self.voters.count - lost.count) <= self.voters.count {
-            let names = self.names(lost.compactMap(\.name), "or")
+        let lost = self.nodes.filter { $0.vote == .replaced || $0.vote == .refused }
+        if 2 * (self.local.voters - lost.count) <= self.local.voters {
+            let names = self.names(lost.map(\.name), "or")
             return
                 "restore the last data directory of \(names), as it was when the node stopped, and "
                 + "start the node; if that directory is lost, stop all nodes and run "
                 + "posthouse cluster recover on a surviving node"
         }
-        let absent = self.voters.filter { $0.presence == .absent }.compactMap(\.name)
+        let absent = self.nodes.filter { $0.vote == .absent }.map(\.name)
         guard !absent.isEmpty else {
             return "wait for the election; if it does not end, check the nodes' logs"
         }
@@ -127,52 +142,70 @@ extension HealthInputs {
 
     /// Reports that all reachable nodes are drained: mail is stuck, and balancers have no target.
     private var drainReasons: [StatusReason] {
-        let reached = self.members.filter(\.isReached)
-        guard self.hasQuorum, !reached.isEmpty, reached.allSatisfy(\.isDraining) else { return [] }
+        let reached = self.nodes.filter { $0.state != .unreachable }
+        guard self.hasQuorum, !reached.isEmpty, reached.allSatisfy(\.isDrained) else { return [] }
         let one = reached.only?.name
-        return [
-            StatusReason(
-                .allDrained, on: one,
-                "\(self.names(reached.map(\.name))) \(one == nil ? "are" : "is") drained: no node "
-                    + "delivers mail",
-                remedy: "posthouse cluster undrain \(reached[0].name)")
-        ]
+        var reason = StatusReason(
+            .allDrained, on: one,
+            "\(self.names(reached.map(\.name))) \(one == nil ? "are" : "is") drained: no node "
+                + "delivers mail",
+            remedy: "posthouse cluster undrain \(reached[0].name)")
+        // The only node cannot be drained without this effect.
+        if self.nodes.count == 1 { reason.plannedFor = PlannedWork.stop }
+        return [reason]
     }
 
     private var cutReasons: [StatusReason] {
-        self.cutVoters.map { one, other in
-            StatusReason(
-                .voterUnreachable, on: other, "voters \(one) and \(other) cannot reach each other",
-                remedy: "repair the network between \(one) and \(other)")
-        }
-    }
-
-    private var voterReasons: [StatusReason] {
-        self.voters.compactMap { voter in
-            let name = voter.name.map { "voter \($0)" } ?? "a voter with an unknown name"
-            switch voter.presence {
-            case .reached: return nil
-            case .replaced:
-                return StatusReason(
-                    .voterReplaced, on: voter.name,
-                    "\(name) came back with a new disk, and does not vote yet",
-                    remedy: self.hasQuorum
-                        ? nil : "the node votes again once there is a leader")
-            case .refused:
-                return StatusReason(
-                    .voterRefused, on: voter.name,
-                    "the data directory of \(name) was rolled back or copied")
-            case .absent:
-                return StatusReason(
-                    .voterUnreachable, on: voter.name,
-                    "\(name) is unreachable\(self.cause(voter.lastError))",
-                    remedy: self.remedy(for: voter))
+        // A node that was paused misses all its peers for a moment, which shows no broken link.
+        let voters = self.heardPeers.filter { $0.vote != nil && !$1.unreached.contains(self.node) }
+        return voters.flatMap { one, vitals in
+            voters.filter { other, theirs in
+                one.name < other.name && vitals.unreached.contains(other.name)
+                    && theirs.unreached.contains(one.name)
+            }.map { other, _ in
+                StatusReason(
+                    .voterUnreachable, on: other.name,
+                    "voters \(one.name) and \(other.name) cannot reach each other",
+                    remedy: "repair the network between \(one.name) and \(other.name)")
             }
         }
     }
 
-    private func remedy(for voter: Voter) -> String {
-        guard let name = voter.name else { return "start the node that is not running" }
+    private var voterReasons: [StatusReason] {
+        let named = self.nodes.compactMap(self.reason(aboutVoter:))
+        guard self.local.voters - self.local.votersReachable > named.count else { return named }
+        return named + [
+            StatusReason(
+                .voterUnreachable, "a voter with an unknown name is unreachable",
+                remedy: "start the node that is not running")
+        ]
+    }
+
+    private func reason(aboutVoter voter: NodeReport) -> StatusReason? {
+        let name = "voter \(voter.name)"
+        switch voter.vote {
+        case nil, .reached: return nil
+        case .replaced:
+            return StatusReason(
+                .voterReplaced, on: voter.name,
+                "\(name) came back with a new disk, and does not vote yet",
+                remedy: self.hasQuorum ? nil : "the node votes again once there is a leader")
+        case .refused:
+            return StatusReason(
+                .voterRefused, on: voter.name,
+                "the data directory of \(name) was rolled back or copied")
+        case .absent:
+            var reason = StatusReason(
+                .voterUnreachable, on: voter.name,
+                "\(name) is unreachable\(self.cause(voter.lastError))",
+                remedy: self.remedy(for: voter))
+            reason.plannedFor = voter.plannedAbsence
+            return reason
+        }
+    }
+
+    private func remedy(for voter: NodeReport) -> String {
+        let name = voter.name
         guard !voter.desired.isLeaving else {
             return "wait: its removal is under way (posthouse cluster undrain \(name) cancels the "
                 + "removal)"
@@ -198,12 +231,13 @@ extension HealthInputs {
             let later =
                 "; five minutes after a node is lost, its copies are recreated on other nodes"
             let mayCopy = self.hasQuorum && copies.takers > copies.reached
-            return [
-                StatusReason(
-                    .copiesUnreachable, on: copies.absent.only,
-                    "\(few); the other copies are on \(self.names(copies.absent))",
-                    remedy: "start \(self.names(copies.absent))\(mayCopy ? later : "")")
-            ]
+            var reason = StatusReason(
+                .copiesUnreachable, on: copies.absent.only,
+                "\(few); the other copies are on \(self.names(copies.absent))",
+                remedy: "start \(self.names(copies.absent))\(mayCopy ? later : "")")
+            let absent = self.nodes.filter { copies.absent.contains($0.name) }
+            reason.plannedFor = absent.map(\.plannedAbsence).min() ?? .zero
+            return [reason]
         }
         if copies.wanted < copies.needed {
             return [
@@ -262,96 +296,36 @@ extension HealthInputs {
         ]
     }
 
-    private var retentionNotes: [StatusReason] {
-        guard !self.unstatedRetention.isEmpty else { return [] }
-        let times = self.unstatedRetention.prefix(3).joined(separator: ", ")
-        return [
-            StatusReason(
-                .retentionUnstated,
-                "the settings no longer have \(times): that time still applies to existing "
-                    + "content, but the content of new mail is no longer kept")
-        ]
-    }
-
-    private func notes(on member: Member) -> [StatusReason] {
+    private func notes(on member: NodeReport) -> [StatusReason] {
         let name = member.name
+        let (isReached, isVoter) = (member.state != .unreachable, member.role == "voter")
         var notes: [StatusReason] = []
         func note(_ label: ProblemKind, _ sentence: String) {
             notes.append(StatusReason(label, on: name, "\(name) \(sentence)"))
         }
-        if !member.isReached, !member.isVoter {
-            note(
-                .workerUnreachable, "is unreachable\(self.cause(member.lastError))")
+        if !isReached, !isVoter {
+            note(.workerUnreachable, "is unreachable\(self.cause(member.lastError))")
         }
         switch member.desired {
         case .leaving, .dead:
-            note(
-                .leaving, "is being removed")
-        case .promoted where !member.isVoter, .pinned where !member.isVoter:
-            note(
-                .promotion, "is being promoted to a voter")
-        case .demoted where member.isVoter:
+            note(.leaving, "is being removed")
+        case .promoted where !isVoter, .pinned where !isVoter:
+            note(.promotion, "is being promoted to a voter")
+        case .demoted where isVoter:
             note(.demotion, "is being demoted to a worker")
         case .none, .promoted, .pinned, .demoted, .removed: break
         }
-        if member.isDraining, !member.desired.isLeaving {
-            note(
-                .draining, "is drained: it starts no new deliveries or sessions")
-        } else if member.isStopping {
+        if member.isDrained, !member.desired.isLeaving {
+            note(.draining, "is drained: it starts no new deliveries or sessions")
+        } else if isReached, !member.isDrained, member.vitals?.phase == .stopping {
             note(.stopping, "is stopping")
         }
         if member.refusesBodies {
-            note(
-                .noBodies, "accepts no mail and no copies: its disk is low on space")
+            note(.noBodies, "accepts no mail and no copies: its disk is low on space")
         }
-        if member.isReached, member.lag > Self.lagEntriesMax {
-            note(
-                .behind, "is \(member.lag) log entries behind")
+        if isReached, member.lag > Self.lagEntriesMax {
+            note(.behind, "is \(member.lag) log entries behind")
         }
         return notes
-    }
-}
-
-// MARK: Alarms.
-
-extension HealthInputs {
-    /// A partial alarm becomes critical only as the cause of `mail_refused`.
-    private var alarmReasons: [StatusReason] {
-        let own = self.alarms.map { alarm -> StatusReason in
-            let reason = self.reason(for: alarm)
-            return self.partialAlarms.contains(alarm) ? reason.unconfirmed : reason
-        }
-        return own + self.peerAlarms.map { self.reason(for: $0.alarm, of: $0.node) }
-    }
-
-    private func reason(for alarm: Alarm, of peer: NodeName? = nil) -> StatusReason {
-        let node = peer ?? self.node
-        func make(_ sentence: String) -> StatusReason {
-            StatusReason(alarm.label, on: node, sentence)
-        }
-        switch alarm {
-        case .disk:
-            return make("disk space on \(node) is low: it refuses some or all new mail with 452")
-        case .quota:
-            return make("the queue is almost full: some or all new mail is refused with 452")
-        case .clock:
-            return make("the clock of \(node) does not agree with a majority of the nodes")
-        case .stateDiffers:
-            let others = self.stateDiffers.isEmpty ? "another node" : self.names(self.stateDiffers)
-            return make("the state of \(others) differs from that of \(node) at the same log entry")
-        case .bodyLost:
-            return make("the only copy of a message is lost: its senders are notified")
-        case .bodyDamaged:
-            return make("a message body on the disk of \(node) is damaged")
-        case .garbageRefused:
-            return make(
-                "a safety check stopped \(node) from deleting message bodies that are still needed")
-        case .removed:
-            return make("\(node) was removed from the cluster")
-        case .sessionRefused:
-            return make("the data directory of \(node) was rolled back or copied")
-        case .noCopies:
-            return make("too few nodes accept copies of new mail: \(node) refuses new mail")
-        }
     }
 }

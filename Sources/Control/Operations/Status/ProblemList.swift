@@ -18,13 +18,13 @@ struct ProblemList {
     /// Recipients in an hour.
     static let failuresMin: UInt64 = 100
     private static let providersMax = 5
-    /// A change of settings is a suspect for this long.
-    private static let suspectTime = Duration.seconds(86_400)
+    /// The last change of the settings is shown for this long.
+    private static let changeTime = Duration.seconds(86_400)
 
     var status: ClusterStatus
     var providers = ProviderOverview()
-    /// The oldest first.
-    var versions: [SettingsVersion] = []
+    /// The newest version of the settings, unless it is the first one.
+    var lastChange: SettingsVersion?
     var now: WallTime
 
     var document: ProblemsDocument {
@@ -33,13 +33,13 @@ struct ProblemList {
         reasons += self.providerProblems(besides: reasons) + self.failingProviders
         for (index, reason) in reasons.enumerated() {
             let counts = self.providers(of: reason).map { $0.queue.due + $0.queue.deferred }
-            reasons[index].waiting = counts.isEmpty ? nil : counts.reduce(0, +)
+            reasons[index].waiting = reason.waiting ?? counts.nilIfEmpty?.reduce(0, +)
         }
-        let reports = reasons + self.status.report.symptoms.map(\.problem)
+        let reports = reasons + self.status.symptoms.map(\.problem)
         let all = StatusReason.ranked(reasons).withoutDuplicates { [$0.name, $0.sentence] }
             .map { self.entry(for: $0, among: reports) }
         var document = ProblemsDocument()
-        document.flow = .init(self.status.flow.state.rawValue, self.status.flow.sentence)
+        document.flow = self.status.flow
         document.safety = self.safety(all)
         document.problems = Array(all.prefix(ProblemsDocument.problemsMax))
         return document
@@ -78,7 +78,7 @@ struct ProblemList {
     /// closed.
     private func providerProblems(besides known: [StatusReason]) -> [StatusReason] {
         // The list of providers can be a few seconds older than the status.
-        guard self.status.report.queue?.deferred != 0 else { return [] }
+        guard self.status.queue?.deferred != 0 else { return [] }
         let named = known.filter { $0.subject?.kind == .host }.flatMap(self.providers(of:)).map(
             \.provider)
         return self.providers.document.providers.compactMap { provider -> StatusReason? in
@@ -139,40 +139,13 @@ struct ProblemList {
         if isHost, let first = self.providers(of: reason).first {
             problem.subject?.name = first.title
         }
-        problem.suspect = self.suspect(of: problem).map(ConfigHistoryDocument.Version.init)
+        if reason.label.has(.dependsOnSettings), let lastChange,
+            self.now - lastChange.time < Self.changeTime
+        {
+            problem.lastChange = ConfigHistoryDocument.Version(lastChange)
+        }
         problem.steps = ProblemsDocument.Step.all(for: problem)
         return problem
-    }
-
-    /// The recent version that brought the subject's name in, or else the newest that changed the
-    /// tables that the problem depends on.
-    private func suspect(of problem: Problem) -> SettingsVersion? {
-        let isRoute = problem.subject.map { $0.kind == "site" && QueueGroup.isHop($0.name) }
-        let tables =
-            isRoute == true && problem.kind == .providerSuspended
-            ? ["route"] : problem.kind?.settingsTables ?? []
-        guard !tables.isEmpty else { return nil }
-        let recent = zip(self.versions, self.versions.dropFirst()).suffix(10).reversed()
-            .filter { self.now - $1.time < Self.suspectTime }
-        if let subject = problem.subject, subject.kind != "node" {
-            let name = providerTitle(subject.name)
-            let host = name.lastIndex(of: ":").map { String(name[..<$0]) } ?? name
-            // A host that is no longer named was the fault of a version that has been corrected.
-            if subject.kind == "host" || isRoute == true,
-                [name, host].contains(where: { word in
-                    self.versions.last?.text.holds(word) == false
-                        && recent.contains { $0.0.text.holds(word) }
-                })
-            {
-                return nil
-            }
-            for word in [name, host] where self.versions.last?.text.holds(word) == true {
-                if let found = recent.first(where: { !$0.0.text.holds(word) }) { return found.1 }
-            }
-        }
-        return recent.map(\.1).first { version in
-            tables.contains { version.summary.holds(" \($0)") }
-        }
     }
 
     private func safety(_ problems: [Problem]) -> ProblemsDocument.Answer {
@@ -189,13 +162,6 @@ struct ProblemList {
         let isHurt = problems.contains { $0.area == "safety" && $0.severity != "note" }
         if isHurt || self.status.health == .degraded { return .init("degraded", margin) }
         return .init(count == 0 ? "single" : "safe", margin)
-    }
-}
-
-extension String {
-    /// By bytes, which is much faster than by characters on a long text.
-    fileprivate func holds(_ part: String) -> Bool {
-        Array(self.utf8).firstRange(of: Array(part.utf8)) != nil
     }
 }
 

@@ -21,12 +21,8 @@ extension ProblemsDocument.Step {
     }
 
     static func all(for problem: ProblemsDocument.Problem) -> [Self] {
-        var steps: [Self] = []
-        if let version = problem.suspect?.version {
-            steps = [
-                Self("See what version \(version) changed", "config diff \(version)"),
-                Self("Return to version \(version - 1)", "config rollback \(version - 1)"),
-            ]
+        let change = problem.lastChange.map {
+            Self("See the last change of the settings", "config diff \($0.version)")
         }
         if problem.kind?.step == .finalize {
             return [Self("See whether the upgrade can be finalized", "cluster finalize --dry-run")]
@@ -37,8 +33,8 @@ extension ProblemsDocument.Step {
                 Self("Send them again", "queue release --state held-report"),
             ]
         }
-        guard let subject = problem.subject else { return steps }
-        return steps + Self.steps(problem.kind?.step, about: subject)
+        guard let subject = problem.subject else { return change.asArray }
+        return Self.steps(problem.kind?.step, about: subject) + change.asArray
     }
 
     private static func steps(

@@ -3,20 +3,33 @@
 import API
 import Cluster
 import NodeAPI
+import Replication
 
-extension ClusterDocument {
-    init(_ status: ClusterStatus) {
-        self = status.report.document
-        self.status = status.health.rawValue
-        self.flow = .init(status.flow.state.rawValue, status.flow.sentence)
-        self.term = "\(status.term)"
-        self.alarms = status.alarms.map(\.rawValue)
-        self.reasons = status.reasons.map { ReasonDocument($0) }
-        self.notes = status.notes.map { ReasonDocument($0) }
-        self.rules = status.rules
-        self.bottleneck = status.bottleneck
-        (self.zones, self.canLoseZone) = (status.zones, status.canLoseZone)
-        self.nodes = status.nodes.map { Node($0, in: status) }
+extension ClusterStatus {
+    /// Call once `problems` is complete.
+    mutating func completeDocument() {
+        self.document.status = self.health.rawValue
+        self.document.term = "\(self.term)"
+        self.document.alarms = self.own?.vitals?.alarms ?? []
+        self.document.reasons = self.reasons.map { ReasonDocument($0) }
+        self.document.notes = self.notes.map { ReasonDocument($0) }
+        if let tolerance {
+            self.document.canLoseZone = self.hasQuorum && tolerance.canLoseZone
+            self.document.zones = tolerance.zones.map { zone in
+                var shown = ClusterDocument.Zone()
+                (shown.name, shown.nodes, shown.voters) = (zone.name, zone.nodes, zone.voters)
+                shown.canLose = self.hasQuorum && tolerance.canLose(zone)
+                return shown
+            }
+        }
+        self.document.nodes = self.nodes.map { ClusterDocument.Node($0, in: self) }
+        self.document.clusterRates = ClusterDocument.Rates(of: self.document.nodes)
+        // A lease is being sent only if it has a connection. The others wait on their node.
+        let sending = self.nodes.filter { $0.state != .unreachable }.reduce(0) {
+            $0 + min($1.leases, $1.sessions.outgoing)
+        }
+        let leased = self.queue?.leased ?? 0
+        self.document.queue?.sending = min(leased, sending)
     }
 }
 
@@ -36,11 +49,11 @@ extension ReasonDocument {
 }
 
 extension ClusterDocument.Node {
-    fileprivate init(_ node: ClusterReport.Node, in status: ClusterStatus) {
+    fileprivate init(_ node: NodeReport, in status: ClusterStatus) {
         self = node.document
         self.state = node.state.rawValue
         self.zone = status.zones?.first { $0.nodes.contains(node.name) }?.name
-        let own = (status.reasons + status.warnings).filter { $0.node == node.name }
+        let own = status.problems.filter { $0.node == node.name && $0.weight != .note }
         // A host's failure is no symptom of the node that has happened to see it.
         self.symptoms = Set(own.filter { $0.label.subject != .host }.map(\.name)).sorted()
         self.adminURL = node.vitals?.adminURL

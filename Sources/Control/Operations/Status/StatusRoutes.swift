@@ -28,7 +28,7 @@ extension RouteList<any StatusServing> {
 
     package static var clusterStatus: Self {
         var routes = Self()
-        routes.add(API.clusterStatus) { service, _, _ in ClusterDocument(await service.status()) }
+        routes.add(API.clusterStatus) { service, _, _ in await service.status().document }
         return routes
     }
 }

@@ -50,14 +50,23 @@ package final class StatusService: StatusServing {
     package var readiness: Readiness { self.node.readiness }
 
     package func status() async -> ClusterStatus {
-        let (settings, keys) = (self.throttle, self.keyNotes.withLock { $0 })
-        var status = await self.node.report { report, inputs, queue, now in
-            ClusterStatus(
-                report, inputs, ThrottleSnapshot(settings, queue, at: now), queue, keys: keys,
-                prober: self.prober)
+        await self.node.report { facts, queue, now in
+            var status = facts
+            self.judge(&status, queue, ThrottleSnapshot(self.throttle, queue, at: now))
+            return status
         }
-        status.bottleneck = self.bottleneck.document
-        return status
+    }
+
+    @discardableResult
+    private func judge(
+        _ status: inout ClusterStatus, _ queue: MailQueue, _ throttle: ThrottleSnapshot
+    ) -> FlowVerdict {
+        // The last look at late mail may be older than the delivery of that mail.
+        let hasOldMail = .seconds(status.queue?.oldestSeconds ?? 0) >= throttle.settings.lateAfter
+        let late = hasOldMail ? self.providers.lateMail.problems : []
+        status.document.bottleneck = self.bottleneck.document
+        return status.judge(
+            queue, throttle, found: late + self.keyNotes.withLock { $0 }, prober: self.prober)
     }
 
     package func problems() async -> ProblemsDocument {
@@ -66,7 +75,8 @@ package final class StatusService: StatusServing {
         if case .success(let found) = await self.providers.providerOverview() { providers = found }
         let (versions, now) = await self.node.peek { ($0.records.settingsVersions, $1) }
         return ProblemList(
-            status: await self.status(), providers: providers, versions: versions,
+            status: await self.status(), providers: providers,
+            lastChange: versions.dropFirst().last,
             now: await self.node.wallTime(of: now)
         ).document
     }
@@ -80,28 +90,29 @@ package final class StatusService: StatusServing {
         let annotations = AnnotationWriter(self.node)
         let (zones, traffic) = (ZoneMetrics(), TrafficMetrics())
         self.node.logBrakeWarnings()
-        self.node.watchReports { report, inputs, queue, now in
+        self.node.watchReports { facts, queue, now in
+            var status = facts
             let throttle = ThrottleSnapshot(self.throttle, queue, at: now)
-            let status = ClusterStatus(
-                report, inputs, throttle, queue, keys: self.keyNotes.withLock { $0 },
-                prober: self.prober)
-            self.prober.run(for: status.flow, by: self.providers.routeTrier.withLock { $0 })
-            self.node.tellPeers(findings: status.findings)
-            health.record(status)
+            let flow = self.judge(&status, queue, throttle)
+            self.prober.run(for: flow, by: self.providers.routeTrier.withLock { $0 })
+            self.node.tellPeers(findings: flow.forPeers)
+            health.record(status, flow)
             health.record(queue.core.heldReports)
-            if !inputs.isAlone { health.logChanges(in: status.reasons) }
+            if !status.isAlone, !status.hasOwn(.removed) { health.logChanges(in: status.reasons) }
             // An outage is not over while its mail still waits and nothing is delivered.
-            if status.flow.state != .idle || status.queue?.oldestSeconds == nil {
-                health.logChanges(in: status.flow)
+            if flow.state != .idle || status.queue?.oldestSeconds == nil {
+                health.logChanges(in: flow)
             }
+            health.logLateMail(in: status.warnings)
             let loads = GroupLoad.all(at: now, in: queue)
             providers.record(throttle, loads)
-            self.bottleneck.look(report, throttle, loads, queue)
+            self.bottleneck.look(status, throttle, loads, queue)
             zones.record(status)
             traffic.sampleIfDue(self)
-            guard report.leader == report.node else { return }
+            self.providers.lateMail.lookIfDue(self.providers)
+            guard status.leader == status.node else { return }
             whileLeading()
-            annotations.look(report, throttle, queue)
+            annotations.look(status, throttle, queue)
         }
     }
 }

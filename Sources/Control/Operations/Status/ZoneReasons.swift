@@ -11,9 +11,9 @@ import Primitives
 import QueueModel
 import Replication
 
-extension HealthInputs {
+extension ClusterStatus {
     var zoneReasons: [StatusReason] {
-        guard self.hasQuorum, let tolerance = self.zones else { return [] }
+        guard self.hasQuorum, let tolerance else { return [] }
         var reasons: [StatusReason] = []
         if tolerance.isSpreadingVoters {
             reasons.append(
@@ -34,7 +34,7 @@ extension HealthInputs {
     }
 
     var zoneNotes: [StatusReason] {
-        guard self.hasQuorum, let tolerance = self.zones else { return [] }
+        guard self.hasQuorum, let tolerance else { return [] }
         guard tolerance.unzoned.isEmpty else {
             let one = tolerance.unzoned.only
             return [
@@ -96,7 +96,7 @@ extension HealthInputs {
     }
 
     private func voterRemedy(_ tolerance: ZoneTolerance) -> String {
-        let absent = self.voters.filter { $0.presence != .reached }.compactMap(\.name)
+        let absent = self.nodes.filter { $0.vote ?? .reached != .reached }.map(\.name)
         if !absent.isEmpty {
             return
                 "bring \(self.names(absent)) back; if permanently lost: posthouse cluster remove "
@@ -105,8 +105,8 @@ extension HealthInputs {
         if tolerance.zones.count == 2 {
             return "add a node in a third zone: with two zones, one always has half of the voters"
         }
-        let kept = self.members.filter {
-            $0.isVoter ? $0.desired == .pinned : $0.desired == .demoted || $0.isDraining
+        let kept = self.nodes.filter {
+            $0.role == "voter" ? $0.desired == .pinned : $0.desired == .demoted || $0.isDrained
         }
         let wishes =
             kept.isEmpty

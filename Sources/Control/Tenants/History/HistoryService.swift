@@ -7,6 +7,7 @@ package import API
 package import Cluster
 package import Directories
 package import History
+import MailQueue
 import NIOCore
 import Networking
 package import Primitives
@@ -177,20 +178,53 @@ package final class HistoryService: Sendable {
         scope: AccountScope? = nil, recipient: Int? = nil
     ) async throws(HistoryFailure) -> (cluster: ClusterID, trace: Trace) {
         let local = self.local
-        let job: @Sendable (EventStore) throws(HistoryFault) -> Trace = {
+        let job: @Sendable (EventStore) throws(HistoryFault) -> (Search, UInt64) = {
             store throws(HistoryFault) in
-            try store.trace(
-                [text], since: since, limit: limit, account: account,
+            let search = try store.search(
+                for: [text], since: since, limit: limit, account: account,
                 recipient: recipient, local: local, scope: scope)
+            return (search, store.lastMissingIndex)
         }
-        var trace = try await self.ask(job)
+        var (search, missing) = try await self.ask(job)
         // Another node may have accepted the message a moment ago.
-        if trace.messages.isEmpty, self.node.isClustered, await self.node.tryReadBarrier() {
-            trace = try await self.ask(job)
+        if search.trace.messages.isEmpty, self.node.isClustered, await self.node.tryReadBarrier() {
+            (search, missing) = try await self.ask(job)
         }
         let state = await self.node.state()
+        var queued = QueuedEvents(upTo: missing, only: QueueID(text: text))
+        let deadline = SystemClock.bootTime() + MailSearch.timeMax
+        while !queued.isDone, search.wantsMore, !Task.isCancelled {
+            // An account's trace ends like its search. An operator's reads the whole queue.
+            if scope != nil, SystemClock.bootTime() >= deadline {
+                search.cut()
+                break
+            }
+            let entries = await self.nextEntries(of: &queued, in: Self.lines(of: scope?.owner))
+            do {
+                try search.take(queued: entries, of: state.cluster)
+            } catch {
+                throw .unreadable(error.reason)
+            }
+        }
+        var trace = search.trace
         trace.gaps = Self.real(trace.gaps, lost: state.lostEvents)
         return (state.cluster, trace)
+    }
+
+    /// Returns the next slice of the queued mail, in the format of the history.
+    func nextEntries(of queued: inout QueuedEvents, in lines: [String]) async -> [UInt8] {
+        queued = await self.searchLock.holding(lines) { [queued] in
+            await self.node.peek { queue, _ in
+                var next = queued
+                next.readSlice(of: queue)
+                return next
+            }
+        }
+        var entries = ByteWriter()
+        for message in queued.slice {
+            entries.entry(message.index, at: message.time, node: "", message.records)
+        }
+        return entries.bytes
     }
 
     /// What precedes the oldest event is no gap, unless a peer may have it.

@@ -5,6 +5,7 @@
 
 import Cluster
 package import History
+import MailQueue
 import Networking
 package import Primitives
 
@@ -22,10 +23,24 @@ extension HistoryService {
         thread.countSearches(1, of: account)
         defer { thread.countSearches(-1, of: account) }
         let deadline = SystemClock.bootTime() + MailSearch.timeMax
-        // An account has one place in the line of all accounts, however often it asks.
-        let lines: [String] = account.map { ["account \($0)", "accounts"] } ?? ["operators"]
+        let lines = Self.lines(of: account)
         var search = given
+        search.includesQueue = true
+        var queued: (walk: QueuedEvents, entries: [UInt8]?)?
         repeat {
+            if let position = search.queuePosition {
+                let missing = try await self.ask { $0.lastMissingIndex }
+                var walk = queued?.walk ?? QueuedEvents(upTo: min(position, missing))
+                var entries = queued?.entries
+                if entries == nil { entries = await self.nextEntries(of: &walk, in: lines) }
+                let step = try await self.searchLock.holding(lines) { () throws(HistoryFailure) in
+                    try await self.slice(
+                        of: search, overQueued: entries ?? [], rest: walk.last, until: deadline)
+                }
+                search = step.search
+                queued = !step.isSliceDone ? (walk, entries) : walk.isDone ? nil : (walk, nil)
+                continue
+            }
             // Shorter slices bring the turn of a quick search sooner.
             let parts = min(Self.slicePartsMax, thread.countSearches(0, of: account))
             search = try await self.searchLock.holding(lines) { () throws(HistoryFailure) in
@@ -34,6 +49,23 @@ extension HistoryService {
         } while !search.isAtEnd && !search.isFull && !Task.isCancelled
             && SystemClock.bootTime() < deadline
         return search
+    }
+
+    /// An account has one place in the line of all accounts, however often it asks.
+    static func lines(of account: String?) -> [String] {
+        account.map { ["account \($0)", "accounts"] } ?? ["operators"]
+    }
+
+    private func slice(
+        of search: MailSearch, overQueued entries: [UInt8], rest: UInt64, until deadline: Instant
+    ) async throws(HistoryFailure) -> (search: MailSearch, isSliceDone: Bool) {
+        guard SystemClock.bootTime() < deadline else { return (search, false) }
+        return try await self.ask { store throws(HistoryFault) in
+            let end = SystemClock.bootTime() + MailSearch.sliceTime
+            return try store.advance(search, overQueued: entries, rest: rest) {
+                SystemClock.bootTime() >= end
+            }
+        }
     }
 
     private func slice(

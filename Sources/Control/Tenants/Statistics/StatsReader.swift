@@ -19,6 +19,7 @@ import Cluster
 import MailQueue
 import Primitives
 import QueueModel
+import SMTP
 import Settings
 import Tables
 
@@ -32,6 +33,8 @@ struct StatsScope: Sendable {
     var accounts: ResidentRows<AccountRow>
     /// True selects incoming mail, false selects our own mail, and nil selects both.
     var isIncoming: Bool?
+    /// See `StatsQuery.isTransactional`.
+    var isTransactional = false
     /// This is set if a platform asks about all its accounts.
     var platform: AccountScope?
 
@@ -52,7 +55,7 @@ struct StatsScope: Sendable {
     var dimension: Dimension {
         switch self.by {
         case nil: self.isAllMail ? .total : .account
-        case .account: .account
+        case .account: self.isTransactional ? .accountAndStream : .account
         case .domain: .accountAndDomain
         case .provider: self.isAllMail ? .provider : .accountAndProvider
         case .source: .source
@@ -67,6 +70,7 @@ struct StatsScope: Sendable {
     /// Returns the name to show, or nil if the bucket is not part of the response.
     func name(of bucket: PackedTallies.Bucket) -> String? {
         guard self.isIncoming.map({ $0 == bucket.isIncoming }) ?? true else { return nil }
+        if self.isTransactional, bucket.name != MailStream.transactional.rawValue { return nil }
         let owner = bucket.owner
         guard self.account == nil || self.account == owner.name else { return nil }
         if let platform {
@@ -103,6 +107,7 @@ struct StatsReader {
 
     private let tables: TableService
     private let view: StatisticsView
+    private let waiting: WaitingTimes
     private let request: StatsRequest
     private let scope: StatsScope
     /// These map names and bucket keys to indexes of `groups`. An excluded bucket maps to nil.
@@ -113,8 +118,10 @@ struct StatsReader {
     private(set) var incoming = Tally()
 
     init(
-        _ tables: TableService, _ view: StatisticsView, _ request: StatsRequest, _ scope: StatsScope
+        _ tables: TableService, _ view: StatisticsView, _ waiting: WaitingTimes,
+        _ request: StatsRequest, _ scope: StatsScope
     ) {
+        self.waiting = waiting
         (self.tables, self.view, self.request, self.scope) = (tables, view, request, scope)
     }
 
@@ -165,12 +172,17 @@ struct StatsReader {
     private mutating func scan(_ visit: (inout Self, Int64, PackedTallies.Bucket) -> Void)
         async throws
     {
-        let account = self.scope.account ?? (self.scope.by == .account ? self.request.name : nil)
-        let isShown = account?.hasSuffix(")") == true
-        let sections = self.scope.dimension.sections(of: isShown ? nil : account)
+        let asked = self.scope.account ?? (self.scope.by == .account ? self.request.name : nil)
+        let account = asked?.hasSuffix(")") == true ? nil : asked
+        let sections = self.scope.dimension.sections(of: account)
         for range in self.request.ranges {
             for section in sections {
                 try await self.scan(section, range, visit)
+            }
+            for (period, buckets) in self.waiting.buckets(
+                of: sections, account: account, range.resolution, in: range.periods)
+            {
+                buckets.forEach { visit(&self, period, $0) }
             }
             let open = self.view.openPeriod(range.resolution)
             guard range.periods.contains(open) else { continue }

@@ -16,8 +16,10 @@ package final class StatsService: Sendable {
 
     let node: NodeAccess
     let accounts: ClusterAccounts
+    private let queue: any TenantQueue  // `any`: Operations is beside this target
 
-    package init(_ node: NodeAccess, accounts: ClusterAccounts) {
+    package init(_ node: NodeAccess, accounts: ClusterAccounts, queue: any TenantQueue) {
+        self.queue = queue
         self.node = node
         self.accounts = accounts
     }
@@ -46,7 +48,10 @@ package final class StatsService: Sendable {
             scope.account = nil
             scope.platform = AccountScope(.platform(name)) { accounts[RowKey($0)] }
         }
-        var reader = StatsReader(self.node.tables, view, request, scope)
+        scope.isTransactional = query.isTransactional
+        // Waiting mail has no source address yet.
+        let waiting = request.by == .source ? WaitingTimes() : await self.queue.waitingTimes()
+        var reader = StatsReader(self.node.tables, view, waiting, request, scope)
         try await reader.readTotals()
         if let account = scope.account, reader.groups.isEmpty {
             try await self.accounts.require(account)

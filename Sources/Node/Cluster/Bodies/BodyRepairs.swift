@@ -15,6 +15,7 @@ import Logging
 import MailQueue
 import NIOCore
 import Networking
+import NodeAPI
 import Primitives
 import QueueModel
 import Replication
@@ -271,7 +272,8 @@ final class BodyRepairs: @unchecked Sendable {
     func sayLost(_ message: QueueID, _ found: String) {
         guard self.lostMessages.insert(message).inserted else { return }
         self.context.metrics.bodyLost()
-        self.context.raise(.bodyLost)
+        self.context.raise(
+            .bodyLost, "the only copy of a message is lost: its senders are notified")
         self.context.logger.error(
             "the only copy of a message is lost: its recipients fail and the sender is told",
             metadata: [

@@ -1,7 +1,7 @@
-// NodeConditions.swift - tells the peers this node's condition, and gathers StopCheck's inputs.
+// NodeConditions.swift - describes this node's condition, and gathers StopCheck's inputs.
 //
-// Takes     the peers' conditions, which arrive in their vitals; the applied state.
-// Gives     this node's condition, at once when it changes; whether each node may be stopped.
+// Takes     the peers' vitals; the applied state.
+// Gives     this node's phase and links for its vitals; whether each node may be stopped.
 // Why       a node also relays the condition of a peer that a third node does not reach. All nodes
 //           then have the same facts, and give the same answer.
 // See       StopCheck (the rule), VitalsExchange (the transport).
@@ -28,13 +28,12 @@ extension StopDocument {
     }
 }
 
-extension NodeCondition {
-    /// The node's data directory may lack bodies that the queue attributes to it.
-    var isRolledBack: Bool { self.alarms.contains(Alarm.sessionRefused.rawValue) }
-
+extension NodeVitals {
     fileprivate var trouble: String? {
-        if self.isRolledBack { return "has a data directory that was rolled back or copied" }
-        if self.alarms.contains(Alarm.removed.rawValue) { return "was removed" }
+        if self.has(.sessionRefused) {
+            return "has a data directory that was rolled back or copied"
+        }
+        if self.has(.removed) { return "was removed" }
         switch self.phase {
         case .starting: return "is starting"
         case .stopping: return "is stopping"
@@ -51,49 +50,35 @@ extension Node {
 
     // MARK: Conditions.
 
-    /// Sends the vitals at once if the condition has changed, or if a peer has just connected.
-    func tellCondition(toNewPeer: Bool = false) {
-        guard self.mesh != nil else { return }
-        let vitals = self.context.vitals
-        let own = self.ownCondition
-        let missed = Set(self.directory.peers.flatMap { $0.condition?.unreached ?? [] })
-        var relayed: [NodeName: NodeCondition] = [:]
-        for peer in self.directory.peers
-        where missed.contains(peer.name) && relayed.count < Self.relayedMax {
-            relayed[peer.name] = self.heardCondition(of: peer)
-        }
-        let isNews = own != vitals.condition || relayed != vitals.relayed
-        vitals.condition = own
-        vitals.relayed = relayed
-        if isNews || toNewPeer { vitals.sendNow() }
-    }
-
     func controlLinkChanged(isUp: Bool) {
-        if self.directory.peers.count <= Self.promptPeersMax { self.tellCondition(toNewPeer: isUp) }
+        guard self.directory.peers.count <= Self.promptPeersMax else { return }
+        self.context.vitals.tellCondition(toNewPeer: isUp)
     }
 
-    private var ownCondition: NodeCondition {
+    func addCondition(to own: inout NodeVitals) {
         let name = self.identity.node
         let isLeaving = self.shared.isLeaving.load(ordering: .relaxed)
-        let phase: NodeCondition.Phase =
+        own.phase =
             switch self.phase {
             case .starting, .opening: .starting
             case .ready where self.awaitsListeners: .starting
             case .ready: isLeaving ? .stopping : .ready
             case .stopping, .stopped: .stopping
             }
-        var own = NodeCondition(phase)
         own.isStalled = self.context.isStalled(name)
         own.refusesMail = self.context.withholdsMail || self.context.isRefusing(name)
         own.leader = self.leaderName
-        own.alarms = self.alarms.map(\.rawValue)
         let configuration = self.context.machine.configuration
         let unreached = self.context.machine.queue.roster.members.filter { member in
             member.node != name && self.directory[member.node].map(self.hears) != true
         }
         let voters = unreached.filter { configuration.isVoter($0.incarnation) }
         own.unreached = (voters + unreached.filter { !voters.contains($0) }).map(\.node)
-        return own
+        let missed = Set(self.directory.peers.flatMap { self.heardVitals(of: $0)?.unreached ?? [] })
+        for peer in self.directory.peers
+        where missed.contains(peer.name) && own.relayed.count < Self.relayedMax {
+            own.relayed[peer.name] = self.heardVitals(of: peer)?.condition
+        }
     }
 
     private func hears(_ peer: PeerEntry) -> Bool {
@@ -101,67 +86,31 @@ extension Node {
     }
 
     /// Returns nil unless this node has a working link to the peer.
-    private func heardCondition(of peer: PeerEntry) -> NodeCondition? {
+    private func heardVitals(of peer: PeerEntry) -> NodeVitals? {
         guard self.hears(peer) else { return nil }
-        var condition = peer.condition ?? NodeCondition(.starting)
-        condition.isStalled = self.context.isStalled(peer.name)
-        condition.refusesMail =
+        // Vitals from an earlier link may describe an earlier process.
+        var vitals = (peer.phase == nil ? nil : self.context.vitals[peer.name]) ?? NodeVitals()
+        vitals.isStalled = self.context.isStalled(peer.name)
+        vitals.refusesMail =
             self.context.withholdsMail(peer.name) || self.context.isRefusing(peer.name)
-        return condition
+        return vitals
     }
 
     /// Returns nil if neither this node nor one of its peers reaches the member.
-    private func condition(of member: Holder) -> NodeCondition? {
-        if member == self.ownHolder { return self.ownCondition }
-        if let peer = self.directory[member.node], let heard = self.heardCondition(of: peer) {
+    private func vitals(of member: Holder) -> NodeVitals? {
+        if member.node == self.identity.node {
+            return member == self.ownHolder ? self.context.vitals[member.node] : nil
+        }
+        if let peer = self.directory[member.node], let heard = self.heardVitals(of: peer) {
             return peer.holder == member ? heard : nil
         }
-        guard member.node != self.identity.node else { return nil }
-        for peer in self.directory.peers where peer.condition != nil && self.hears(peer) {
-            if let relayed = self.context.vitals[peer.name]?.relayed[member.node] { return relayed }
-        }
-        return nil
+        return self.directory.peers.compactMap { self.heardVitals(of: $0)?.relayed[member.node] }
+            .first
     }
 
     func hasRolledBackDisk(_ member: Holder) -> Bool {
-        if member == self.ownHolder { return self.alarms.contains(.sessionRefused) }
+        if member == self.ownHolder { return self.context.has(.sessionRefused) }
         return self.directory[member.node].map { $0.holder == member && $0.isRolledBack } ?? false
-    }
-
-    // MARK: Findings for the status.
-
-    /// Adds what only the peers' conditions show.
-    func addConditions(to inputs: inout HealthInputs) {
-        let own = self.identity.node
-        let heard = self.directory.peers.filter(self.hears).compactMap { peer in
-            peer.condition.map { (name: peer.name, condition: $0) }
-        }
-        for (name, condition) in heard {
-            // A ready node reports its alarms as symptoms, in its own words.
-            let alarms = condition.alarms.compactMap { Alarm(rawValue: $0) }.filter {
-                $0 == .sessionRefused
-                    || (condition.phase != .ready && ![.quota, .removed].contains($0))
-            }
-            inputs.peerAlarms += alarms.map { (name, $0) }
-            if let leader = condition.leader, leader != own, !condition.unreached.contains(leader),
-                self.directory[leader]?.hasControl != true
-            {
-                inputs.unreachedLeader = leader
-            }
-        }
-        // A node that was paused misses all its peers for a moment, which shows no broken link.
-        let voters = heard.filter { peer in
-            !peer.condition.unreached.contains(own)
-                && inputs.voters.contains { $0.name == peer.name }
-        }
-        for one in voters {
-            for other in voters
-            where one.name < other.name && one.condition.unreached.contains(other.name)
-                && other.condition.unreached.contains(one.name)
-            {
-                inputs.cutVoters.append((one.name, other.name))
-            }
-        }
     }
 
     // MARK: The check.
@@ -175,18 +124,23 @@ extension Node {
             let name = holder.node
             var member = StopCheck.Member(name)
             member.isSender = self.inventories[name]?.delivers ?? true
-            guard let condition = self.condition(of: holder) else {
+            guard let vitals = self.vitals(of: holder) else {
                 member.trouble = "is unreachable"
                 return member
             }
-            member.trouble = condition.trouble
-            member.unreached = condition.unreached
+            member.trouble = vitals.trouble
+            member.unreached = vitals.unreached
             member.handlesMail =
-                !condition.refusesMail && !self.context.machine.isDraining(name, peers)
+                !vitals.refusesMail && !self.context.machine.isDraining(name, peers)
             member.isSetAside = self.context.machine.scheduler
                 .setAside(name, at: now, in: self.context.machine.queue)
                 .contains(where: \.isNodeFault)
-            member.isSick = !condition.alarms.isEmpty || self.reportsOwnFault(name)
+            member.isSick =
+                self.context.isSick(name)
+                || vitals.symptoms.contains {
+                    ($0.node == name || vitals.has($0.label)) && $0.label.subject == .node
+                        && $0.label.severity != .note
+                }
             return member
         }
         // The queue of a node that has not caught up may list messages that are long gone. The
@@ -209,13 +163,6 @@ extension Node {
             let name = pool.isEmpty ? "the default pool" : "pool \(pool)"
             return StopCheck.Asset("an address of \(name)", holders: nodes)
         }
-    }
-
-    private func reportsOwnFault(_ name: NodeName) -> Bool {
-        self.context.isSick(name)
-            || (self.context.vitals[name]?.symptoms ?? []).contains {
-                $0.node == name && $0.label.subject == .node && $0.label.severity != .note
-            }
     }
 
     private var isCaughtUp: Bool { self.phase != .starting && self.phase != .opening }

@@ -11,11 +11,13 @@
 
 import Logging
 import Networking
+import NodeAPI
 import PeerProtocol
 import Primitives
 import QueueModel
 import Raft
 import Replication
+import Storage
 
 /// The hashes of this node's latest checkpoints.
 struct StateHashes {
@@ -94,8 +96,11 @@ final class StateComparison {
                     report this: it is a fault of this program, or of that machine's memory.
                     """,
                 ])
-            self.context.raise(.stateDiffers)
         }
-        if self.differing.isEmpty { self.context.end(.stateDiffers) }
+        guard !self.differing.isEmpty else { return self.context.end(.stateDiffers) }
+        self.context.raise(
+            .stateDiffers,
+            "the state of \(self.differing.sorted().joined(separator: " and ")) differs from that "
+                + "of \(self.context.identity.node) at the same log entry")
     }
 }

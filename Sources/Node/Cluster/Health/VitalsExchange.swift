@@ -36,14 +36,12 @@ final class VitalsExchange {
     var problems = ProblemSet()
     var figures: [String: UInt64] = [:]
     var adminURL: String?
-    /// What this node's status finds by itself. Only peers need to be told.
+    /// The outages that this node's status finds. Only peers need to be told.
     var findings: [StatusReason] = []
-    /// `Node.tellCondition` sets these two members.
-    var condition: NodeCondition?
-    var relayed: [NodeName: NodeCondition] = [:]
 
     private unowned let context: NodeContext
     private var promptReports = 0
+    private var toldCondition = NodeVitals()
     private var intake = IntakeTotals()
     private var unsent: [[UInt8]] = []
     private var begunAt = Instant.zero
@@ -65,6 +63,17 @@ final class VitalsExchange {
 
     private var hasMail: Bool { self.context.machine.queue.core.counts.oldest != nil }
 
+    /// Sends a report at once if the condition of this node, or a relayed one, has changed.
+    func tellCondition(toNewPeer: Bool = false) {
+        guard self.context.mesh != nil else { return }
+        let own = self.own
+        var condition = own.condition
+        condition.relayed = own.relayed
+        guard toNewPeer || condition != self.toldCondition else { return }
+        self.toldCondition = condition
+        self.sendNow()
+    }
+
     /// Sends a whole new report at once.
     func sendNow() {
         (self.unsent, self.begunAt) = ([], .zero)
@@ -84,12 +93,11 @@ final class VitalsExchange {
     private var own: NodeVitals {
         var own = NodeVitals()
         (own.intake, own.figures, own.adminURL) = (self.intake, self.figures, self.adminURL)
-        own.condition = self.condition
-        own.relayed = self.relayed
         let node = self.context.node
+        node?.addCondition(to: &own)
         own.intake.obstacle = (node?.obstacle ?? node?.owners.refusalOfOnlySender)?.reply.summary
         let now = SystemClock.bootTime()
-        own.symptoms = self.problems.current(at: now, hasMail: self.hasMail)
+        own.setOwnProblems(self.problems.current(at: now, hasMail: self.hasMail))
         // The figure lets each node stop probing the filters once no further mail fails at them.
         own.figures[NodeVitals.sinceFilterFailure] = self.problems.rows.values
             .filter { $0.problems[0].label == .filterFailing }
@@ -146,7 +154,7 @@ final class VitalsExchange {
         do {
             let vitals = try NodeVitals(bytes: bytes)
             self.peers[peer] = (vitals, SystemClock.bootTime())
-            self.context.directory.note(vitals.condition, of: peer)
+            self.context.directory.note(vitals, of: peer)
             self.context.node?.liveness.faults.observe(peer, at: SystemClock.bootTime())
         } catch {
             self.context.logger.debug(
@@ -160,13 +168,15 @@ final class VitalsExchange {
 extension Node {
     func exchangeVitals(_ now: Instant) {
         let vitals = self.context.vitals
-        vitals.figures["queued_per_minute"] = UInt64(self.rates.accepted.perSecond * 60)
-        vitals.figures["delivered_per_minute"] = UInt64(self.rates.delivered.perSecond * 60)
-        vitals.figures["deferred_per_minute"] = UInt64(self.rates.deferred.perSecond * 60)
-        vitals.figures["failed_per_minute"] = UInt64(self.rates.bounced.perSecond * 60)
+        vitals.figures["queued_per_minute"] = UInt64((self.rates.accepted.perSecond * 60).rounded())
+        vitals.figures["delivered_per_minute"] = UInt64(
+            (self.rates.delivered.perSecond * 60).rounded())
+        vitals.figures["deferred_per_minute"] = UInt64(
+            (self.rates.deferred.perSecond * 60).rounded())
+        vitals.figures["failed_per_minute"] = UInt64((self.rates.bounced.perSecond * 60).rounded())
         vitals.figures[LeasePlacement.figure] = UInt64(self.context.clusterSettings.nodeConnections)
         vitals.figures[LeasePlacement.underusedFigure] = self.connectionQuota.isUnderused ? 1 : nil
-        self.tellCondition()
+        vitals.tellCondition()
         vitals.eachSecond(now)
     }
 }

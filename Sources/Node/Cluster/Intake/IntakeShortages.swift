@@ -13,8 +13,10 @@
 
 import Logging
 import Networking
+import NodeAPI
 import Primitives
 import Spool
+import Storage
 
 /// A complete message waiting for the next node session, which will assign its queue id.
 struct Sessionless {
@@ -90,8 +92,8 @@ extension Node {
             if self.shortages.copiesSince != nil {
                 self.updateObstacleAfter { $0.copiesSince = nil }
             }
-            if self.alarms.contains(.noCopies) {
-                self.end(.noCopies)
+            if self.context.has(.noCopies) {
+                self.context.end(.noCopies)
                 self.logger.notice("enough nodes take copies again")
             }
             return
@@ -100,8 +102,12 @@ extension Node {
             $0.copiesSince = $0.copiesSince ?? now
             $0.isForSpace = 1 + up.count >= self.copies
         }
-        guard self.copiesObstacle != nil, !self.alarms.contains(.noCopies) else { return }
-        self.raise(.noCopies)
+        // A removed node is expected to have no peers.
+        guard self.copiesObstacle != nil, !self.context.has(.noCopies), !self.context.has(.removed)
+        else { return }
+        self.context.raise(
+            .noCopies,
+            "too few nodes accept copies of new mail: \(self.identity.node) refuses new mail")
         let remedy =
             self.shortages.isForSpace
             ? "Make room on the disks of nodes that are short of it, or add a node."

@@ -3,7 +3,7 @@
 // Takes     each complete message of every submission method, and the limits as they are now.
 // Gives     a refusal for that message's owner alone. NodeObstacle refuses everybody, which happens
 //           only if a resource is used up in spite of this rule. The status gets a warning, and
-//           the alarm of the resource.
+//           the problem of the resource.
 // Never     refuses a bounce that this cluster has written. Only delay notices give way.
 // See       FairShare (the rule), MailShares; Docs/Internals/Storage.md#owners.
 
@@ -206,19 +206,27 @@ final class NodeOwners {
         uploads.peerRoomBytes.store(self.peerDisk?.room.bytes ?? 1 << 50, ordering: .relaxed)
     }
 
-    // MARK: Alarms.
+    // MARK: Problems.
 
-    /// The alarms of `exhausted`. They only inform, so the node still takes other owners' mail.
-    var alarms: [Alarm] {
-        var alarms: [Alarm] = []
-        if !self.exhausted.isDisjoint(with: [.messages, .bytes]) { alarms.append(.quota) }
-        if self.exhausted.contains(.disk) {
-            alarms.append(self.limitingPeer == nil ? .disk : .noCopies)
+    /// These problems only inform, because the node still takes the mail of other owners. They
+    /// become critical only as the cause of `mail_refused`.
+    private var problems: [StatusReason] {
+        let name = self.context.identity.node
+        var causes: [(kind: ProblemKind, text: String)] = []
+        if !self.exhausted.isDisjoint(with: [.messages, .bytes]) {
+            causes.append((.quota, "the queue is almost full"))
         }
-        return alarms
+        if self.exhausted.contains(.disk) {
+            causes.append(
+                self.limitingPeer == nil
+                    ? (.disk, "disk space on \(name) is low")
+                    : (.noCopies, "too few nodes have room for copies"))
+        }
+        return causes.filter { !self.context.has($0.kind) }.map { kind, text in
+            StatusReason(kind, on: name, "\(text): some new mail is refused with 452").unconfirmed
+        }
     }
 
-    /// A resource that refuses an owner raises the same alarm as a resource that is used up.
     private func sound(_ shortages: [MailShares.Shortage]) {
         for shortage in shortages where !self.exhausted.contains(shortage.resource) {
             self.context.logger.error(
@@ -229,6 +237,7 @@ final class NodeOwners {
         self.exhausted = self.exhausted.filter { !self.shares.hasRecovered($0, in: room) }
         self.exhausted.formUnion(shortages.map(\.resource))
         self.memory.isExhausted = self.exhausted.contains(.memory)
+        self.context.vitals.set(self.problems, from: "exhausted")
         let now = SystemClock.bootTime()
         let stopping = shortages.first { self.shares.isOnlySender($0.largest, now: now) }
         self.refusalOfOnlySender = stopping.map { $0.resource == .disk ? .full : .overQuota }

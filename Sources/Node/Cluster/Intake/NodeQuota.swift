@@ -1,8 +1,9 @@
-// NodeQuota.swift - enforces the queue quota: refusal of new mail, an alarm and a metric.
+// NodeQuota.swift - enforces the queue quota: refusal of new mail, a problem and a metric.
 
 import Logging
 import MailQueue
 import Metrics
+import NodeAPI
 import Replication
 import Settings
 
@@ -10,11 +11,6 @@ extension Node {
     private static let quotaUsed = Gauge(label: "posthouse_queue_quota_used_ratio")
 
     var isQueueFull: Bool { self.owners.quota.isOver || self.memory.isFull }
-
-    /// The alarms that the status shows.
-    var shownAlarms: [Alarm] {
-        self.alarms + self.owners.alarms.filter { !self.alarms.contains($0) }
-    }
 
     /// Runs after each batch of entries, so that a full queue refuses the next MAIL.
     func checkQuota() {
@@ -29,10 +25,10 @@ extension Node {
             self.logger.error(
                 "the queue is full: new mail is refused with 452",
                 metadata: ["messages": "\(load.messages)", "bytes": "\(load.storedBytes)"])
-            self.raise(.quota)
+            self.context.raise(.quota, "the queue is full: new mail is refused with 452")
         } else {
             self.logger.notice("the queue has room again")
-            self.end(.quota)
+            self.context.end(.quota)
         }
     }
 

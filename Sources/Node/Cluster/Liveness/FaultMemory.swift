@@ -76,7 +76,7 @@ final class FaultMemory {
     /// When each peer's present process was first seen.
     private var runs: [NodeName: (run: UInt64, since: Instant)] = [:]
     /// The peers that have announced a stop, and are not ready again.
-    private var stopped: Set<NodeName> = []
+    private(set) var stopped: Set<NodeName> = []
 
     init(_ context: NodeContext) { self.context = context }
 
@@ -117,7 +117,7 @@ final class FaultMemory {
 
     private func isReady(_ peer: PeerEntry) -> Bool {
         guard let vitals = self.context.vitals[peer.name] else { return false }
-        return (peer.condition?.phase ?? .ready) == .ready && vitals.intake.obstacle == nil
+        return (peer.phase ?? .ready) == .ready && vitals.intake.obstacle == nil
             && self.context.progress(of: peer).takesMail && !self.context.isRefusing(peer.name)
             && vitals.figures[LivenessFigure.onProbation] == nil
     }
@@ -132,10 +132,10 @@ final class FaultMemory {
     /// Also runs when the peer's vitals arrive, since a link may last for less than a second.
     func observe(_ name: NodeName, at now: Instant) {
         guard self.context.phase == .ready, let vitals = self.context.vitals[name] else { return }
-        if vitals.condition?.phase == .stopping { self.stopped.insert(name) }
-        // With a condition, the vitals have arrived on the present link.
+        if vitals.phase == .stopping { self.stopped.insert(name) }
+        // With a phase, the vitals have arrived on the present link.
         guard let peer = self.context.directory[name], peer.hasControl,
-            peer.condition?.phase == .ready, let run = vitals.figures[LivenessFigure.run]
+            peer.phase == .ready, let run = vitals.figures[LivenessFigure.run]
         else { return }
         self.stopped.remove(name)
         if self.runs[name]?.run != run { self.runs[name] = (run, now) }

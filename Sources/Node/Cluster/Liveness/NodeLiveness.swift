@@ -27,7 +27,7 @@ extension RunningNode {
         self.node.shared.awaitsListeners.store(!isListening, ordering: .relaxed)
         guard isListening else { return }
         self.node.onLoop { node in
-            node.tellCondition()
+            node.context.vitals.tellCondition()
             while let waiter = node.context.listenerWaiters.popLast() { waiter.resume() }
         }
     }

@@ -5,6 +5,7 @@
 // See       Departures (the rules); Docs/Internals/Membership.md#autoscaling.
 
 import Logging
+import NodeAPI
 import PeerProtocol
 import Primitives
 import QueueModel
@@ -64,7 +65,7 @@ extension Node {
     /// Whether this disk's removal is committed, and no quorum needs its vote any more.
     var hasDeparted: Bool {
         let votes = self.context.machine.configuration.isVoter(self.identity.incarnation)
-        return self.context.isElastic && self.alarms.contains(.removed)
+        return self.context.isElastic && self.context.has(.removed)
             && (self.members.departures.isToldRemoved || !votes)
     }
 

@@ -103,13 +103,7 @@ final class NodeMembers {
             self.context.updateObstacle()
             // Peers use this status to assign work and leadership.
             self.context.sendStatus()
-        case .removed:
-            self.context.raise(.removed)
-            self.context.logger.error(
-                "this node was removed from the cluster",
-                metadata: [
-                    "remedy": "Stop it. With an empty data directory it can join again."
-                ])
+        case .removed: self.context.noteRemoval("its removal is committed")
         }
     }
 

@@ -12,6 +12,7 @@
 
 import Logging
 import MailQueue
+import NodeAPI
 package import PeerProtocol
 import Primitives
 import QueueModel
@@ -93,30 +94,36 @@ extension Node {
             ? LinkRefusal(.featureLevel(peer.featureLevel, least: level)) : nil
     }
 
-    /// A peer's claim about this node only raises an alarm for the operator.
+    /// A peer's claim about this node only raises a problem for the operator.
     package func peerRefused(_ who: String, _ refusal: LinkRefusal) {
         switch refusal.cause {
         case .successor: self.storage.fence()
         case .toldRemoved:
             self.members.departures.isToldRemoved = true
-            guard !self.alarms.contains(.removed) else { return }
-            self.raise(.removed)
-            self.logger.error(
-                "this node was removed from the cluster, says a peer",
-                metadata: [
-                    "peer": "\(who)",
-                    "remedy": "Stop it. With an empty data directory it can join again.",
-                ])
-        case .toldRolledBack:
-            guard !self.alarms.contains(.sessionRefused) else { return }
-            self.raise(.sessionRefused)
-            self.logger.error(
-                "this node's data directory was rolled back or copied, says a peer",
-                metadata: [
-                    "peer": "\(who)",
-                    "remedy": "\(Alarm.rolledBackRemedy)",
-                ])
+            self.context.noteRemoval("\(who) says so")
+        case .toldRolledBack: self.context.noteRolledBackDisk("\(who) says so")
         case _: return
         }
+    }
+}
+
+extension NodeContext {
+    /// An operator has usually asked for the removal, so it is no error.
+    func noteRemoval(_ evidence: String) {
+        guard !self.has(.removed) else { return }
+        self.raise(.removed, "\(self.identity.node) was removed from the cluster")
+        self.logger.notice(
+            "this node was removed from the cluster",
+            metadata: ["evidence": "\(evidence)", "remedy": "\(ProblemKind.removed.remedy)"])
+    }
+
+    func noteRolledBackDisk(_ evidence: String) {
+        guard !self.has(.sessionRefused) else { return }
+        self.raise(
+            .sessionRefused, "the data directory of \(self.identity.node) was rolled back or copied"
+        )
+        self.logger.error(
+            "this node's data directory was rolled back or copied",
+            metadata: ["evidence": "\(evidence)", "remedy": "\(ProblemKind.sessionRefused.remedy)"])
     }
 }

@@ -46,7 +46,7 @@ extension Node {
         let check = self.stopCheck
         guard let obstacle = self.obstacle(to: change, name, check) else { return nil }
         let isPeerStarting = self.directory.peers.contains { peer in
-            peer.hasControl && !peer.isRolledBack && peer.condition?.phase == .starting
+            peer.hasControl && !peer.isRolledBack && peer.phase == .starting
         }
         if isPeerStarting { return Self.startingTime }
         return obstacle == .quorum || check.hasFaults ? Self.linkingTime : Duration.zero

@@ -75,11 +75,11 @@ extension Node {
     }
 
     private func sayClock() {
-        let isRaised = self.alarms.contains(.clock)
+        let isRaised = self.context.has(.clock)
         guard self.context.machine.isClockDoubted != isRaised else { return }
         guard !isRaised else {
             self.logger.notice("the wall clocks of a majority agree with this node's again")
-            self.end(.clock)
+            self.context.end(.clock)
             return
         }
         self.logger.error(
@@ -95,7 +95,9 @@ extension Node {
                 works). Nothing is lost; the alarm clears when a majority agrees.
                 """,
             ])
-        self.raise(.clock)
+        self.context.raise(
+            .clock, "the clock of \(self.identity.node) does not agree with a majority of the nodes"
+        )
     }
 
     private var clocksText: String {

@@ -49,7 +49,7 @@ extension RunningNode {
         self.node.storage.stopWaitingForSpace()
         self.node.onLoop {
             $0.sendStatus()
-            $0.tellCondition()
+            $0.context.vitals.tellCondition()
             $0.handOverSoon(until: SystemClock.bootTime() + Node.handoverMax)
         }
     }

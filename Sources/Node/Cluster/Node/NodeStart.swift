@@ -15,6 +15,7 @@ package import Logging
 import MailQueue
 package import NIOCore
 package import Networking
+import NodeAPI
 import OpenSSL
 package import Primitives
 import QueueModel
@@ -228,14 +229,7 @@ extension Node {
                 self.loop.execute { self.spaceChanged(to: level) }
             },
             checkpointWanted: { self.checkpoints.wanted(upTo: $0) },
-            alarm: { cause in
-                let alarm = Alarm(cause)
-                self.logger.error("storage alarm", metadata: ["alarm": "\(alarm.rawValue)"])
-                self.loop.execute {
-                    self.raise(alarm)
-                    if alarm == .bodyDamaged { self.bodies.repairs.beginCensus() }
-                }
-            },
+            alarm: { cause in self.loop.execute { self.raise(cause) } },
             prove: { queueIDs, answer in
                 self.context.slices.add { answer(self.prove(queueIDs)) }
             })
@@ -269,19 +263,36 @@ extension Node {
         return answer
     }
 
+    private func raise(_ alarm: StorageAlarm) {
+        let name = self.identity.node
+        let (kind, sentence): (ProblemKind, String) =
+            switch alarm {
+            case .bodyDamaged: (.bodyDamaged, "a message body on the disk of \(name) is damaged")
+            case .garbageRefused:
+                (
+                    .garbageRefused,
+                    "a safety check stopped \(name) from deleting message bodies that are still "
+                        + "needed"
+                )
+            }
+        self.logger.error("storage alarm", metadata: ["alarm": "\(sentence)"])
+        self.context.raise(kind, sentence)
+        if kind == .bodyDamaged { self.bodies.repairs.beginCensus() }
+    }
+
     private func spaceChanged(to level: SpaceLevel) {
         self.updateObstacle()
         switch level {
         case .normal:
             self.logger.notice("disk space is no longer low")
-            self.end(.disk)
+            return self.context.end(.disk)
         case .low:
             self.logger.error("disk space is low: new mail is refused with 452")
-            self.raise(.disk)
         case .reserve:
             self.logger.error("disk is full: only outcomes are written, into the reserve")
-            self.raise(.disk)
         }
+        self.context.raise(
+            .disk, "disk space on \(self.identity.node) is low: it refuses new mail with 452")
     }
 
     fileprivate func begin(_ ready: @escaping @Sendable (Result<Void, any Error>) -> Void) {
@@ -376,7 +387,7 @@ extension Node {
         self.checkQuota()
         if self.mesh == nil { self.startTimers() }
         self.updateObstacle()
-        self.tellCondition()
+        self.context.vitals.tellCondition()
         self.whenReady?(.success(()))
         self.whenReady = nil
     }
@@ -408,22 +419,12 @@ extension Node {
         self.shortages.isSessionRefused = true
         self.giveUpSessionless(nil)
         self.updateObstacle()
-        guard result != .refused(.notMember) else {
-            self.raise(.removed)
-            self.logger.error(
-                "this node's session is refused: its disk is no longer a cluster member",
-                metadata: [
-                    "remedy": "Stop it. With an empty data directory it can join again."
-                ])
-            return
+        let finder = "its session is refused: \(result)"
+        if result == .refused(.notMember) {
+            self.context.noteRemoval(finder)
+        } else {
+            self.context.noteRolledBackDisk(finder)
         }
-        self.logger.error(
-            "this node's session is refused: its data directory was rolled back or copied",
-            metadata: [
-                "result": "\(result)",
-                "remedy": "\(Alarm.rolledBackRemedy)",
-            ])
-        self.raise(.sessionRefused)
     }
 
     fileprivate func end(_ ended: @escaping @Sendable () -> Void) {

@@ -25,9 +25,9 @@ struct PeerEntry {
     /// When the control link came up.
     var linkedAt = Instant.zero
     var status: PeerStatus?
-    /// What the peer has said about itself on the current control link.
-    var condition: NodeCondition?
-    /// The peer's last condition said so. The flag outlives the link.
+    /// It is nil until the peer's vitals have arrived on the current control link.
+    var phase: NodeVitals.Phase?
+    /// The peer's last vitals said so. The flag outlives the link.
     var isRolledBack = false
     /// Nil until the peer has told it. It outlives the link.
     var inventory: NodeInventory?
@@ -80,7 +80,7 @@ struct PeerDirectory {
         case .control:
             self.peers[index].hasControl = true
             self.peers[index].linkedAt = now
-            self.peers[index].condition = nil
+            self.peers[index].phase = nil
         case .bulk: self.peers[index].hasBulk = true
         }
     }
@@ -93,7 +93,7 @@ struct PeerDirectory {
         case .control:
             self.peers[index].hasControl = false
             self.peers[index].clockEpoch = nil
-            self.peers[index].condition = nil
+            self.peers[index].phase = nil
             self.peers[index].drainReports = nil
         case .bulk: self.peers[index].hasBulk = false
         }
@@ -107,10 +107,10 @@ struct PeerDirectory {
         if let index = self.index(of: name) { self.peers[index].inventory = inventory }
     }
 
-    mutating func note(_ condition: NodeCondition?, of name: NodeName) {
+    mutating func note(_ vitals: NodeVitals, of name: NodeName) {
         guard let index = self.index(of: name) else { return }
-        self.peers[index].condition = condition
-        self.peers[index].isRolledBack = condition?.isRolledBack ?? false
+        self.peers[index].phase = vitals.phase
+        self.peers[index].isRolledBack = vitals.has(.sessionRefused)
     }
 
     /// The report's transit time is negligible compared with the allowed clock skew.

@@ -34,12 +34,12 @@ extension ProblemKind {
     ]
 
     package static let notFounded = ProblemKind(
-        "not_founded", .reason, .critical, about: .node, traits: [.explainsOthers],
+        "not_founded", .reason, .critical, about: .node, traits: [.ranksFirst],
         meaning: "The node does not belong to a cluster yet.",
         remedy: "start all nodes of cluster.seeds, with the same list of seeds")
 
     package static let noQuorum = ProblemKind(
-        "no_quorum", .reason, .critical, about: .cluster, traits: [.explainsOthers],
+        "no_quorum", .reason, .critical, about: .cluster, traits: [.ranksFirst],
         meaning: """
             The cluster has no leader that a majority of the voters supports. See [Without a \
             quorum](../Guides/Backup.md#without-a-quorum). While a majority is reachable and \
@@ -61,7 +61,7 @@ extension ProblemKind {
     package static let voterReplaced = ProblemKind(
         "voter_replaced", .reason, about: .node, traits: [.passes],
         meaning: "A voter has come back with a new disk, and does not vote yet.",
-        remedy: "wait: the node votes again when it has caught up (see the column LAG)")
+        remedy: "wait: the node votes again when it has caught up")
 
     package static let voterRefused = ProblemKind(
         "voter_refused", .reason, .critical, about: .node,
@@ -122,8 +122,8 @@ extension ProblemKind {
         remedy: "start nodes that are down, or free space on disks that are low")
 
     package static let quota = ProblemKind(
-        "alarm_quota", .reason, .critical, about: .cluster, traits: [.affectsFlow, .refusesMail],
-        settings: ["relay"],
+        "alarm_quota", .reason, .critical, about: .cluster,
+        traits: [.affectsFlow, .refusesMail, .dependsOnSettings],
         meaning: "The queue has reached its limit, so new mail is rejected.",
         remedy: """
             inspect the queue (`posthouse queue list`), or raise relay.max_queued_messages and \
@@ -145,7 +145,7 @@ extension ProblemKind {
             The cluster is distributing the voters over the \
             [zones](../Guides/Zones.md).
             """,
-        remedy: "wait: a worker gets a vote once it has caught up (see the column LAG)")
+        remedy: "wait: a worker gets a vote once it has caught up")
 
     package static let zoneCopiesUnderWay = ProblemKind(
         "zone_copies_under_way", .reason, about: .cluster, traits: [.passes],
@@ -157,7 +157,7 @@ extension ProblemKind {
 
     package static let zoneDown = ProblemKind(
         "zone_down", .reason, .critical, about: .zone,
-        traits: [.explainsOthers, .onlyInProblemList],
+        traits: [.ranksFirst, .onlyInProblemList],
         meaning: """
             All nodes of a zone are unreachable. This problem replaces the separate problems \
             that report each of those nodes as unreachable.
@@ -205,8 +205,7 @@ extension ProblemKind {
     package static let promotion = ProblemKind(
         "promotion", .note, about: .node,
         meaning: "A worker is being promoted to a voter.",
-        remedy: "wait: the node is promoted once it is reachable and has caught up (see the column "
-            + "LAG)")
+        remedy: "wait: the node is promoted once it is reachable and has caught up")
 
     package static let demotion = ProblemKind(
         "demotion", .note, about: .node,

@@ -86,7 +86,7 @@ extension ProblemKind {
             """)
 
     package static let sharedAddress = ProblemKind(
-        "shared_address", .note, about: .source, settings: ["delivery.public_address"],
+        "shared_address", .note, about: .source, traits: [.dependsOnSettings],
         meaning: """
             Several nodes have the same public address, or do not know theirs. They share one set \
             of [limits](../Guides/Throttling.md) at each provider, so they add no volume.
@@ -105,8 +105,8 @@ extension ProblemKind {
         remedy: "`posthouse source resume SOURCE`")
 
     package static let poolMissing = ProblemKind(
-        "pool_missing", .warning, .critical, about: .pool, traits: [.holdsMailUp],
-        settings: ["pool", "account"],
+        "pool_missing", .warning, .critical, about: .pool,
+        traits: [.holdsMailUp, .dependsOnSettings],
         meaning: """
             An [IP pool](../Guides/Pools.md#ip-pools) is in use, but none of the nodes that \
             deliver mail has an address of the pool. The pool's mail waits in the queue.
@@ -114,8 +114,8 @@ extension ProblemKind {
         remedy: "give a node one of the pool's addresses, or correct [[pool]] and reload")
 
     package static let proxyFailing = ProblemKind(
-        "proxy_failing", .warning, about: .node, traits: [.expires, .needsAttention],
-        settings: ["pool"],
+        "proxy_failing", .warning, about: .node,
+        traits: [.expires, .needsAttention, .dependsOnSettings],
         meaning: """
             A node cannot use the [proxy](../Guides/Pools.md#when-a-proxy-fails) of an IP pool, \
             or the proxy cannot reach any host.
@@ -136,7 +136,7 @@ extension ProblemKind {
 
     package static let hostNotFound = ProblemKind(
         "host_not_found", .warning, .critical, about: .host,
-        traits: [.holdsMailUp], causes: [.dnsSilent], settings: ["route"],
+        traits: [.holdsMailUp, .dependsOnSettings], causes: [.dnsSilent],
         meaning: """
             The host of a route has no IP address. The route's mail waits in the queue, unless a \
             fallback delivers it.
@@ -145,7 +145,7 @@ extension ProblemKind {
 
     package static let hostUnusable = ProblemKind(
         "host_unusable", .warning, .critical, about: .host,
-        traits: [.holdsMailUp, .mayBeBrief], settings: ["route"],
+        traits: [.holdsMailUp, .mayBeBrief, .dependsOnSettings],
         meaning: """
             The host of a route accepts no mail, so the route's mail waits in the queue. The \
             problem is only a warning during its first 25 seconds, and while a fallback gets the \
@@ -154,8 +154,8 @@ extension ProblemKind {
         remedy: Advice.other.remedy())
 
     package static let comesBack = ProblemKind(
-        "comes_back", .warning, .critical, about: .host, traits: [.holdsMailUp],
-        settings: ["route"],
+        "comes_back", .warning, .critical, about: .host,
+        traits: [.holdsMailUp, .dependsOnSettings],
         meaning: """
             The next hop is this node itself, so the mail waits in the queue. The problem is only \
             a warning if the DNS names that host, and not a route.
@@ -166,8 +166,7 @@ extension ProblemKind {
             """)
 
     package static let oauthFailing = ProblemKind(
-        "oauth_failing", .warning, about: .node, traits: [.needsAttention],
-        settings: ["route"],
+        "oauth_failing", .warning, about: .node, traits: [.needsAttention, .dependsOnSettings],
         meaning: """
             A node cannot obtain a new [OAuth \
             token](../Guides/SmartHosts.md#when-there-is-no-token) for a route.
@@ -175,7 +174,7 @@ extension ProblemKind {
         remedy: "correct the route's OAuth credentials; the mail is sent once there is a token")
 
     package static let dnsSilent = ProblemKind(
-        "dns_silent", .warning, about: .node, settings: ["dns"],
+        "dns_silent", .warning, about: .node, traits: [.dependsOnSettings],
         meaning: "A DNS server does not respond.",
         remedy: "start the DNS servers, or correct dns.servers or /etc/resolv.conf")
 
@@ -192,7 +191,8 @@ extension ProblemKind {
             """)
 
     package static let providerSuspended = ProblemKind(
-        "site_suspended", .warning, about: .provider, traits: [.onlyInProblemList],
+        "site_suspended", .warning, about: .provider,
+        traits: [.onlyInProblemList, .dependsOnSettings],
         meaning: """
             None of a destination's hosts can be used. The problem is reported for a built-in \
             provider, a `[[provider]]` or a route, and for any other provider that has at least \
@@ -243,7 +243,7 @@ extension ProblemKind {
         remedy: "let NODE connect to port 443, or set HTTPS_PROXY; check the system's CAs")
 
     package static let dnssecUnavailable = ProblemKind(
-        "dnssec_unavailable", .note, about: .node, traits: [.affectsFlow], settings: ["dns"],
+        "dnssec_unavailable", .note, about: .node, traits: [.affectsFlow, .dependsOnSettings],
         meaning: """
             DANE is disabled, because [DNSSEC validation](../Guides/OutgoingTLS.md#dnssec) does \
             not work.

@@ -8,6 +8,7 @@ extension ProblemKind {
         .mailStuck,
         .mailFailing,
         .mailHeld,
+        .mailLate,
         .accountRefused,
         .accountFailing,
         .clientRefused,
@@ -26,8 +27,8 @@ extension ProblemKind {
     ]
 
     package static let mailRefused = ProblemKind(
-        "mail_refused", .warning, .critical, about: .cluster, traits: [.outage],
-        settings: ["relay", "listener", "access"],
+        "mail_refused", .warning, .critical, about: .cluster,
+        traits: [.outage, .dependsOnSettings],
         meaning: """
             No node can accept mail, or clients are rejected persistently. See [Mail \
             flow](MailFlow.md).
@@ -39,23 +40,31 @@ extension ProblemKind {
             """)
 
     package static let mailStuck = ProblemKind(
-        "mail_stuck", .warning, .critical, about: .cluster, traits: [.outage], settings: ["route"],
+        "mail_stuck", .warning, .critical, about: .cluster, traits: [.outage, .dependsOnSettings],
         meaning: "New mail is waiting, and is not delivered. See [Mail flow](MailFlow.md).",
         remedy: "run `posthouse queue summary`, and then `posthouse why PROVIDER`")
 
     package static let mailFailing = ProblemKind(
-        "mail_failing", .warning, .critical, about: .cluster, traits: [.outage],
-        settings: ["route"],
+        "mail_failing", .warning, .critical, about: .cluster,
+        traits: [.outage, .dependsOnSettings],
         meaning: "New mail fails. See [Mail flow](MailFlow.md).",
         remedy: "read the replies: `posthouse trace --outcome failed --since 1h`")
 
     package static let mailHeld = ProblemKind(
-        "mail_held", .warning, .critical, about: .cluster, traits: [.outage], settings: ["access"],
+        "mail_held", .warning, .critical, about: .cluster, traits: [.outage, .dependsOnSettings],
         meaning: "New mail is held, or its account is paused. See [Mail flow](MailFlow.md).",
         remedy: """
             cancel a hold that `posthouse queue rule list` shows, and run `posthouse queue release \
             --held-by NUMBER`; review other mail with `posthouse queue list --state held`
             """)
+
+    package static let mailLate = ProblemKind(
+        "mail_late", .warning, about: .provider, traits: [.needsAttention, .ranksFirst],
+        meaning: """
+            A real share of the transactional mail of a provider or an account has waited longer \
+            than `delivery.late_after`. See [Late mail](MailFlow.md#late-mail).
+            """,
+        remedy: "`posthouse why PROVIDER` explains the cause, and says what to do")
 
     package static let accountRefused = ProblemKind(
         "account_refused", .warning, about: .account,
@@ -83,8 +92,8 @@ extension ProblemKind {
         remedy: "check the log of NODE, and run mailq there")
 
     package static let declarationFailed = ProblemKind(
-        "declaration_failed", .warning, about: .cluster, traits: [.needsAttention],
-        settings: ["account"],
+        "declaration_failed", .warning, about: .cluster,
+        traits: [.needsAttention, .dependsOnSettings],
         meaning: """
             The settings declare an account, an API key, a webhook or a domain that the cluster \
             cannot store as it is declared. The leader keeps trying.
@@ -121,7 +130,7 @@ extension ProblemKind {
             """)
 
     package static let copiesHeld = ProblemKind(
-        "copies_held", .warning, about: .cluster, traits: [.needsAttention], settings: ["copy"],
+        "copies_held", .warning, about: .cluster, traits: [.needsAttention, .dependsOnSettings],
         meaning: """
             Some [archive copies](../Guides/Aliases.md#archive-a-copy-of-all-mail-always-bcc) \
             were refused or have expired, and are held in the queue.
@@ -155,8 +164,7 @@ extension ProblemKind {
             """)
 
     package static let accountMissing = ProblemKind(
-        "account_missing", .note, about: .account, traits: [.affectsFlow],
-        settings: ["route"],
+        "account_missing", .note, about: .account, traits: [.affectsFlow, .dependsOnSettings],
         meaning: """
             A route refers to an account that does not exist.
             """,

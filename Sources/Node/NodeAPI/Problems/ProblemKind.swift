@@ -69,8 +69,10 @@ package struct ProblemKind: Hashable, Sendable {
         case summarizesPast
         /// The problem knows more than its cause does, so its remedy replaces that of the cause.
         case refinesCause
-        /// The problem causes many others, so it is ranked before them.
-        case explainsOthers
+        /// The problem causes or sums up many others, so it is ranked before them.
+        case ranksFirst
+        /// A change of the settings can cause the problem, so the last change is shown with it.
+        case dependsOnSettings
         /// `doctor` warns of the problem although it is only a note.
         case warnsInDoctor
         /// Only `cluster problems` shows the problem.
@@ -90,8 +92,6 @@ package struct ProblemKind: Hashable, Sendable {
     private let traits: [Trait]
     /// The problem is shown as a part of one of these, if both concern the same node or subject.
     package let causes: [ProblemKind]
-    /// The tables of the settings in which a change can cause the problem.
-    package let settingsTables: [String]
     package let step: Step?
     /// The explanation in the reference, in Markdown.
     package let meaning: String
@@ -101,8 +101,8 @@ package struct ProblemKind: Hashable, Sendable {
     /// - Parameter severity: by default, a note is a `note` and any other problem a `warning`.
     init(
         _ label: String, _ weight: Weight, _ severity: Severity? = nil, about subject: Subject,
-        traits: [Trait] = [], causes: [ProblemKind] = [], settings: [String] = [],
-        step: Step? = nil, meaning: String, remedy: String
+        traits: [Trait] = [], causes: [ProblemKind] = [], step: Step? = nil, meaning: String,
+        remedy: String
     ) {
         self.rawValue = label
         self.weight = weight
@@ -110,7 +110,6 @@ package struct ProblemKind: Hashable, Sendable {
         self.subject = subject
         self.traits = traits
         self.causes = causes
-        self.settingsTables = settings
         self.step = step
         self.meaning = meaning
         self.remedy = remedy
@@ -137,6 +136,14 @@ package struct ProblemKind: Hashable, Sendable {
     package func hash(into hasher: inout Hasher) { hasher.combine(self.rawValue) }
 
     package func has(_ trait: Trait) -> Bool { self.traits.contains(trait) }
+
+    static let alarmPrefix = "alarm_"
+
+    /// The name in `alarms` of the JSON status, which lists the problems with such a label.
+    package var alarmName: String? {
+        let name = self.rawValue.trimmingPrefix(Self.alarmPrefix)
+        return name == self.rawValue ? nil : String(name)
+    }
 
     package var isOutage: Bool { self.has(.outage) }
     package var holdsMailUp: Bool { self.has(.holdsMailUp) }

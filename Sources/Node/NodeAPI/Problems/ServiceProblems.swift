@@ -67,8 +67,7 @@ extension ProblemKind {
         remedy: "create a new key, then run `posthouse key revoke ID`")
 
     package static let filterFailing = ProblemKind(
-        "filter_failing", .warning, about: .node, traits: [.expires, .lingers],
-        settings: ["filter"],
+        "filter_failing", .warning, about: .node, traits: [.expires, .lingers, .dependsOnSettings],
         meaning: "A node's [milter](../Guides/Milters.md#when-a-filter-fails) does not work.",
         remedy: """
             start the filter and let the relay's user open its socket, or correct its address \
@@ -76,8 +75,8 @@ extension ProblemKind {
             """)
 
     package static let authFailing = ProblemKind(
-        "auth_failing", .warning, about: .node, traits: [.expires, .needsAttention],
-        settings: ["relay"],
+        "auth_failing", .warning, about: .node,
+        traits: [.expires, .needsAttention, .dependsOnSettings],
         meaning: """
             A node's [Dovecot authentication \
             service](../Guides/Listeners.md#ldap-pam-and-sql-through-dovecot) does not work.
@@ -98,8 +97,7 @@ extension ProblemKind {
         remedy: "start the mailbox server, or correct via or verify_via in its route")
 
     package static let webhookFailing = ProblemKind(
-        "webhook_failing", .warning, about: .webhook, traits: [.expires],
-        settings: ["webhook"],
+        "webhook_failing", .warning, about: .webhook, traits: [.expires, .dependsOnSettings],
         meaning: """
             The endpoint of a [webhook](../Guides/Webhooks.md#retries) does not acknowledge any \
             events.
@@ -110,7 +108,7 @@ extension ProblemKind {
             """)
 
     package static let notifyFailing = ProblemKind(
-        "notify_failing", .warning, about: .node, settings: ["notify"],
+        "notify_failing", .warning, about: .node, traits: [.dependsOnSettings],
         meaning: """
             A [notification](../Guides/Monitoring.md#notifications) could not be sent. The node \
             keeps trying.

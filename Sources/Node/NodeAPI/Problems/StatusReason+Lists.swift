@@ -21,6 +21,9 @@ extension StatusReason {
             linked[index].cause = place.map { problems[$0].identity }
             guard let place else { continue }
             linked[place].severity = min(linked[place].severity, effect.severity)
+            if effect.weight != .note {
+                linked[place].plannedFor = min(linked[place].plannedFor, effect.plannedFor)
+            }
             let isExplained = problems[place].reply != nil || effect.weight == .note
             linked[place].effects.append(isExplained ? effect.headline : effect.sentence)
             if effect.label.has(.refinesCause) { linked[place].remedy = effect.remedy }
@@ -72,7 +75,7 @@ extension StatusReason {
     }
 
     private var rank: (ProblemKind.Severity, Int, Int, UInt8) {
-        let depth = self.label.has(.explainsOthers) ? 0 : self.cause == nil ? 1 : 2
+        let depth = self.label.has(.ranksFirst) ? 0 : self.cause == nil ? 1 : 2
         return (self.severity, depth, -(self.waiting ?? 0), self.weight.rawValue)
     }
 

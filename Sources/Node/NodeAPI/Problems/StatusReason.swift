@@ -70,6 +70,8 @@ package struct StatusReason: Hashable, Sendable {
     package var life: Life
     /// An occurrence may differ from the trait of its declaration.
     package var needsAttention: Bool
+    /// Planned work explains the problem for this long, so nobody is notified before.
+    package var plannedFor = Duration.zero
     /// The problem as a part of which this one is shown. See `linkingCauses`.
     package var cause: Identity?
     /// The sentences of the problems that are shown as a part of this one.

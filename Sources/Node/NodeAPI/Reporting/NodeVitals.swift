@@ -13,6 +13,12 @@ package struct NodeVitals: Equatable, Sendable {
     /// The name of the figure that tells how long ago a filter has last failed on the node.
     package static let sinceFilterFailure = "since_filter_failure_s"
 
+    /// The longest list of names in the record of a condition.
+    private static let namesMax = 32
+
+    /// Raw values are sent to peers.
+    package enum Phase: UInt8, Sendable { case starting, ready, stopping }
+
     private enum Tag: UInt8 {
         case intake = 1
         case figure, refusedClient, symptom, adminURL, acceptedClient, noOtherSenders
@@ -22,30 +28,62 @@ package struct NodeVitals: Equatable, Sendable {
         case unconfirmed = 231
     }
 
+    package var phase = Phase.starting
+    package var isStalled = false
+    /// The node withholds or refuses mail.
+    package var refusesMail = false
+    /// The leader that the node follows, if it knows one.
+    package var leader: NodeName?
+    /// The members to which the node has no working link, voters first.
+    package var unreached: [NodeName] = []
     package var intake = IntakeTotals()
     /// A name ends in its unit.
     package var figures: [String: UInt64] = [:]
+    /// The node's own problems, and those that it has found or heard of.
     package var symptoms: [StatusReason] = []
+    /// The names of those own problems that decide whether the node may be stopped.
+    package private(set) var alarms: [String] = []
     package var adminURL: String?
-    package var condition: NodeCondition?
     /// The conditions of peers that this node reaches and another node does not.
-    package var relayed: [NodeName: NodeCondition] = [:]
+    package var relayed: [NodeName: NodeVitals] = [:]
 
     package init() {}
 
+    /// Returns whether the node itself has this alarm.
+    package func has(_ kind: ProblemKind) -> Bool {
+        kind.alarmName.map(self.alarms.contains) == true
+    }
+
+    package mutating func setOwnProblems(_ problems: [StatusReason]) {
+        self.symptoms = problems
+        self.alarms =
+            problems.filter { !$0.isUnconfirmed }.compactMap(\.label.alarmName).withoutDuplicates
+    }
+
+    /// The part of the report that decides whether a node may be stopped.
+    package var condition: NodeVitals {
+        var part = NodeVitals()
+        part.phase = self.phase
+        part.isStalled = self.isStalled
+        part.refusesMail = self.refusesMail
+        part.leader = self.leader
+        part.unreached = self.unreached
+        part.alarms = self.alarms
+        return part
+    }
+
     package var bytes: [UInt8] {
         var out = ByteWriter()
-        func add(_ tag: Tag, numbers: [Int] = [], texts: [String?], condition: NodeCondition? = nil)
-        {
+        func add(_ tag: Tag, numbers: [Int] = [], texts: [String?], condition: NodeVitals? = nil) {
             var record = ByteWriter()
             for number in numbers { record.varint(max(0, number)) }
             for text in texts { record.string(Self.shortened(text ?? "")) }
-            condition?.write(to: &record)
+            condition?.writeCondition(to: &record)
             guard out.count + record.count + 3 <= Self.bytesMax else { return }
             out.u8(tag.rawValue)
             out.blob(record.bytes)
         }
-        if let condition { add(.condition, texts: [], condition: condition) }
+        add(.condition, texts: [], condition: self)
         let intake = self.intake
         add(
             .intake, numbers: [intake.accepted, intake.refused, intake.secondsSinceAccepted],
@@ -105,10 +143,10 @@ package struct NodeVitals: Equatable, Sendable {
             self.intake.secondsSinceAccepted = try number()
             (self.intake.obstacle, self.intake.replyToAll) = (try text(), try text())
         case .adminURL: self.adminURL = try text()
-        case .condition: self.condition = try NodeCondition(from: &record)
+        case .condition: try self.readCondition(&record)
         case .relayedCondition:
             let name = try record.string()
-            self.relayed[name] = try NodeCondition(from: &record)
+            try self.relayed[name, default: NodeVitals()].readCondition(&record)
         case .acceptedClient: self.intake.acceptedClients.append(try record.string())
         case .noOtherSenders: self.intake.hasNoOtherSenders = true
         case .figure:
@@ -136,12 +174,46 @@ package struct NodeVitals: Equatable, Sendable {
                 symptom.destinations = try text().asArray
                 symptom.needsAttention = try text() != nil
             }
+            self.symptoms.removeAll { $0 == Self.namedAlarm(symptom.label) }
             self.symptoms.append(symptom.weighing(weight))
         case .unconfirmed:
             let identity = try record.string()
             guard let last = self.symptoms.last, last.identity.text == identity else { return }
             self.symptoms[self.symptoms.count - 1] = last.unconfirmed
         }
+    }
+
+    private func writeCondition(to record: inout ByteWriter) {
+        record.u8(self.phase.rawValue)
+        record.u8((self.isStalled ? 1 : 0) | (self.refusesMail ? 2 : 0))
+        record.string(self.leader ?? "")
+        for list in [self.alarms, self.unreached] {
+            record.varint(min(list.count, Self.namesMax))
+            for name in list.prefix(Self.namesMax) { record.string(name) }
+        }
+    }
+
+    private mutating func readCondition(_ record: inout ByteReader) throws(CodecError) {
+        // Nobody relies on a node whose phase only a later release knows.
+        self.phase = Phase(rawValue: try record.u8()) ?? .starting
+        let flags = try record.u8()
+        self.isStalled = flags & 1 != 0
+        self.refusesMail = flags & 2 != 0
+        self.leader = try record.string().nilIfEmpty
+        for _ in 0..<(try record.count(atMost: Self.namesMax)) {
+            let name = try record.string()
+            guard let kind = ProblemKind(rawValue: ProblemKind.alarmPrefix + name) else { continue }
+            self.alarms.append(name)
+            self.symptoms.append(Self.namedAlarm(kind))
+        }
+        for _ in 0..<(try record.count(atMost: Self.namesMax)) {
+            self.unreached.append(try record.string())
+        }
+    }
+
+    /// A condition has only the names of alarms. This stands in unless the whole problem follows.
+    private static func namedAlarm(_ kind: ProblemKind) -> StatusReason {
+        StatusReason(kind, "a node reports \(kind); its log has the details")
     }
 
     private static func shortened(_ text: String) -> String {

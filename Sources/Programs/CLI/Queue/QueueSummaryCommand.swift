@@ -15,7 +15,7 @@ struct QueueSummaryCommand: APICommand {
 
     private static func text(_ summary: SummaryDocument) -> String {
         let ages = summary.ages.map { $0 == "older" ? "OLDER" : Human.safe($0) }
-        let titles = ["RECIPIENTS"] + ages + ["DUE", "SENDING", "DEFERRED", "HELD"]
+        let titles = ["RECIPIENTS"] + ages + ["DUE", "ON NODES", "DEFERRED", "HELD"]
         var table = TextTable(["PROVIDER"]).adding(.right, titles).adding(.left, ["LAST REPLY"])
         var total = [Int](repeating: 0, count: titles.count)
         for provider in summary.providers {

@@ -84,7 +84,8 @@ struct CellsStatus {
                 cluster.map { "\($0.canLose)" }, cluster?.leader,
             ]
             table.rows.append(
-                facts.map { Human.safe($0 ?? "-") } + Self.figures(cluster?.queue, cluster?.rates))
+                facts.map { Human.safe($0 ?? "-") }
+                    + Self.figures(cluster?.queue, cluster.map { .init(of: $0.nodes) }))
         }
         table.rows.append(
             ["all", "", "", "", ""] + Self.figures(self.document.queue, self.document.rates))

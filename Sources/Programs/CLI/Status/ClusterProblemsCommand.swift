@@ -7,7 +7,7 @@ package import CommandIO
 package struct ClusterProblemsCommand: APICommand {
     package static let configuration = CommandConfiguration(
         commandName: "problems",
-        abstract: "Rank all problems by severity, and show changes that may have caused them.")
+        abstract: "Rank all problems by severity, with the next steps for each.")
     @OptionGroup package var server: AdminOptions
 
     package init() {}
@@ -22,10 +22,10 @@ package struct ClusterProblemsCommand: APICommand {
                 let gap = String(repeating: " ", count: max(1, 10 - problem.severity.count))
                 lines += ["", problem.severity + gap + problem.sentence]
                 lines += (problem.effects ?? []).map { "  effect  \($0)" }
-                if let suspect = problem.suspect {
+                if let change = problem.lastChange {
                     lines.append(
-                        "  suspect settings version \(suspect.version) by \(suspect.by), "
-                            + "\(EventLine.time(suspect.time)) UTC")
+                        "  changed settings version \(change.version) by \(change.by), "
+                            + "\(EventLine.time(change.time)) UTC")
                 }
                 lines.append("  next    \(problem.remedy)")
                 lines += problem.steps.map { "          \($0.command)" }

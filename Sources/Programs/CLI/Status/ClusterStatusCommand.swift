@@ -6,16 +6,22 @@ package import CommandIO
 import Glibc
 import Primitives
 
-package struct ClusterStatusCommand: APICommand {
+package struct ClusterStatusCommand: CLICommand {
+    enum Form: String, ExpressibleByArgument, CaseIterable { case table, wide, json }
+
     package static let configuration = CommandConfiguration(
         commandName: "status",
         abstract: "Show the relay's health, problems, nodes and queue.",
         discussion: "The exit code is 11 if the cluster has no quorum.")
-    @OptionGroup package var server: AdminOptions
+    @OptionGroup var node: AdminAddress
+    @Option(
+        name: [.short, .customLong("output")],
+        help: "The output format. `wide` adds the term, the log indexes and the leases.")
+    var output = Form.table
     @OptionGroup var cells: CellOptions
     @Flag(help: "Show the contacted node's own view, which does not require a quorum.")
     var local = false
-    @Flag(help: "For a single node, also show the term, the feature level and the table of nodes.")
+    @Flag(help: "The same as `-o wide`.")
     var verbose = false
     @Flag(help: "Refresh the status until Ctrl-C, with rate graphs and the slowest providers.")
     var watch = false
@@ -35,19 +41,21 @@ package struct ClusterStatusCommand: APICommand {
         }
     }
 
-    package func perform(_ api: APISession) throws(CommandFailure) {
+    package func perform(_ terminal: Terminal) throws(CommandFailure) {
+        let api = APISession(self.node, output: self.output == .json ? .json : .table, terminal)
+        let isWide = self.output == .wide || self.verbose
         if self.watch {
             var watch = StatusWatch(
                 client: try api.client,
                 interval: self.interval?.duration ?? .seconds(1), output: api.output,
                 terminal: api.terminal)
-            watch.isVerbose = self.verbose
+            watch.isWide = isWide
             try watch.run()
         }
         if !self.cells.isEmpty { return try self.showCells(api) }
         // Every node answers with its own view, so --local changes nothing.
         let answer = try api.callAndShow(API.clusterStatus) {
-            StatusPage($0, isVerbose: self.verbose).text
+            StatusPage($0, isWide: isWide).text
         }
         try api.client.login?.learnNodes(of: answer)
         if answer.health == .noQuorum { throw CommandFailure(.noQuorum) }
@@ -55,7 +63,7 @@ package struct ClusterStatusCommand: APICommand {
 
     private func showCells(_ api: APISession) throws(CommandFailure) {
         if self.local { throw CommandFailure(.usage, "--local queries one node; use --server") }
-        let status = try CellsStatus(self.cells, self.server.node, api.terminal)
+        let status = try CellsStatus(self.cells, self.node, api.terminal)
         api.show(document: status.document) { _ in status.page }
         if let failure = status.failure { throw failure }
         if status.health == .noQuorum { throw CommandFailure(.noQuorum) }
@@ -140,11 +148,11 @@ package struct ClusterHealthCommand: APICommand {
             let why = StatusLine.tail(StatusLine.list(health.reasons))
             let warnings = StatusLine.warnings(health.notes)
             let outage = health.hasQuorum ? StatusLine.outage(health.flow) : nil
-            var more = outage.map { "; \($0)" } ?? ""
-            more +=
-                warnings.isEmpty
-                ? "" : "; " + StatusLine.count(warnings) + StatusLine.tail(warnings)
-            return "\(Human.safe(health.status)), can lose \(health.canLose) more\(why)\(more)\n"
+            let late = StatusLine.hasLateMail(health.notes) ? "mail late" : nil
+            let head = "\(Human.safe(health.status)), can lose \(health.canLose) more\(why)"
+            var parts = [head, outage ?? late, warnings.isEmpty ? nil : StatusLine.count(warnings)]
+            if !why.isEmpty || !warnings.isEmpty { parts.append("see posthouse cluster status") }
+            return parts.compactMap(\.self).joined(separator: "; ") + "\n"
         }
     }
 }

@@ -51,7 +51,12 @@ struct StatusLine: Equatable {
         if status.health == .healthy, status.notes.contains(where: { $0.isCritical == true }) {
             return "ACTION NEEDED"
         }
+        if status.health == .healthy, Self.hasLateMail(status.notes) { return "MAIL LATE" }
         return status.status.uppercased().replacing("_", with: " ")
+    }
+
+    static func hasLateMail(_ notes: [ReasonDocument]) -> Bool {
+        notes.contains { $0.label == "mail_late" }
     }
 
     /// Mail that waits is not idle, and the list of problems explains an outage.
@@ -67,15 +72,13 @@ struct StatusLine: Equatable {
             .joined(separator: " and ")
     }
 
-    /// The line shows this many reasons in full and counts the rest.
-    static let toldMax = 3
+    /// The line of `cluster health` has this much of its first reason.
+    static let briefCharactersMax = 80
 
     /// The text that follows the health status on its line; "" if there are no reasons.
     static func tail(_ lines: [StatusLine]) -> String {
-        guard !lines.isEmpty else { return "" }
-        let told = lines.prefix(Self.toldMax).map { "\($0.sentence) (next: \($0.remedy))" }
-        let rest = lines.count - told.count
-        return ": " + told.joined(separator: "; ")
-            + (rest > 0 ? "; and \(rest) more (posthouse cluster status)" : "")
+        guard let first = lines.first else { return "" }
+        return ": " + Human.safe(first.sentence, limit: Self.briefCharactersMax)
+            + (lines.count > 1 ? " (and \(lines.count - 1) more)" : "")
     }
 }

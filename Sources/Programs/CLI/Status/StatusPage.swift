@@ -2,7 +2,7 @@
 //
 // Takes     the document of `GET /v1/cluster`.
 // Gives     one page; without a quorum another one, with what to do next. The page of a single
-//           node leaves out what matters only to a cluster, unless it is verbose.
+//           node leaves out what matters only to a cluster, unless it is wide.
 
 import API
 import CommandIO
@@ -10,18 +10,21 @@ import Primitives
 
 struct StatusPage {
     private let status: ClusterDocument
+    private let table: NodeTable
     private let isSimple: Bool
 
-    init(_ status: ClusterDocument, isVerbose: Bool) {
+    /// - Parameter isWide: the page also shows the term, the indexes and the leases.
+    init(_ status: ClusterDocument, isWide: Bool) {
         self.status = status
-        self.isSimple = status.nodes.count == 1 && !isVerbose
+        self.table = NodeTable(status: status, isWide: isWide)
+        self.isSimple = status.nodes.count == 1 && !isWide
     }
 
     var text: String {
         if self.status.health == .noQuorum { return self.withoutQuorum }
         let rules = self.status.rules.map(\.text).joined()
         if self.isSimple { return self.summary + self.machine + rules + self.notes }
-        return self.summary + rules + "\n" + self.nodes + self.alarms + self.notes
+        return self.summary + rules + "\n" + self.nodes + self.notes
     }
 
     private var name: String {
@@ -48,7 +51,11 @@ struct StatusPage {
         for warning in warnings {
             text += warning.text(titled: warning.isCritical ? "Critical" : "Warning")
         }
-        if !self.isSimple {
+        let versions = Set(self.status.nodes.compactMap(\.version)).sorted()
+        if versions.count > 1 {
+            text += "Versions mixed: \(Human.safe(versions.joined(separator: " and ")))\n"
+        }
+        if self.table.isWide {
             text += "Leader   \(self.status.leader.map { Human.safe($0) } ?? "none")   term "
             text += Human.safe(self.status.term) + self.level + "\n"
         }
@@ -57,16 +64,16 @@ struct StatusPage {
             text += "Mail     \(Human.safe(StatusLine.summary(flow)))\n"
         }
         text += (self.isSimple ? "" : self.zones) + self.queue
-        let rates = self.status.rates
+        let rates = ClusterDocument.Rates(of: self.status.nodes)
         text += "Traffic  accepted \(Human.rate(rates.accepted))   "
         text += "delivered \(Human.rate(rates.delivered))   "
         text += "deferred \(Human.rate(rates.deferred))   "
         text += "failed \(Human.rate(rates.bounced))   "
-        text += self.isSimple ? "(last 60 s)\n" : "(this node, last 60 s)\n"
+        text += self.isSimple ? "(last 60 s)\n" : "(all nodes, last 60 s)\n"
         if let limit = self.status.bottleneck, limit.cause != "nothing" {
             text += "Limit    \(Human.safe(limit.sentence))\n         \(Human.safe(limit.remedy))\n"
         }
-        if self.isSimple, self.status.possibleDuplicates == 0 { return text }
+        if !self.table.isWide, self.status.possibleDuplicates == 0 { return text }
         text += "Possible duplicates: \(Human.count(self.status.possibleDuplicates))\n"
         return text
     }
@@ -74,12 +81,13 @@ struct StatusPage {
     /// These lines replace the table of nodes on the simple page.
     private var machine: String {
         guard let node = self.status.nodes.first else { return "" }
-        var text = "Disk     \(node.diskFree) free\n"
+        var text = "Version  \(Human.safe(node.version ?? "-"))\n"
+        text += "Load     CPU \(node.cpu)   disk \(node.diskFree) free\n"
         text += "SMTP     \(Human.count(node.sessions.incoming)) incoming and "
-        text += "\(Human.count(node.sessions.outgoing)) outgoing connections\n"
+        text += "\(Human.count(node.sessions.outgoing)) outgoing connections"
+        text += node.source == "-" ? "\n" : "   sends from \(Human.safe(node.source))\n"
         if node.state != "ready" { text += "State    \(Human.safe(node.state))\n" }
-        guard !self.status.alarms.isEmpty else { return text }
-        return text + "Alarms   \(Human.safe(self.status.alarms.joined(separator: ", ")))\n"
+        return text
     }
 
     private var zones: String {
@@ -95,11 +103,6 @@ struct StatusPage {
         return "Zones    \(list(zones))   \(verdict)\n"
     }
 
-    /// The column is left out if no node has a zone.
-    private var zoneColumn: [String] {
-        self.status.zones == nil ? [] : ["ZONE"]
-    }
-
     private var queue: String {
         guard let queue = self.status.queue else {
             return "Queue    not known yet: catching up\n"
@@ -108,52 +111,18 @@ struct StatusPage {
         var text = "Queue    \(Human.counted(queue.messages, "message")) to "
         text += "\(Human.counted(queue.recipients, "recipient"))   "
         text += "\(Human.bytes(queue.storedBytes)) stored   oldest \(oldest)\n"
-        text += "         due \(Human.count(queue.due))   "
-        text += "sending \(Human.count(queue.leased))   "
+        text += "         due \(Human.count(queue.due + queue.leased - queue.sending))   "
+        text += "sending \(Human.count(queue.sending))   "
         text += "deferred \(Human.count(queue.deferred))   held \(Human.count(queue.held))"
         if queue.scheduled > 0 { text += "   scheduled \(Human.count(queue.scheduled))" }
         text += "   (deliveries)\n"
         return text
     }
 
-    private func leadingCells(_ node: ClusterDocument.Node) -> [String] {
-        // A star marks this node, and an L marks the leader.
-        let marks = (node.name == self.status.node ? "*" : " ") + (node.isLeader ? "L " : "  ")
-        let zone = self.zoneColumn.map { _ in node.zone ?? "-" }
-        let address = node.address.isEmpty ? "-" : node.address
-        return ([marks + node.name] + zone + [address, node.role, node.state]).safeToPrint
-    }
-
-    private func rate(_ name: String, _ node: ClusterDocument.Node) -> String? {
-        guard node.state != "unreachable" else { return nil }
-        return node.figures?.json["\(name)_per_minute"]?.asInteger.map {
-            Human.rate(Double($0) / 60)
-        }
-    }
-
     private var nodes: String {
-        var table = TextTable(["   NODE"] + self.zoneColumn + ["ADDRESS", "ROLE", "STATE"])
-            .adding(.right, ["LAG", "APPLIED", "LEASES", "CONNS IN/OUT", "DISK FREE", "SEEN"])
-            .adding(.right, ["ACCEPTED", "DELIVERED"])
-        for node in self.status.nodes {
-            table.rows.append(
-                self.leadingCells(node) + [
-                    Human.count(node.lag), Human.count(node.applied),
-                    Human.count(node.leases),
-                    node.connections, node.diskFree,
-                    Human.span(milliseconds: node.seenMilliseconds),
-                    self.rate("queued", node) ?? self.rate("accepted", node) ?? "-",
-                    self.rate("delivered", node) ?? "-",
-                ])
-        }
         let sick = self.status.nodes.filter { !$0.symptoms.isEmpty && $0.state != "unreachable" }
         let lines = sick.map { "  Symptoms of \($0.name): " + $0.symptoms.joined(separator: ", ") }
-        return table.text + Human.lines(lines)
-    }
-
-    private var alarms: String {
-        let list = self.status.alarms.safeToPrint.joined(separator: ", ")
-        return "  (* this node, L leader)   Alarms: \(list.isEmpty ? "none" : list)\n"
+        return self.table.text(of: self.status.nodes) + Human.lines(lines)
     }
 
     private var notes: String {
@@ -177,12 +146,12 @@ struct StatusPage {
             text += ", no leader for \(Human.span(milliseconds: since))"
         }
         text += ")\n\n"
-        var table = TextTable(
-            ["   NODE"] + self.zoneColumn + ["ADDRESS", "ROLE", "STATE", "LAST SEEN", "LAST ERROR"])
+        var table = TextTable(self.table.leadingTitles + ["ADDRESS", "LAST SEEN", "LAST ERROR"])
         for node in self.status.nodes {
             let error = node.lastError ?? ""
             table.rows.append(
-                self.leadingCells(node) + [
+                self.table.leadingCells(node) + [
+                    node.address.isEmpty ? "-" : Human.safe(node.address),
                     Human.span(milliseconds: node.seenMilliseconds),
                     error.isEmpty ? "-" : Human.safe(error, limit: 80),
                 ])
@@ -190,10 +159,11 @@ struct StatusPage {
         text += table.text
         if let waits = local.waitsFor { text += "This node \(Human.safe(waits)).\n" }
         guard local.voters > 0 else { return text + self.next }
-        text +=
-            "New mail is refused with 451 4.3.2. Queued mail is still stored on this disk. Log "
-            + "entries: applied "
-        text += "\(Human.count(local.applied)), committed \(Human.count(local.committed)).\n"
+        text += "New mail is refused with 451 4.3.2. Queued mail is still stored on this disk.\n"
+        if self.table.isWide {
+            text += "Log entries: applied \(Human.count(local.applied)), "
+            text += "committed \(Human.count(local.committed)).\n"
+        }
         return text + self.next
     }
 
@@ -209,15 +179,5 @@ struct StatusPage {
             + "node.name\n"
             + "Next: if they are permanently lost, stop this node and run posthouse cluster "
             + "recover\n"
-    }
-}
-
-extension ClusterDocument.Node {
-    /// "42%".
-    var diskFree: String { "\(Int64((self.diskFreeRatio * 100).rounded()))%" }
-
-    /// The incoming and outgoing connections, such as "3 / 12".
-    var connections: String {
-        "\(Human.count(self.sessions.incoming)) / \(Human.count(self.sessions.outgoing))"
     }
 }

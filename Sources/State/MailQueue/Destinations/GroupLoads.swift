@@ -6,6 +6,9 @@ package import SMTP
 
 /// The deliveries of one destination.
 package struct GroupLoad: Equatable, Sendable {
+    /// All mail of an account with a rate is due for a moment, until the leader grants it.
+    private static let grantTime = Duration.seconds(1)
+
     package var name: String
     /// The name itself, unless a node has assigned another provider.
     package var provider: String
@@ -59,15 +62,22 @@ package struct GroupLoad: Equatable, Sendable {
         }
     }
 
-    /// The senders that have due mail in these groups, by name, each once.
-    package static func dueSenders(in groups: [String], _ core: QueueCore) -> [Sender] {
+    /// The senders that have due mail in these groups, by name, each once. `hasRate` is set only
+    /// if that rate holds some of the mail back.
+    package static func dueSenders(in groups: [String], at now: QueueTime, _ queue: MailQueue)
+        -> [Sender]
+    {
         var senders: Set<Sender> = []
-        for slot in groups.map(core.destinations.find) where slot != Slot.none {
-            for lane in core.lanes(to: slot)
-            where core.turns.lanes[lane].readyFirst != Slot.none {
-                var sender = core.sender(ofLane: lane)
+        for slot in groups.map(queue.core.destinations.find) where slot != Slot.none {
+            for lane in queue.core.lanes(to: slot) {
+                let first = queue.core.turns.lanes[lane].readyFirst
+                guard first != Slot.none else { continue }
+                var sender = queue.core.sender(ofLane: lane)
                 sender.stream = .transactional
-                sender.pool = core.pool(ofLane: lane)
+                sender.pool = queue.core.pool(ofLane: lane)
+                sender.hasRate =
+                    WaitCause.waitsForRate(lane: lane, in: queue)
+                    && queue.core.age(of: queue.core[first].message, at: now) >= Self.grantTime
                 senders.insert(sender)
             }
         }

@@ -73,7 +73,21 @@ extension WaitCause {
             return .throttled
         }
         if queue.isLimited(slot) { return .limited }
-        return queue.core.turns.senders[lane.sender].sender.hasRate ? .accountRate : .turn
+        return Self.waitsForRate(lane: row.lane, in: queue) ? .accountRate : .turn
+    }
+
+    /// Returns whether the due mail of a lane waits for the rate of its account. Only the leader
+    /// knows the use of that rate, so this rules out the other limits instead.
+    static func waitsForRate(lane slot: UInt32, in queue: MailQueue) -> Bool {
+        let lane = queue.core.turns.lanes[slot]
+        guard queue.core.turns.senders[lane.sender].sender.hasRate else { return false }
+        guard lane.flow != Slot.none else { return true }
+        // Crowded nodes take no further leases for a provider that is slow; see LeaseTurnover.
+        let hasRoom = queue.roster.sessions.contains {
+            queue.roster.delivers($0) && 2 * $0.leases <= $0.credit
+        }
+        return queue.core.hasRoom(flow: lane.flow, at: queue.level)
+            && (hasRoom || queue.core.turns.flows[lane.flow].leased == 0)
     }
 
     private static func causeOfDeferral(_ slot: UInt32, in queue: MailQueue) -> WaitCause {

@@ -48,6 +48,19 @@ private struct CountedHead {
         }
     }
 
+    func begin(
+        _ key: inout BatchKey, of row: borrowing MessageRow, _ blob: UnsafeRawBufferPointer,
+        isCopy: Bool
+    ) {
+        let sender = blob.part(self.sender)
+        if row.isIncoming {
+            key.beginIncoming(sender: row.flags.contains(.isReport) ? nil : sender)
+        } else {
+            let account = blob.part(isCopy ? 0..<0 : self.account)
+            key.begin(account: account, storedIndex: self.accountIndex, sender: sender)
+        }
+    }
+
     private static func number(_ blob: [UInt8], _ span: Range<Int>) throws(CodecError) -> UInt64 {
         var reader = ByteReader(blob, range: span)
         return try reader.varint()
@@ -59,6 +72,27 @@ extension MessageRow {
     var accountName: String {
         let head = CountedHead(self)
         return String(decoding: self.blob[head.account].map(Syntax.lower), as: UTF8.self)
+    }
+
+    /// Returns whether a `[[copy]]` rule has added this recipient. The sender must not learn of it.
+    func isCopy(_ recipient: Int) -> Bool {
+        let roles = CountedHead(self).roles
+        return !roles.isEmpty && RecipientRoles.role(at: recipient, in: self.blob[roles]) == .copy
+    }
+
+    /// Writes the key under which a delivery to this provider would be counted, without a source
+    /// address. Returns false for test mail.
+    func writeKey(to key: inout BatchKey, provider: String) -> Bool {
+        let head = CountedHead(self)
+        var provider = provider
+        self.blob.withUnsafeBytes { blob in
+            head.begin(&key, of: self, blob, isCopy: false)
+            provider.withUTF8 { key.add(name: UnsafeRawBufferPointer($0)) }
+            key.add(name: blob.part(0..<0))
+            key.add(head.stream)
+            key.add(name: blob.part(head.list))
+        }
+        return head.stream != .test
     }
 }
 
@@ -87,15 +121,7 @@ extension Statistics {
         event.isIncoming = message.isIncoming
         let attempt = details.facts
         blob.withUnsafeBytes { blob in
-            let sender = blob.part(head.sender)
-            if message.isIncoming {
-                let isReport = message.flags.contains(.isReport)
-                self.key.beginIncoming(sender: isReport ? nil : sender)
-            } else {
-                let account = blob.part(isCopy ? 0..<0 : head.account)
-                self.key.begin(
-                    account: account, storedIndex: head.accountIndex, sender: sender)
-            }
+            head.begin(&self.key, of: message, blob, isCopy: isCopy)
             self.count(&event, attempt: attempt, list: blob.part(head.list), at: now, in: &records)
         }
         if event.isAnswer, details.verdict?.facts.has(.spamRulings) == true,
@@ -122,10 +148,7 @@ extension Statistics {
         guard records.wallTime != nil, !head.hasSimulation else { return }
         let account = row.accountName
         for recipient in 0..<row.recipientCount where row.status(recipient) == .pending {
-            let isCopy =
-                !head.roles.isEmpty
-                && RecipientRoles.role(at: recipient, in: row.blob[head.roles]) == .copy
-            if isCopy { continue }
+            if row.isCopy(recipient) { continue }
             self.recent.noteRecent(
                 .accepted, recipient, of: row, to: "", account: account, EventDetails(),
                 time: records.time)

@@ -68,11 +68,11 @@ package struct Tally: Equatable, Sendable {
         return sum
     }
 
-    mutating func addDelivery(afterMilliseconds time: UInt64) {
-        self[.deliveryMilliseconds] &+= time
+    package mutating func addDelivery(afterMilliseconds time: UInt64, count: UInt64 = 1) {
+        self[.deliveryMilliseconds] &+= time &* count
         var place = 0
         while place < Self.classEnds.count, time > Self.classEnds[place] { place += 1 }
-        self.numbers[Self.firstClass + place] &+= 1
+        self.numbers[Self.firstClass + place] &+= count
     }
 
     package static func += (sum: inout Tally, other: Tally) { sum.numbers &+= other.numbers }

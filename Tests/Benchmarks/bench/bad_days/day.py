@@ -15,7 +15,7 @@ from collections.abc import Awaitable, Callable
 from functools import partial
 from random import Random
 
-from bad_days import clients, relays, system
+from bad_days import clients, notices, relays, system
 from bad_days.clock import Clock, Threads
 from bad_days.dns import NameServer
 from bad_days.hosts import Hosts
@@ -43,6 +43,7 @@ class Day:
         self.threads = Threads()
         self.ledger = Ledger()
         self.names = NameServer(self.scene, self.clock)
+        self.notices = notices.Notices(self.clock, trial.verbose)
         dice = Random(1 + trial.phase)
         self.rules = [Rule(refusal, self.scene.minutes, dice) for refusal in self.scene.refusals]
         self.hosts = Hosts(self.clock, self.names, self.ledger, self.rules, self.scene.starttls,
@@ -61,7 +62,8 @@ class Day:
 
     async def submit(self, message: clients.Message) -> None:
         for address in message.recipients:
-            self.ledger.send(address, Entry(message.kind, self.clock.minute))
+            self.ledger.send(
+                address, Entry(message.kind, self.clock.minute, message.client == "news"))
         reply = await clients.submit(message, self.trial.nodes)
         self.clock.note_traffic()
         for address in message.recipients:
@@ -121,6 +123,7 @@ class Day:
     async def play(self) -> Figures:
         asyncio.get_running_loop().add_reader(self.names.socket, self.names.answer)
         await asyncio.start_server(self.hosts.serve, port=25, limit=1 << 22)
+        await asyncio.start_server(self.notices.serve, "127.0.0.1", notices.PORT)
         processes = await asyncio.to_thread(self.start_relay)
         events = self.plan()
         end = self.scene.minutes + self.scene.minutes_after
@@ -134,7 +137,9 @@ class Day:
                 await events.popleft()[1]()
             if any(process.poll() is not None for process in processes):
                 raise RuntimeError(f"the relay has exited:\n{relays.LOG.read_text()[-4000:]}")
-        return self.ledger.figures(self.scene.minutes, self.clock.minute) | {
+        waits = self.ledger.transactional_waits(self.clock.minute)
+        news = self.notices.figures(waits) if self.trial.program else {}
+        return self.ledger.figures(self.scene.minutes, self.clock.minute) | news | {
             "prolonged": sum(rule.prolonged for rule in self.rules),
             "cpu": system.cpu_seconds(),
             "benchmark_cpu": time.process_time(),

@@ -12,6 +12,7 @@ from bad_days.scene import Kind
 class Entry:
     kind: Kind
     sent: float
+    is_bulk: bool
     queue_id: str = ""
     arrivals: list[float] = field(default_factory=list)
     is_lost: bool = False
@@ -41,6 +42,10 @@ class Ledger:
         for address, action in reports:
             if action == "failed" and address in self.entries:
                 self.lose(address)
+
+    def transactional_waits(self, minute: float) -> list[float]:
+        return [min(one.arrivals or [minute]) - one.sent for one in self.entries.values()
+                if not one.is_bulk and not one.is_lost]
 
     def figures(self, trouble_end: float, minute: float) -> Figures:
         entries = self.entries.values()

@@ -8,6 +8,7 @@ import subprocess
 import time
 from pathlib import Path
 
+from bad_days import notices
 from bad_days.scene import SMART_HOST
 from bad_days.system import HOME, run, source_address
 
@@ -71,7 +72,7 @@ def start_postfix(smart_host: bool) -> list[Process]:
     return [launch(SMTP_PORT, "/usr/lib/postfix/sbin/master", "-c", folder, "-s")]
 
 
-def node_settings(node: int) -> str:
+def node_settings(node: int, source: str) -> str:
     return f"""\
 [node]
 name = "n{node}"
@@ -85,6 +86,9 @@ listen = "127.0.0.1:{ADMIN_PORT + node}"
 servers = ["127.0.0.1"]
 [delivery]
 postmaster = "ops@example.com"
+{source}
+[notify]
+url = "http://127.0.0.1:{notices.PORT}/"
 """
 
 
@@ -94,8 +98,8 @@ def start_posthouse(program: str, nodes: int, smart_host: bool) -> list[Process]
     processes = []
     for node, file in enumerate(files):
         file.parent.mkdir()
-        source = f'source = ["{source_address(node)}"]\n' if nodes > 1 else ""
-        file.write_text(node_settings(node) + source + ROUTE * smart_host)
+        source = f'source = ["{source_address(node)}"]' if nodes > 1 else ""
+        file.write_text(node_settings(node, source) + ROUTE * smart_host)
         own = ["--config", file, "--listen", f"127.0.0.1:{PEER_PORT + node}"]
         if node:
             token = run(program, "token", "create", "--config", files[0])

@@ -1,50 +1,16 @@
 """`[notify]` reports each grave problem once, to a URL and by mail."""
 
-import json
-import threading
-from http.server import BaseHTTPRequestHandler, HTTPServer
-
 import pytest
 
 from kit import releases
 from kit.dkim_key import Key
-from kit.node import Node, start_all
+from kit.node import Node, form_cluster, start_all
 from kit.rig import Rig
 from kit.system import LOOPBACK, free_port, wait_for, write_secret
 from operators.seal.search import search
+from operators.status.chat import TOKEN, Chat
 
 OPS = "ops@far.test"
-TOKEN = "T0KEN-that-only-the-chat-may-see"
-
-
-class Chat:
-    """An incoming webhook that keeps the messages that it accepts."""
-
-    def __init__(self, rig: Rig) -> None:
-        self.status = 200
-        self.messages: list[dict] = []
-        chat = self
-
-        class Handler(BaseHTTPRequestHandler):
-            def do_POST(self) -> None:
-                message = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
-                status = chat.status if self.path == f"/hooks/{TOKEN}" else 404
-                if status == 200:
-                    chat.messages.append(message)
-                self.send_response(status)
-                self.end_headers()
-
-            def log_message(self, *_: object) -> None:
-                """The usual line on standard error is left out."""
-
-        server = rig.enter_context(HTTPServer((LOOPBACK, 0), Handler))
-        threading.Thread(target=server.serve_forever, daemon=True).start()
-        rig.callback(server.shutdown)
-        self.url = f"http://{LOOPBACK}:{server.server_port}/hooks/{TOKEN}"
-
-    def states(self, label: str) -> list[str]:
-        return [problem["state"] for message in list(self.messages)
-                for problem in message["problems"] if problem["label"] == label]
 
 
 def test_check_notify(rig: Rig) -> None:
@@ -218,6 +184,38 @@ def test_one_message_for_each_change(rig: Rig) -> None:
     wait_for("the end", lambda: "ended" in chat.states("voter_unreachable"))
     rig.equal("the messages", chat.states("voter_unreachable"), ["begun", "ended"])
     rig.equal("who has sent the end", chat.messages[-1]["node"], successor.name)
+
+
+@pytest.mark.slow
+def test_planned_work_notifies_nobody(rig: Rig) -> None:
+    """One node is stopped in order, and one is removed. A later crash is the first news."""
+    chat = Chat(rig)
+    for name in "bcde":
+        rig.add_relay(name)
+    form_cluster(rig.relays, rig.folder)
+    for node in rig.relays:
+        node.settings["notify"] = {"url": chat.url}
+    rig.start()
+    a, _, crashed, stopped, removed = rig.relays
+    a.command("cluster", "health", "--wait", "60s")
+    a.command("cluster", "remove", removed.name, "--yes")
+    removed.wait_for_log("this node was removed from the cluster")
+    rig.relays.remove(removed)
+    stopped.stop()
+    wait_for("the stop to show", lambda: a.run("cluster", "health").returncode == 10)
+    # A quorum must remain, and a problem that begins later is reported later.
+    for _ in range(3):
+        crashed.restart()
+    wait_for("the news of the crashes", lambda: chat.states("crash_loop"))
+    rig.host.close()
+    rig.leaves_mail_queued = True
+    a.send(rig.recipient())
+    wait_for("the news of the lost host", lambda: chat.states("host_unusable"))
+    about = [problem["id"] for message in chat.messages for problem in message["problems"]]
+    rig.equal("news of planned work", [one for one in about if one.endswith((":d", ":e"))], [])
+    rig.equal("news from the removed node", [one for one in chat.messages if one["node"] == "e"], [])
+    rig.equal("its errors", [line for line in removed.daemon.lines if '"level":"error"' in line], [])
+    stopped.start()
 
 
 def test_repeated_crashes_of_a_single_node(rig: Rig) -> None:

@@ -92,7 +92,7 @@ struct LostBodyTests {
         #expect(verdict.reply.lines == ["All copies of the message were lost"])
         let status = await node.services.status.status()
         #expect(status.queue?.recipients == 0 && status.queue?.leased == 0)
-        #expect(status.alarms == [.bodyLost])
+        #expect(status.alarms == ["body_lost"])
         node.deliveryLeases.waiveReport(report.id)
         await node.stop()
         #expect(taker.deliveries.count == 1 && taker.reports.count == 1)

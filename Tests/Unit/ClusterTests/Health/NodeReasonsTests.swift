@@ -84,7 +84,7 @@ struct NodeReasonsTests {
                 Hello(
                     cluster: node.cluster, node: "b", incarnation: fresh, boot: 1,
                     durableIndex: 0, durableTerm: 0), .control, at: .zero)
-            return node.report { _, inputs, _, _ in inputs.reasons.map(\.label) }
+            return node.report { status, _, _ in status.memberProblems.map(\.label) }
         }
         #expect(presence.contains(.voterReplaced) && !presence.contains(.voterUnreachable))
         try await rig.end()

@@ -83,7 +83,7 @@ struct OverlapTests {
         }
         let totals = try await rig.on(leader) { $0.context.machine.queue.totals }
         #expect(totals.failed == 0 && totals.possibleDuplicates == 0)
-        #expect(try await rig.on(leader) { !$0.alarms.contains(.bodyLost) })
+        #expect(try await rig.on(leader) { !$0.context.has(.bodyLost) })
         try await rig.end()
     }
 }

@@ -69,13 +69,13 @@ struct WaitingTests {
         _ = try await rig.accepted(0, "two of three take copies")
         try await rig.kill(2)
         try await rig.wait { rig.members[0].running.intake.obstacle == .full }
-        try await rig.wait { await rig.status(0).alarms.contains(.noCopies) }
+        try await rig.wait { await rig.status(0).alarms.contains("no_copies") }
         #expect(rig.members[0].running.services.status.readiness == .notReady(.disk))
         #expect(await rig.status(0).health != .healthy)
 
         try await rig.restart(2)
         try await rig.wait { rig.members[0].running.intake.obstacle == nil }
-        try await rig.wait { await !rig.status(0).alarms.contains(.noCopies) }
+        try await rig.wait { await !rig.status(0).alarms.contains("no_copies") }
         _ = try await rig.accepted(0, "again")
         try await rig.end()
     }
@@ -91,7 +91,7 @@ struct WaitingTests {
             node.shortages.copiesSince = SystemClock.bootTime() - Node.gracePeriod
         }
         try await rig.wait { rig.members[0].running.intake.obstacle == .noCopies }
-        try await rig.wait { await rig.status(0).alarms.contains(.noCopies) }
+        try await rig.wait { await rig.status(0).alarms.contains("no_copies") }
         #expect(rig.members[0].running.services.status.readiness == .notReady(.storage))
         guard case .failure(let refusal)? = try await rig.begin(0) else {
             Issue.record("a message is begun")

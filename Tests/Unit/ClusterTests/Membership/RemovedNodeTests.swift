@@ -40,7 +40,7 @@ struct RemovedNodeTests {
         try await rig.reopen(place)
         let running = rig.members[place].running
         let starting = Task { try await running.start() }
-        try await rig.wait { await rig.status(place).alarms == [.removed] }
+        try await rig.wait { await rig.status(place).alarms == ["removed"] }
         // Nobody keeps a link with it.
         for other in 0..<3 {
             let isUp = try await rig.on(other) { $0.mesh?.isUp("d", .control) }
@@ -71,7 +71,7 @@ struct RemovedNodeTests {
         try await rig.reopen(2)
         let running = rig.members[2].running
         let starting = Task { try await running.start() }
-        try await rig.wait { await rig.status(2).alarms == [.removed] }
+        try await rig.wait { await rig.status(2).alarms == ["removed"] }
         try await rig.kill(2)
         starting.cancel()
         try await rig.replaceDisk(2)

@@ -56,7 +56,7 @@ struct NodeClockTests {
         try await self.restart(rig, [0, 1])
         let leader = try await rig.leader()
         #expect(try await self.time(rig, leader) - time < .seconds(120))
-        try await rig.wait { await rig.status(leader).alarms == [.clock] }
+        try await rig.wait { await rig.status(leader).alarms == ["clock"] }
         #expect(await rig.status(1 - leader).alarms == [])
         // The third agrees with the leader: a majority does.
         rig.wallsAhead[2] = rig.wallsAhead[leader]

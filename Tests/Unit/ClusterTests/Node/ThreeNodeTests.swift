@@ -215,10 +215,10 @@ struct ThreeNodeTests {
         let other = StateDigest(index: digest.index, hash: digest.hash ^ 1)
         let unknown = StateDigest(index: digest.index + 1_000_000, hash: 1)
         let alarms = try await rig.on(0) { node in
-            var seen = [node.alarms]
+            var seen = [node.context.vitals[node.identity.node]?.alarms ?? []]
             for digest in [unknown, digest, other, digest] {
                 node.comparison.compare("b", digest)
-                seen.append(node.alarms)
+                seen.append(node.context.vitals[node.identity.node]?.alarms ?? [])
             }
             return seen
         }

@@ -48,8 +48,8 @@ function sitesCard({ ages, sites }) {
   table([
     { title: isOperator ? "Provider" : "Domain",
       cell: ({ site }) => site.startsWith("(") ? site : link(target(site), site.replace(/^smtps?:|;.*/g, "")) },
-    ...["Due", "Sending", "Deferred", "Held"].map(title => ({ title, kind: "number",
-      cell: (/** @type {any} */ site) => count(site[title === "Sending" ? "leased" : title.toLowerCase()]) })),
+    ...["Due", "On nodes", "Deferred", "Held"].map(title => ({ title, kind: "number",
+      cell: (/** @type {any} */ site) => count(site[title === "On nodes" ? "leased" : title.toLowerCase()]) })),
     { title: "Oldest", kind: "tight", cell: site => ages[site.by_age.map(Boolean).lastIndexOf(true)] },
     { title: "Last reply", kind: "text", cell: site => replyCell(site.last_reply) },
   ], sites.slice(0, SITES_MAX)));

@@ -54,8 +54,7 @@ function summaryTiles(cluster) {
   const { local, can_lose: margin, feature_level: level, feature_level_newest: newest } = cluster;
   const versions = [...new Set(cluster.nodes.map((/** @type {any} */ node) => node.version).filter(Boolean))];
   return tiles([
-    { title: "Leader", value: cluster.leader ?? "none", tone: cluster.leader ? undefined : "bad",
-      hint: `term ${cluster.term}` },
+    { title: "Leader", value: cluster.leader ?? "none", tone: cluster.leader ? undefined : "bad" },
     { title: "Reachable voters", value: `${local.voters_reachable} of ${local.voters}`,
       tone: local.voters_reachable < local.voters ? "bad" : undefined, hint: `by ${cluster.node}` },
     { title: "Tolerates the loss of", value: margin ? counted(margin, "node") : "no node",
@@ -90,8 +89,12 @@ function zoneCards(view, cluster) {
   });
 }
 
-/** @param {number} [figure] */
-const perMinute = figure => figure === undefined ? NOTHING : [count(figure), h("small.quiet", "/min")];
+/** @param {number} [perMinute] */
+function perSecond(perMinute) {
+  if (perMinute === undefined) return NOTHING;
+  const rate = perMinute / 60;
+  return [rate >= 10 || !rate ? count(Math.round(rate)) : rate.toFixed(1), h("small.quiet", "/s")];
+}
 
 /** @param {View} view @param {any[]} nodes @param {any} cluster */
 function nodeTable(view, nodes, cluster) {
@@ -105,12 +108,12 @@ function nodeTable(view, nodes, cluster) {
         h("div", badge(label.replaceAll("_", " "), "warn")))] },
     { title: "Role", kind: "cluster-role", cell: node => node.leader ? stateBadge("leader") : node.role },
     { title: "Accepted", kind: "number cluster-rate",
-      cell: live(({ figures }) => perMinute(figures?.queued_per_minute ?? figures?.accepted_per_minute)) },
-    { title: "Delivered", kind: "number cluster-rate", cell: live(({ figures }) => perMinute(figures?.delivered_per_minute)) },
-    { title: "Leases", kind: "number", cell: node => count(node.leases) },
+      cell: live(({ figures }) => perSecond(figures?.queued_per_minute)) },
+    { title: "Delivered", kind: "number cluster-rate", cell: live(({ figures }) => perSecond(figures?.delivered_per_minute)) },
+    { title: "CPU", kind: "number", cell: live(({ figures }) => percent(figures?.cpu_percent / 100 || 0)) },
     { title: "In / out", kind: "number", cell: live(({ sessions }) => `${count(sessions.in)} / ${count(sessions.out)}`) },
-    { title: "Disk used", kind: "cluster-disk", cell: live(({ disk_free_ratio: free }) =>
-      meter(1 - free, percent(Math.round(100 - 100 * free) / 100), free < DISK_LOW ? "bad" : "info")) },
+    { title: "Disk free", kind: "cluster-disk", cell: live(({ disk_free_ratio: free }) =>
+      meter(free, percent(Math.round(100 * free) / 100), free < DISK_LOW ? "bad" : "info")) },
     { title: "Version", cell: ({ version, feature_level: level }) => version ?? (level ? `level ${level}` : NOTHING) },
     ...may("operate_cluster")
       ? [{ title: "Actions", kind: "actions", cell: (/** @type {any} */ node) => actions(view, node, cluster) }] : [],

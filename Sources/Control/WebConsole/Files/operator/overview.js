@@ -3,7 +3,7 @@
 import { Chart } from "../core/chart.js";
 import { fill, h, update } from "../core/dom.js";
 import { NOTHING, bytes, count, counted, percent, sentence, span, stateTone, time, stateTitle, steeringWords } from "../core/format.js";
-import { card, empty, heading, icon, link, stateBadge, table, tiles } from "../core/parts.js";
+import { badge, card, empty, heading, icon, link, stateBadge, table, tiles } from "../core/parts.js";
 import { markOf, trafficCard } from "../core/traffic.js";
 import { url } from "../core/view.js";
 import { problemItems, withoutReply } from "./problems.js";
@@ -18,7 +18,7 @@ export const style = "operator/overview.css";
 /** @type {Words} */
 const FLOW = {
   flowing: ["Mail flows", "good"], idle: ["Ready for mail", "good"],
-  waiting: ["Mail is waiting", "info"], troubled: ["A problem needs attention", "warn"],
+  waiting: ["Mail is waiting", "info"], troubled: ["A problem needs attention", "warn"], late: ["Mail is late", "warn"],
   impaired: ["Some mail is delayed", "warn"], stopped: ["Mail has stopped", "bad"],
 };
 /** @type {Words} */
@@ -43,7 +43,7 @@ export async function show(view) {
     update(totals, totalTiles(data));
     update(changes, changeItems(annotations));
     speed.set({ ...data, empty: "No deliveries in this period", series: [
-      { name: "mean", tone: "info", values: data.rows.map(row => row?.delivery_mean_ms ?? null) }] });
+      { name: "95 %", tone: "info", values: data.rows.map(row => row?.delivery_p95_ms ?? null) }] });
   } });
   view.every(PAUSE_MS.sites, async () => update(sites, siteTable((await view.get("/v1/sites")).sites)));
   // All appears at once, so that no problem pushes a link away from under the pointer.
@@ -52,7 +52,7 @@ export async function show(view) {
       + "recipients each.",
       actions: link(url(["providers"]), "All providers") }, sites),
     h("div.columns",
-      card({ title: "Time to delivery", hint: "Mean time from acceptance" }, speed.element),
+      card({ title: "Time to delivery", hint: "For 95 % of the recipients. Waiting mail counts with its time so far." }, speed.element),
       card({ id: "changes", title: "Recent changes", hint: "The marks in the charts, newest first" }, changes)));
 }
 
@@ -115,6 +115,8 @@ async function status(view) {
 function flowShown({ flow, queue }, problems) {
   const reply = problems.find(problem => problem.sentence === flow.sentence)?.reply;
   if (FLOW[flow.state]?.[1] !== "good") return { ...flow, sentence: withoutReply(flow.sentence, reply) };
+  const late = problems.find(({ label }) => label === "mail_late");
+  if (late) return { state: "late", sentence: late.sentence.split(";")[0] };
   const isTroubled = problems.some(({ area, severity }) => area === "flow" && severity === "critical");
   const isWaiting = flow.state === "idle" && queue.due + queue.leased + queue.deferred + queue.held > 0;
   return { ...flow, state: isTroubled ? "troubled" : isWaiting ? "waiting" : flow.state };
@@ -130,9 +132,11 @@ function answer(said, words) {
 /** @param {any} queue */
 function queueTiles(queue) {
   if (!queue) return null;
+  // Mail that waits on its node is due, although it has a lease.
+  const shown = { ...queue, due: queue.due + queue.leased - queue.sending, leased: queue.sending };
   return [tiles(["due", "leased", "deferred", "held", "scheduled"].map(state => ({
-    title: state === "leased" ? "In progress" : stateTitle(state), value: count(queue[state] ?? 0),
-    href: url(["messages", "queue"], { state }) }))),
+    title: stateTitle(state), value: count(shown[state] ?? 0),
+    href: url(["messages", "queue"], state === "due" && shown.due > queue.due ? {} : { state }) }))),
   queue.messages > 0 && h("small.quiet", `Deliveries of ${counted(queue.messages, "message")} (`,
     bytes(queue.stored_bytes), `); the oldest has waited ${span(queue.oldest_seconds)}.`)];
 }
@@ -201,7 +205,7 @@ function totalTiles({ total, range }) {
 /** @param {any[]} sites */
 const siteTable = sites => table([
   { title: "Provider", cell: site => site.title },
-  { title: "State", cell: site => stateBadge(site.state) },
+  { title: "State", cell: site => h("span.row", site.late > 0 && badge("late", "warn"), stateBadge(site.state)) },
   { title: "Waiting", kind: "number", cell: ({ queue }) => count(queue.due + queue.leased + queue.deferred) },
   { title: "Delivered, 1h", kind: "number", cell: site => count(site.last_hour?.delivered) },
   { title: "Last reply", kind: "text", cell: ({ last_reply: last }) => last && h("span.quiet.clipped", last.reply) },

@@ -67,14 +67,12 @@ function quotation(problem) {
 
 /** @param {View} view @param {any} problem */
 function item(view, problem) {
-  const { severity, suspect, waiting, remedy } = problem;
+  const { severity, suspect: change, waiting, remedy } = problem;
   const tone = TONES[severity] ?? "warn";
   /** @type {any[]} */
   const steps = problem.steps;
-  const hasCount = /^[\d,]+ deliver/.test(problem.sentence);
+  const hasCount = problem.label === "mail_late" || /^[\d,]+ deliver/.test(problem.sentence);
   const subject = place(problem);
-  const links = [suspect && ["See the change", url(["cluster", "settings", suspect.version])], subject]
-    .filter(Boolean);
   const doable = steps.filter(step => step.request && may(step.request.permission));
   const commands = steps.map(step => h("div", h("small.quiet", step.title), copyable(step.command)));
   return h(`li.problem.${tone}`,
@@ -83,15 +81,15 @@ function item(view, problem) {
       h("h3", capital(withLocalTime(withoutReply(problem.sentence, problem.reply)))),
       problem.reply && h("p", quotation(problem)),
       problem.effects && h("p", h("b", "Effects: "), withLocalTime(problem.effects.join("; "))),
-      suspect && h("p", "The cause may be ", link(links[0][1], `version ${suspect.version} of the settings`),
-        `, by ${suspect.by} at `, time(suspect.time), "."),
+      change && h("p", "The last change of the settings is ",
+        link(url(["cluster", "settings", change.version]), `version ${change.version}`),
+        `, by ${change.by} at `, time(change.time), "."),
       h("p.quiet", waiting > 0 && !hasCount && `${counted(waiting, "delivery waits", "deliveries wait")}. `,
         h("b", "Next: "), remedyText(remedy)),
-      commands.length > 0 && (links.length
+      commands.length > 0 && (subject
         ? h("details", h("summary", "Command line"), h("div.problem-text", commands)) : commands)),
     h("div.row",
-      links.map(([title, href], at) =>
-        h(`a.button.small.${at || severity === "note" ? "" : "main"}`, { href }, title)),
+      subject && h(`a.button.small.${severity === "note" ? "" : "main"}`, { href: subject[1] }, subject[0]),
       doable.map(step => button(`${step.title.split(" ")[0]}…`, () => take(view, problem, step), "small"))));
 }
 

@@ -37,7 +37,7 @@ export async function show(view) {
 /** @param {any[]} sites */
 const siteTable = sites => table([
   { title: "Provider", kind: "sites-name", cell: site => site.title },
-  { title: "State", cell: site => h("div.sites-state", stateBadge(site.state),
+  { title: "State", cell: site => h("div.sites-state", site.late > 0 && badge("late", "warn"), stateBadge(site.state),
     site.warming_up && badge("warming up", "info"), addresses(site)) },
   { title: "Waiting", kind: "number", cell: ({ queue }) => count(queue.due + queue.leased + queue.deferred) },
   { title: "Hourly rate", kind: "sites-rate", cell: limitCell },

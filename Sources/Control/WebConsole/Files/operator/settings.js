@@ -3,13 +3,13 @@
 import { may, post } from "../core/api.js";
 import { dialog } from "../core/dialog.js";
 import { fill, h, lines, update } from "../core/dom.js";
-import { counted, sentence, time } from "../core/format.js";
+import { counted, time } from "../core/format.js";
 import { badge, button, card, copyable, empty, field, form, heading, link, notice, table, toast } from "../core/parts.js";
 import { go, url } from "../core/view.js";
 
 /** @typedef {import("../core/view.js").View} View */
 
-const PAUSE_MS = { history: 30000, problems: 5000 };
+const PAUSE_MS = 30000;
 const VALUE_CHARACTERS = 2000;
 /** @type {[string, string][]} */
 export const ABOVE = [["Cluster", url(["cluster"])], ["Settings", url(["cluster", "settings"])]];
@@ -26,7 +26,7 @@ const versionURL = version => url(["cluster", "settings", version]);
 /** @param {View} view */
 export async function settingsPage(view) {
   const [current, further, list, reloads] = [h("div"), h("div"), h("div"), h("div")];
-  await view.every(PAUSE_MS.history, async () => {
+  await view.every(PAUSE_MS, async () => {
     const [{ versions }, { annotations }, { text, written, files }] = await Promise.all([
       view.get("/v1/config/history"), view.get("/v1/annotations", { since: "30d" }), view.get("/v1/config")]);
     update(current, text ? h("pre.settings-current", { tabindex: 0 },
@@ -77,22 +77,14 @@ export async function versionPage(view, number) {
     earlier && button(at === 0 ? "Undo this change…" : "Undo this and all later changes…",
       () => rollBack(earlier.version), "main"),
     at > 0 && button("Return to this version…", () => rollBack(own.version))];
-  const effects = h("div.cluster-alerts", { id: "effects" });
   const others = all.filter(one => one !== own);
   const compare = others.length > 1 && form(({ base }) => go(view.urlWith({ base })),
     field("Compare with", "base", { value: String(difference.base),
       options: others.map(one => [String(one.version), `version ${one.version}`]) }), h("button", "Compare"));
-  await view.every(PAUSE_MS.problems, async () => {
-    const { problems } = await view.get("/v1/problems");
-    update(effects, problems.filter((/** @type {any} */ one) => one.suspect?.version === own.version)
-      .map((/** @type {any} */ one) => notice("bad", h("p", h("b", "This version may have caused a problem.")),
-        h("p", sentence(one.sentence)))));
-  });
   fill(view.root,
     heading(`Version ${own.version}`, { above: ABOVE, beside: at === 0 && badge("newest", "info"),
       below: ["Stored by ", h("span", own.by), " at ", time(own.time), "."],
       actions: back }),
-    effects,
     card({ id: "difference", actions: compare,
       title: difference.base ? `Changes since version ${difference.base}` : "All of its settings" },
     changeList(difference),

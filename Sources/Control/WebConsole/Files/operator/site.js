@@ -102,7 +102,7 @@ function waitingCard(why, listed) {
     actions: domain && link(url(["messages", "queue"], { domain }), "See them in the queue") },
   tiles([
     ...["due", "leased", "deferred", "held"].map(state => ({
-      title: stateTitle(state), value: count(why.queue[state]),
+      title: state === "leased" ? "On nodes" : stateTitle(state), value: count(why.queue[state]),
       hint: isPart && `${count(why.site_queue[state])} at the provider` })),
     ...(why.causes ?? []).map((/** @type {any} */ { cause, deliveries, last_attempt: last }) => ({
       title: `Cause: ${cause.replaceAll("_", " ")}`, value: count(deliveries),

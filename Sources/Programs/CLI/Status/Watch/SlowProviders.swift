@@ -1,6 +1,6 @@
 // SlowProviders.swift - the providers at which mail waits longest.
 //
-// Order     providers that hold mail up come first, since that delay shows in no delivery yet.
+// Order     providers with late mail come first, and then those that hold mail up.
 
 import API
 import CommandIO
@@ -24,12 +24,12 @@ struct SlowProviders {
         func waiting(_ provider: SitesDocument.Site) -> Int {
             provider.queue.due + provider.queue.leased + provider.queue.deferred
         }
-        func weight(_ provider: SitesDocument.Site) -> (Int, UInt64, Int) {
+        func weight(_ provider: SitesDocument.Site) -> (Int, Int, UInt64, Int) {
             let isHindered =
                 waiting(provider) > 0 && provider.state != SitesDocument.State.open.rawValue
             return (
-                isHindered ? 1 : 0, means[provider.provider] ?? (isHindered ? .max : 0),
-                waiting(provider)
+                provider.late, isHindered ? 1 : 0,
+                means[provider.provider] ?? (isHindered ? .max : 0), waiting(provider)
             )
         }
         var table = TextTable(["SLOWEST PROVIDERS", "STATE"])

@@ -19,14 +19,14 @@ struct StatusWatch {
     let interval: Duration
     let output: OutputFormat
     let terminal: Terminal
-    var isVerbose = false
+    var isWide = false
 
     /// - Throws: if the first request fails, or the key stops working.
     mutating func run() throws(CommandFailure) -> Never {
         self.client.silenceMax = Self.silenceMax
         var answer: Answer<ClusterDocument>? = try self.client.call(API.clusterStatus)
         var screen = WatchScreen(answer?.value ?? ClusterDocument())
-        screen.isVerbose = self.isVerbose
+        screen.isWide = self.isWide
         var (answeredAt, providersAt) = (self.terminal.now(), Int64(0))
         // What was on the screen scrolls up, and is not overwritten.
         if let size = self.size { self.terminal.write(String(repeating: "\n", count: size.rows)) }

@@ -13,12 +13,12 @@ struct WatchScreen {
     var providers = SlowProviders(unknown: "not asked yet")
     var time = WallTime(milliseconds: 0)
 
-    var isVerbose = false
+    var isWide = false
 
     init(_ status: ClusterDocument) { self.status = status }
 
     /// The screen of a single node leaves out what matters only to a cluster.
-    private var isSimple: Bool { self.status.nodes.count == 1 && !self.isVerbose }
+    private var isSimple: Bool { self.status.nodes.count == 1 && !self.isWide }
 
     /// Fewer than `rows` lines, each of at most `columns` characters.
     func lines(columns: Int, rows: Int) -> [String] {
@@ -64,8 +64,7 @@ struct WatchScreen {
         }
         return [
             "\(title)   \(health)   can lose \(self.status.canLose) more   \(clock)",
-            "Leader   \(self.status.leader ?? "none")   term \(self.status.term)"
-                + (zones.map { "   " + $0 } ?? ""),
+            "Leader   \(self.status.leader ?? "none")" + (zones.map { "   " + $0 } ?? ""),
         ]
     }
 
@@ -79,20 +78,9 @@ struct WatchScreen {
 
     /// Those that are not ready come first, since the end of the list may be cut.
     private var nodes: [String] {
-        var table = TextTable(["NODE", "ZONE", "ROLE", "STATE"])
-            .adding(.right, ["LAG", "LEASES", "CONNS IN/OUT", "DISK FREE"])
         let nodes = self.status.nodes
-        table.rows = (nodes.filter { $0.state != "ready" } + nodes.filter { $0.state == "ready" })
-            .map { node -> [String] in
-                // What a lost node last said is not the present.
-                let live: [String] =
-                    node.state == "unreachable" ? ["-", "-"] : [node.connections, node.diskFree]
-                let known: [String] = [
-                    node.name, node.zone ?? "-", node.isLeader ? "leader" : node.role, node.state,
-                    Human.count(node.lag), Human.count(node.leases),
-                ]
-                return (known + live).safeToPrint
-            }
-        return table.text.split(separator: "\n").map(String.init)
+        let sorted = nodes.filter { $0.state != "ready" } + nodes.filter { $0.state == "ready" }
+        return NodeTable(status: self.status, isWide: self.isWide).text(of: sorted)
+            .split(separator: "\n").map(String.init)
     }
 }
