@@ -62,10 +62,12 @@ package final class ClusterUsers: UserDirectory {
         RowKey(bytes: key.bytes.map(Syntax.lower))
     }
 
-    /// A user whose name is this one, but for the case of ASCII letters.
-    package func user(namedLike name: String) -> String? {
+    package func users(namedLike name: String) -> [String] {
         let folded = Self.folded(RowKey(Self.canonical(name)))
-        return self.state.withLock { $0.users?[$0.withCapitals[folded]?.min() ?? folded]?.name }
+        return self.state.withLock { state in
+            let keys = (state.withCapitals[folded] ?? []).sorted() + [folded]
+            return keys.compactMap { state.users?[$0]?.name }
+        }
     }
 
     package var isEmpty: Bool { self.state.withLock { $0.sample.isEmpty } }

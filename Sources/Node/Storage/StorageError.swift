@@ -1,9 +1,10 @@
 // StorageError.swift - what can be wrong with the disk, and what to do about it.
 
+import Glibc
 package import Primitives
 
-/// A disk or data error. All cases except `.full` and `.closed` are fatal: the process acknowledges
-/// nothing more and exits with code 70.
+/// A disk or data error. All cases except `.full`, `.busy` and `.closed` are fatal: the process
+/// acknowledges nothing more and exits with code 70.
 package enum StorageError: Error, Equatable, Sendable {
     /// Another process has the data directory.
     case locked(directory: String)
@@ -26,12 +27,16 @@ package enum StorageError: Error, Equatable, Sendable {
     case checkpointDamaged(reason: String)
     /// The disk is full, and the required space was not preallocated.
     case full(path: String)
+    /// Another program holds a lock on the checkpoint. The next checkpoint includes the changes.
+    case busy(path: String)
     /// The storage is closed, or has already reported a fault.
     case closed
     /// A system call failed with `errno`.
     case io(operation: StaticLabel, path: String, errno: Int32)
 
     var isFull: Bool { if case .full = self { true } else { false } }
+
+    var mayPass: Bool { if case .busy = self { true } else { self.isFull } }
 
     /// For metrics: constant.
     package var label: StaticString {
@@ -46,6 +51,7 @@ package enum StorageError: Error, Equatable, Sendable {
         case .journalShort: "storage_journal_short"
         case .checkpointDamaged: "storage_checkpoint_damaged"
         case .full: "storage_full"
+        case .busy: "storage_busy"
         case .closed: "storage_closed"
         case .io: "storage_io"
         }
@@ -65,7 +71,9 @@ package enum StorageError: Error, Equatable, Sendable {
             "Another process uses \(directory). Stop it first; two nodes never share a directory."
         case .otherNode(let found, let expected):
             "The data directory belongs to node \"\(found)\", not to \"\(expected)\". Set node.data"
-                + " to this node's own directory, or node.name back to \"\(found)\"."
+                + " to this node's own directory, or node.name back to \"\(found)\". If that node"
+                + " is not needed, as after a new installation of the package, move its directory"
+                + " aside."
         case .fenced(let file):
             "This node's cluster was replaced by posthouse cluster recover on another node. This"
                 + " disk may hold mail that the new cluster lacks: save it with posthouse backup"
@@ -87,12 +95,28 @@ package enum StorageError: Error, Equatable, Sendable {
         case .checkpointDamaged(let reason):
             "The checkpoint of the queue is damaged (\(reason)). \(Self.damageRemedy)"
         case .full(let path):
-            "The disk of \(path) is full and the reserve is used up. Free space, then start again."
+            "The disk of \(path) is full, and no reserved space is left. Free space, then start again."
+        case .busy(let path):
+            "Another program has locked \(path), which is not damaged. End that program."
         case .closed:
             "The storage is closed; what went before says why."
+        case .io(_, let path, EACCES):
+            "\(path) \(Self.ownership(of: path)). Nothing is damaged. Let the node's user own and"
+                + " write all of the data directory (chown -R, chmod -R u+rw), then start again."
         case .io(let operation, let path, let errno):
             "\(operation.text) of \(path) failed: \(errorText(errno)). Nothing was acknowledged"
                 + " after that. Check the disk and the system's log, then start again."
         }
+    }
+
+    private static func ownership(of path: String) -> String {
+        func name(_ user: uid_t) -> String {
+            getpwuid(user).map { String(cString: $0.pointee.pw_name) } ?? "uid \(user)"
+        }
+        var facts = stat()
+        guard stat(path, &facts) == 0, facts.st_uid != geteuid() else {
+            return "cannot be opened by \(name(geteuid()))"
+        }
+        return "belongs to \(name(facts.st_uid)), but the node runs as \(name(geteuid()))"
     }
 }

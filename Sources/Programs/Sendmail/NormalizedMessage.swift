@@ -58,7 +58,7 @@ package struct NormalizedMessage {
     /// the fields that the node will. The last line gets its end (RFC 5321 §2.3.8).
     private static func canonical(_ input: [UInt8]) -> [UInt8] {
         var reader = ContentReader(
-            maxBytes: .max, maxReceived: .max, repair: HeaderRepair(keepsUnicodeDomains: true))
+            maxBytes: .max, maxReceived: .max, repair: HeaderRepair())
         var rest = ByteBuffer(bytes: input)
         let pieces = [reader.readChunk(&rest, count: input.count), reader.finishChunks()]
         var output: [UInt8] = []

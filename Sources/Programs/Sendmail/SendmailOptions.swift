@@ -81,7 +81,8 @@ package struct SendmailOptions {
             self.ret = ["full": .full, "hdrs": .headers][value.lowercased()]
             if self.ret == nil { throw CommandFailure(.usage, "-R takes full or hdrs") }
         case ("V", _):
-            guard case .mail(let mail) = Self.parse("MAIL FROM:<> ENVID=\(Xtext.encode(value))")
+            guard case .mail(let mail) = Self.parse("MAIL FROM:<> ENVID=\(Xtext.encode(value))"),
+                mail.envid != nil
             else { throw CommandFailure(.usage, "-V takes 1 to 100 printable characters") }
             self.envid = mail.envid
         case _:

@@ -73,6 +73,8 @@ struct Serve: AsyncParsableCommand {
         if !FileQuota.raise() { say("posthouse: the limit of open files stays low", .warning) }
         if self.untilInputEnds { Self.watchInput() }
         if found.loaded.settings.cluster?.joinsBySecret == true {
+            let timer = ServiceManager.reportStartSoon()
+            defer { timer.cancel() }
             do {
                 try Rejoining.prepare(found.loaded.settings)
             } catch {
@@ -193,18 +195,21 @@ struct Serve: AsyncParsableCommand {
         do {
             server = try await Server.open(start, loops: loops, sink: sink)
             if !start.ignoresCluster { try await server.checkOwnPorts(of: start.settings) }
+            guard await Self.begin(server, submits: !start.ignoresCluster, sink: sink) else {
+                return .internalFault
+            }
+            try await server.checkRefusals()
         } catch {
             sink.flush()
             say("posthouse: \(error.remedy)", .critical)
-            if start.found.loaded.hasStoredSettings, error.status != .internalFault {
+            if start.found.loaded.hasStoredSettings,
+                ![.internalFault, .tryAgain].contains(error.status)
+            {
                 say(
                     "posthouse: if the cluster's settings are at fault, start with "
                         + "--without-cluster-settings")
             }
             return error.status
-        }
-        guard await Self.begin(server, submits: !start.ignoresCluster, sink: sink) else {
-            return .internalFault
         }
         opened.isOpen.store(true, ordering: .releasing)
         await server.node.recordStart()
@@ -212,6 +217,7 @@ struct Serve: AsyncParsableCommand {
         FreeMemory.startCollecting(on: loops.next())
         if start.settings.isDev { DevCommand.greet(server) }
         say("ready")
+        ServiceManager.reportStart()
         for await signal in later {
             if signal == .sighup, !start.settings.isDev {
                 await server.submitter.reload()

@@ -155,6 +155,7 @@ final class Server: Sendable {
             settings, services: services, registry: registry, loops: loops, logger: logger)
         Rejoining.watch(node.access, settings, sink: sink)
         await services.notify.start(resolver: resolver, loop: loops.next())
+        try await Self.checkEarly(start, on: loops.next())
         try await Self.start(node, services, settings)
         await services.certificates.start(settings, resolver: resolver, loop: loops.next())
         // The version on the disk may name a port that a newer one has given up.
@@ -187,6 +188,8 @@ final class Server: Sendable {
     private static func start(
         _ node: RunningNode, _ services: Services, _ settings: Settings
     ) async throws(StartFailure) {
+        let timer = ServiceManager.reportStartSoon()
+        defer { timer.cancel() }
         do {
             try await node.start()
             await services.domains.submitKeyFilesAtStart()
@@ -364,6 +367,33 @@ extension Server {
         } catch {
             throw StartFailure(listening: error)
         }
+    }
+
+    /// Finds the faults for which systemd's result cannot wait until the node has joined its peers.
+    private static func checkEarly(_ start: StartSettings, on loop: any EventLoop)
+        async throws(StartFailure)
+    {
+        guard ServiceManager.isWaiting else { return }
+        var fault = start.found.refusal?.description
+        for place in start.settings.listeners.map(\.address) + start.settings.api.listen.asArray {
+            guard fault == nil, let address = IPAddress(place.host) else { continue }
+            do {
+                try await Listener.probe(address, port: place.port, on: loop)
+            } catch {
+                fault = StartFailure(listening: error).remedy
+            }
+        }
+        if let failure = fault.flatMap(ServiceManager.failure(despite:)) { throw failure }
+    }
+
+    /// Fails if systemd must learn that the node has refused its files or the newest version.
+    func checkRefusals() async throws(StartFailure) {
+        let refusals = await [self.submitter.refusal, self.reloader.refusal].compactMap(\.self)
+        guard let refusal = refusals.first,
+            let failure = ServiceManager.failure(despite: refusal.description)
+        else { return }
+        await self.stop()
+        throw failure
     }
 
     /// Fails if a port of the node's own files cannot be opened. A stored one is tried again.

@@ -17,7 +17,7 @@ import Synchronization
 extension Reception {
     enum Limit {
         /// Maximum closed listeners whose SMTP sessions still get rule changes. Sessions of older
-        /// listeners end within `relay.session_timeout`.
+        /// listeners keep the rules that they had last.
         static let retired = 64
     }
 

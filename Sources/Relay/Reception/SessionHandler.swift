@@ -63,7 +63,8 @@ final class SessionHandler: ChannelDuplexHandler, RegisteredSession {
     var transcript: SessionTranscript?
 
     var timer: Scheduled<Void>?
-    var startedAt = NIODeadline.uptimeNanoseconds(0)
+    /// The session timeout counts from this time, at which the session had this many messages.
+    var renewal = (time: NIODeadline.uptimeNanoseconds(0), messages: 0)
     var lastReadAt = NIODeadline.uptimeNanoseconds(0)
     /// The `lastReadAt` of the last stall that was counted for the status.
     var stalledAt: NIODeadline?
@@ -139,7 +140,7 @@ final class SessionHandler: ChannelDuplexHandler, RegisteredSession {
     private func start(_ context: ChannelHandlerContext) {
         guard !self.isCounted, !self.isEnding else { return }
         let now = context.eventLoop.now
-        self.startedAt = now
+        self.renewal.time = now
         self.lastReadAt = now
         self.shared.meters.connections.increment()
         self.followTranscriptRules(isNewSession: true)
@@ -178,7 +179,7 @@ final class SessionHandler: ChannelDuplexHandler, RegisteredSession {
     /// Sends the greeting after the early-talker delay, if one is set.
     private func awaitSilence(_ context: ChannelHandlerContext) {
         let delay = self.rules.limits.earlyTalkerDelay
-        guard delay > .zero else {
+        guard delay > .zero, self.session.mustAwaitGreeting else {
             self.greet(context)
             return self.arm(context)
         }

@@ -1,7 +1,7 @@
 // SessionLog.swift - logs an SMTP session's refusals, and counts them for the status.
 //
-// Gives     one line per refused connection, login, sender, recipient or message, and per
-//           incomplete message. `RefusalLog` limits the rate.
+// Gives     one line per refused connection, handshake, login, sender, recipient or message, and
+//           per incomplete message. `RefusalLog` limits the rate.
 
 import Admission
 import Logging
@@ -17,12 +17,18 @@ extension SessionHandler {
     private static let userBytes = 256
 
     func logRefusal(_ refusal: RefusalRecord, _ context: ChannelHandlerContext) {
-        let message: Logger.Message =
-            switch refusal.subject {
-            case .sender: "sender refused"
-            case .recipient: "recipient refused"
-            case .message: "message refused"
+        let message: Logger.Message
+        switch refusal.subject {
+        case .sender: message = "sender refused"
+        case .recipient: message = "recipient refused"
+        case .message: message = "message refused"
+        case .command(let verb):
+            // The status does not count this, since the client may still send its mail.
+            return self.write("command refused", context) { metadata in
+                metadata["command"] = .string(verb)
+                metadata["reply"] = .string(refusal.reply)
             }
+        }
         self.countRefusal(refusal.reply)
         self.admission?.record(
             refusal, of: self.principal, isByFilter: self.refusalSource?.kind == "filter")

@@ -30,7 +30,7 @@ extension SessionHandler {
     }
 
     private var sessionDeadline: NIODeadline {
-        self.startedAt + TimeAmount(self.rules.limits.session)
+        self.renewal.time + TimeAmount(self.rules.limits.session)
     }
 
     private var transactionDeadline: NIODeadline {
@@ -44,6 +44,11 @@ extension SessionHandler {
             return context.close(promise: nil)
         }
         let now = context.eventLoop.now
+        if now >= self.sessionDeadline, self.session.messages > self.renewal.messages,
+            !self.isOverdue, self.mayStillRelay
+        {
+            self.renewal = (now, self.session.messages)
+        }
         if !self.isOverdue, now >= self.sessionDeadline {
             self.isOverdue = true
             if self.session.stop(.sessionTooLong, into: &self.out) == .close {

@@ -11,7 +11,6 @@ CONTENT = b"Subject: growth\r\n\r\nHello.\r\n"
 SENDER = "sender@client.example"
 DOMAINS_PER_MESSAGE = 100
 MESSAGES_WITH_MANY_RECIPIENTS = 40
-# Keeps each session of smtp-source below `max_messages_per_session`.
 MESSAGES_PER_RUN = 1_000_000
 
 

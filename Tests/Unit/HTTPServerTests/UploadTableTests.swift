@@ -65,6 +65,8 @@ struct UploadTableTests {
         #expect(table.add(self.json(mebibytes: 30), on: 0, now: .zero) == Self.fits)
         #expect(table.add(.init(bytes: 1, copies: 3), on: 0, now: .zero) == .refuse)
         #expect(table.largestBody(copies: 2) == 44 << 20)
+        table.allow(bodyBytes: 64 << 20, memoryBytes: 512 << 20)
+        #expect(table.largestBody(copies: 2) == 64 << 20)
     }
 
     @Test func `of uploads that grow together, one is completed`() {

@@ -46,7 +46,7 @@ struct HealthLogTests {
     }
 
     @Test func `it looks every few seconds`() {
-        var watch = ClusterReportWatch { _, _, _, _ in }
+        var watch = StatusWatch { _, _, _ in }
         let start = Instant.zero + .seconds(100)
         let due = [0, 4, 5, 9, 11].map { watch.isDue(start + .seconds($0)) }
         #expect(due == [true, false, true, false, true])

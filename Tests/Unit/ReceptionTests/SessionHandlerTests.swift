@@ -124,6 +124,27 @@ struct SessionHandlerTests {
         #expect(try bench.said() == "421 4.4.2 The session takes too long, closing")
     }
 
+    @Test(arguments: [("192.0.2.0/24", true), ("10.0.0.0/8", false)])
+    func `a session goes on while it sends mail and may still relay`(later: String, goesOn: Bool)
+        throws
+    {
+        func allowing(_ network: String) -> Settings {
+            SessionBench.settings {
+                $0.relay.allowed = AddressRange(network).map { [.range($0)] } ?? []
+            }
+        }
+        let bench = try SessionBench(allowing("192.0.2.0/24")).hello()
+        for hour in 0..<4 where bench.channel.isActive {
+            if hour < 3 { #expect(try bench.send(Self.mail + "x\r\n.\r\n").contains("Ok id=")) }
+            if hour == 1 { bench.reload(allowing(later)) }
+            for _ in 0..<36 {
+                try bench.send("NOOP\r\n")
+                bench.loop.advanceTime(by: .seconds(100))
+            }
+            #expect(bench.channel.isActive == (hour < (goesOn ? 3 : 1)))
+        }
+    }
+
     @Test func `a session that waits for the queue is not idle`() throws {
         let bench = try SessionBench().hello()
         bench.intake.state.withLock { $0.isHolding = true }

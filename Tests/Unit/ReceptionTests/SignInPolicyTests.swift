@@ -26,6 +26,9 @@ private final class FakeDirectory: UserDirectory {
     func password(of name: String) -> StoredPassword {
         self.passwords.withLock { $0[name] ?? .none }
     }
+    func users(namedLike name: String) -> [String] {
+        self.passwords.withLock { $0.keys.filter { $0.lowercased() == name.lowercased() } }
+    }
     func isAdopted(_ name: String) -> Bool { self.adopted.withLock { $0.contains(name) } }
     func readBarrier(_ answer: @escaping @Sendable (Bool) -> Void) { answer(true) }
 }
@@ -35,6 +38,14 @@ private final class FakeDirectory: UserDirectory {
 
     private func policy(_ text: String?) throws -> SignInPolicy {
         SignInPolicy(Settings(), users: try text.map { try UserFile($0) }, cluster: self.cluster)
+    }
+
+    @Test func `a name in other capitals finds its user, unless it could mean two`() throws {
+        let policy = try self.policy("ann:one\nBob:two\nBOB:three\ncy:four\n")
+        self.cluster.passwords.withLock { $0 = ["Cy": .hash("five"), "dee": .hash("six")] }
+        let found = ["ANN", "Bob", "bob", "cy", "CY", "Dee"].map { policy.credential(of: $0) }
+        #expect(found.map(\.hash) == ["one", "two", nil, "four", nil, "six"])
+        #expect(found[0].name == "ann" && found[2].objection == "unknown user")
     }
 
     @Test func `the first user of the cluster brings AUTH, with SCRAM`() throws {

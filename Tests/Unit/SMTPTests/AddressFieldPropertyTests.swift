@@ -128,7 +128,7 @@ struct AddressFieldPropertyTests {
     }
 
     private static func repaired(_ bytes: [UInt8]) -> [UInt8] {
-        var repair = HeaderRepair(keepsUnicodeDomains: true)
+        var repair = HeaderRepair()
         return repair.take(.init(bytes: bytes), isLast: true).map(Array.init(buffer:)) ?? []
     }
 

@@ -68,9 +68,9 @@ struct HeaderRepairTests {
         #expect(self.accept(given + "\n\n").text == (expected ?? given) + "\n\n")
     }
 
-    @Test func `a message with SMTPUTF8 keeps its domains`() {
+    @Test func `an address that needs SMTPUTF8 anyway keeps its domain`() {
         let bytes = Array("To: ä@büro.example\r\n\r\n".utf8)
-        #expect(Repairing.accept(bytes, isUTF8: true).bytes == bytes)
+        #expect(Repairing.accept(bytes).bytes == bytes)
     }
 
     @Test(arguments: [
@@ -93,7 +93,7 @@ struct HeaderRepairTests {
         for (extra, isRepaired) in [(0, true), (1, false)] {
             let count = HeaderRepair.Limit.headerBytes - 6 + extra
             let text = "X: " + String(repeating: "x", count: count) + "\r\n:-)\r\n"
-            var repair = HeaderRepair(keepsUnicodeDomains: false)
+            var repair = HeaderRepair()
             let out = repair.take(ByteBuffer(string: text), isLast: false)
             #expect(out?.readableBytes == text.utf8.count + (isRepaired ? 2 : 0))
         }
@@ -101,7 +101,7 @@ struct HeaderRepairTests {
 
     @Test func `a sound message is passed on in its own buffer`() throws {
         let piece = ByteBuffer(string: "From: \"A, B\" <a@x.example>\r\nSubject: s\r\n\r\nx\r\n")
-        var repair = HeaderRepair(keepsUnicodeDomains: false)
+        var repair = HeaderRepair()
         let taken = repair.take(piece, isLast: false)
         let address = { (buffer: ByteBuffer) in buffer.withUnsafeReadableBytes { $0.baseAddress } }
         #expect(address(try #require(taken)) == address(piece))

@@ -15,12 +15,12 @@ enum Repairing {
 
     /// As a node treats a client that may relay, with both readings in pieces of `size`.
     static func accept(
-        _ bytes: [UInt8], size: Int = 1 << 30, isUTF8: Bool = false
+        _ bytes: [UInt8], size: Int = 1 << 30
     ) -> (bytes: [UInt8], repairs: RepairNotes) {
         let local = LocalAddresses(hostname: "relay.example", domain: "ours.example", routes: [])
         var reader = ContentReader(
             maxBytes: .max, maxReceived: .max, rewriting: AddressRewriting(local: local),
-            repair: HeaderRepair(keepsUnicodeDomains: isUTF8))
+            repair: HeaderRepair())
         var read: [UInt8] = []
         for var piece in Self.pieces(bytes, of: size) {
             read += reader.readChunk(&piece, count: size).map(Array.init(buffer:)) ?? []

@@ -61,6 +61,24 @@ struct LookupTests {
     @Test(arguments: ["", "lmtp:", "smtp:[a], [b]", "smtp:[$1]", "maildir:/srv", "table:t"])
     func `other values are no next hop`(value: String) { #expect(RouteValue(value) == nil) }
 
+    @Test(arguments: [
+        ("a@x.example # Ann", ""), ("a@x.example OK\t#left in May", "OK"),
+        ("a@x.example b@y, # Bob\n  c@y # Cy", "b@y, c@y"),
+        ("a@x.example REJECT see #12", "REJECT see #12"), ("a@x.example #news@y", "#news@y"),
+        ("a@x.example \"b # c\"@y", "\"b # c\"@y"), ("a@x.example b#c", "b#c"),
+    ]) func `a comment is no part of a value`(text: String, value: String) throws {
+        #expect(try self.table(text + "\n").row(written: "a@x.example")?.value == value)
+    }
+
+    @Test(arguments: [
+        "Info Desk <i@x.example>", "\"Desk, Info\" <i@x.example>", "Ö. <i@x.example>",
+    ])
+    func `a name before an address is not taken for a key`(line: String) throws {
+        #expect(throws: SavedText.Fault.self) { try self.parse(line + "\n") }
+        let text = try self.parse("root <a@x.example>\nAnn REJECT ask <b@x.example>\n\(line)\n")
+        #expect(text.rows == 2 && text.warnings.count == 1)
+    }
+
     @Test func `rows and expressions have limits`() throws {
         let row = "a " + String(repeating: "x", count: LookupText.Limit.rowBytes - 2)
         let expressions = String(repeating: "/a/ x\n", count: LookupText.Limit.expressions)

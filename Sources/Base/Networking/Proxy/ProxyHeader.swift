@@ -61,7 +61,10 @@ package enum ProxyRefusal: String, Error, Equatable, Sendable, CaseIterable {
     package var remedy: String {
         switch self {
         case .untrusted: "add the balancer to proxy_trusted, or keep others from this port"
-        case .missing, .timeout, .cutOff:
+        case .timeout:
+            "have the balancer send the PROXY protocol at once (HAProxy: send-proxy-v2; AWS NLB: "
+                + "proxy_protocol_v2.client_to_server.header_placement=on_first_ack)"
+        case .missing, .cutOff:
             "have the balancer send the PROXY protocol (HAProxy: send-proxy-v2), or check another"
                 + " port"
         case .malformed, .tooLong, .version, .command, .family, .checksum:

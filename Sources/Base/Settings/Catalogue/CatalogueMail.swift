@@ -118,24 +118,32 @@ extension Catalogue {
                 "Maximum concurrent sessions from one IP address."
             ).perNode,
             Key(
-                "max_messages_per_session", .integer(1...1_000_000_000), \.maxMessagesPerSession,
-                "Maximum messages per session; then the relay closes the session with 421."),
+                "max_messages_per_session", .optional(.integer(1...1_000_000_000)),
+                \.maxMessagesPerSession,
+                "Maximum messages per session; then the relay closes the session with 421. If "
+                    + "empty, the limit is 100000 for strangers, and there is none for a client "
+                    + "that may relay."),
             Key(
                 "idle_timeout", .duration("1s", to: "1h"), \.idleTimeout,
                 "How long a client may be idle; RFC 5321 §4.5.3.2.7 asks for at least 5m."),
             Key(
                 "session_timeout", .duration("1s", to: "7d"),
                 \.sessionTimeout,
-                "The maximum duration of an SMTP session. A transaction in progress may finish. "
+                "The maximum duration of an SMTP session. It is extended by the same time whenever "
+                    + "the client has sent a message in it and may still relay. A login that "
+                    + "Dovecot or XCLIENT has vouched for cannot be checked again, and gets no "
+                    + "extension. A transaction in progress may finish. "
                     + "A transaction has its own limit of one hour, which is extended while "
                     + "content arrives at an average of at least 1 kB/s."),
             Key(
                 "max_errors", .integer(1...10_000), \.maxErrors,
-                "Number of refused commands after which the relay closes the session with 421."),
+                "Number of refused commands after which the relay closes the session with 421. "
+                    + "For a client that may relay, accepted mail resets the count."),
             Key(
                 "early_talker_delay", .duration("0s", to: "30s"), \.earlyTalkerDelay,
                 "Delay before the banner. A client that sends data before the banner is refused, "
-                    + "even with 0s (no delay)."),
+                    + "even with 0s (no delay). Neither applies to a client in an allowed "
+                    + "network, or to a submission listener."),
             Key(
                 "max_received", .integer(10...1000), \.maxReceived,
                 "Maximum Received fields in a message, to detect mail loops (RFC 5321 §6.3)."),

@@ -259,6 +259,9 @@ struct Check {
         self.times(cluster)
         if hasOwnFiles {
             if !cluster.ca.isEmpty { self.pem(cluster.ca, "cluster.ca", holds: "CERTIFICATE") }
+            if !cluster.caKey.isEmpty {
+                self.pem(cluster.caKey, "cluster.ca_key", holds: "PRIVATE KEY")
+            }
             self.certificate(
                 at: "cluster", name: "cluster", certificate: cluster.certificate, key: cluster.key,
                 neededBy: "a cluster")

@@ -65,11 +65,12 @@ package struct LookupText: Sendable {
             let end = text.withUnsafeBytes {
                 LookupTable.index(of: LookupTable.newline, in: $0, from: start)
             }
-            let line = SavedText.trimmed(String(decoding: text[start..<end], as: UTF8.self)[...])
+            let whole = SavedText.trimmed(String(decoding: text[start..<end], as: UTF8.self)[...])
             let isIndented = Self.isBlank(text[start])
             number += 1
             start = end + 1
-            guard !line.isEmpty, !line.hasPrefix("#") else { continue }
+            guard !whole.isEmpty, !whole.hasPrefix("#") else { continue }
+            let line = Self.withoutComment(whole, hasKey: !isIndented)
             guard isIndented else {
                 if !row.isEmpty { try self.add(row, at: firstLine) }
                 row = line
@@ -85,6 +86,36 @@ package struct LookupText: Sendable {
             row += " " + line
         }
         if !row.isEmpty { try self.add(row, at: firstLine) }
+    }
+
+    /// A comment begins with `#` after a blank, outside keys and quotes. A word such as `#12` in a
+    /// reply, or `#news@example.org` among targets, is no comment.
+    private static func withoutComment(_ line: String, hasKey: Bool) -> String {
+        let bytes = line.utf8
+        guard bytes.contains(UInt8(ascii: "#")) else { return line }
+        var isQuoted = false
+        for place in bytes[(hasKey ? Self.endOfKey(in: bytes) : bytes.startIndex)...].indices {
+            if bytes[place] == UInt8(ascii: "\"") { isQuoted.toggle() }
+            let rest = bytes[place...].dropFirst()
+            guard !isQuoted, Self.isBlank(bytes[place]), rest.first == UInt8(ascii: "#") else {
+                continue
+            }
+            let word = rest.dropFirst().prefix { !Self.isBlank($0) }
+            if word.first.map(Syntax.isDigit) == true || word.contains(UInt8(ascii: "@")) {
+                continue
+            }
+            return SavedText.trimmed(Substring(bytes[..<place]))
+        }
+        return line
+    }
+
+    /// Recognizes a line of an address book, such as `Info Desk <info@example.com>`.
+    private static func isNamedAddress(_ key: String, _ value: String) -> Bool {
+        guard value.hasSuffix(">"), value.contains("<"), value.contains("@") else { return false }
+        let isAction = value.prefix { $0 != " " }.allSatisfy { $0.isUppercase || $0.isNumber }
+        let isName = key.first?.isUppercase == true || key.hasPrefix("\"")
+        return isName && !key.contains("@") && Syntax.domain(key)?.contains(".") != true
+            && !isAction
     }
 
     private static let psqlHint = "with psql, use the options -At -F ' '"
@@ -111,6 +142,11 @@ package struct LookupText: Sendable {
         }
         if let what = self.foreignForm(written, value), !Self.isAddress(written) {
             throw .init(line: line, what: what)
+        }
+        if Self.isNamedAddress(written, value) {
+            let what = "a name stands before the address; write only the address"
+            guard self.rows > 0 else { throw .init(line: line, what: what) }
+            return self.warn(line, "the row is ignored: \(what)")
         }
         if written.hasPrefix("/"), !Self.isAddress(written) {
             return try self.addExpression(written, value, at: line)

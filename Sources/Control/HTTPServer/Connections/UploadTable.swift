@@ -86,7 +86,8 @@ struct UploadTable<ID: Hashable> {
 
     /// The size of the largest body that an idle node can decode.
     func largestBody(copies: Int) -> Int {
-        max(UploadLimit.roomBytesMin, self.memoryBytes - UploadLimit.idleBytes) / copies
+        let room = max(UploadLimit.roomBytesMin, self.memoryBytes - UploadLimit.idleBytes)
+        return min(room / copies, self.bodyBytesMax)
     }
 
     /// Takes a new measurement of the whole process.

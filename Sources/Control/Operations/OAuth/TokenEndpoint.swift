@@ -25,7 +25,9 @@ struct TokenEndpoint: Sendable {
                 to: url.server.host, isSecure: url.isSecure, on: self.loop,
                 where: url.isSecure ? nil : isLoopback)
         } catch {
-            throw TokenFailure(error.reason, remedy: "check oauth_token_url and dns.servers")
+            throw TokenFailure(
+                TokenFailure.noAnswerPrefix + error.reason,
+                remedy: "check oauth_token_url and dns.servers, or set HTTPS_PROXY")
         }
     }
 
@@ -45,8 +47,10 @@ struct TokenEndpoint: Sendable {
         } catch {
             return TokenAnswer(
                 TokenFailure(
-                    "\(url.server): \(error.reason)",
-                    remedy: "check oauth_token_url, and that this node may reach it"))
+                    TokenFailure.noAnswerPrefix + "\(url.server): \(error.reason)",
+                    remedy:
+                        "check oauth_token_url, and that this node may reach it, or set HTTPS_PROXY"
+                ))
         }
     }
 }

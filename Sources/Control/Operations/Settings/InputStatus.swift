@@ -16,6 +16,13 @@ enum SubmissionOutcome {
     /// The node cannot open the newest version, and `SettingsStatus` says why.
     case lacksVersion
 
+    var refusal: SettingsRefusal? {
+        switch self {
+        case .refused(let refusal), .differs(let refusal): refusal
+        case .accepted, .notStored, .lacksVersion: nil
+        }
+    }
+
     func problem(of name: NodeName) -> StatusReason? {
         switch self {
         case .accepted, .lacksVersion: nil

@@ -51,6 +51,8 @@ package actor InputSubmitter {
     private var isDeliberate = false
     /// The attempts that have failed although the node had a quorum.
     private var failures = 0
+    /// Why the last submission was refused, if it was.
+    package private(set) var refusal: SettingsRefusal?
     private var isRunning = false
     private var status: InputStatus
     private var narrowingNotes: [String] = []
@@ -153,10 +155,7 @@ package actor InputSubmitter {
             return error
         }
         self.isDeliberate = true
-        switch await self.submitLatest() {
-        case .refused(let refusal), .differs(let refusal): return refusal
-        case .accepted, .notStored, .lacksVersion: return nil
-        }
+        return await self.submitLatest().refusal
     }
 
     @discardableResult
@@ -267,6 +266,7 @@ package actor InputSubmitter {
     private func conclude(_ outcome: SubmissionOutcome) async {
         var holdsMail = true
         self.isDue = true
+        self.refusal = outcome.refusal
         switch outcome {
         case .accepted:
             self.isDue = false

@@ -144,6 +144,8 @@ package struct StartingSettings: Sendable {
     package let loaded: LoadedSettings
     /// Why the saved version is not used, if that is so.
     package private(set) var unused: SettingsRefusal?
+    /// Why the files are not used, if the node starts with its last version instead.
+    package private(set) var refusal: SettingsRefusal?
     /// Those of the node's files. Some concern the permissions of files on this machine.
     package private(set) var warnings: [SettingsFault] = []
     /// The value is nil if the node submits nothing.
@@ -202,7 +204,11 @@ package struct StartingSettings: Sendable {
                 // If the files cannot be read, `error` says why.
                 SettingsRefusal(error), try? own.get(), files, saved, path)
             self.loaded = loaded
-            if isAlone { self.unused = saved.fault ?? SettingsRefusal(error) }
+            if isAlone {
+                self.unused = saved.fault ?? SettingsRefusal(error)
+            } else {
+                self.refusal = SettingsRefusal(error)
+            }
         }
     }
 

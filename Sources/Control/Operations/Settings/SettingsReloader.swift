@@ -95,6 +95,9 @@ package actor SettingsReloader {
         await self.node.managedSettings()?.text.isEmpty == false
     }
 
+    /// Why this node cannot apply the newest version, unless it only waits for the seal key.
+    package var refusal: SettingsRefusal? { self.status.awaitsKey ? nil : self.status.refusal }
+
     /// From now on, the node checks candidates. It applies none before `begin`.
     package func attach(_ consumer: any SettingsConsumer) { self.consumer = consumer }
 

@@ -166,7 +166,7 @@ package final class UserService: Sendable {
         answer.name = user.name
         let isNew = self.users.password(of: name) == .none
         // The operator means that user, whose old password would go on working.
-        if isNew, let other = self.users.user(namedLike: name) {
+        if isNew, let other = self.users.users(namedLike: name).first {
             throw APIError.invalid(
                 "the name differs from user \(other) only in case; give that name, or remove it")
         }

@@ -323,11 +323,11 @@ extension AdmissionPolicy {
     package var rewritings: [AddressRewriting] { self.rewrites.all }
 
     /// Treats content as an SMTP session does for a client that may relay.
-    package func reader(for envelope: Envelope, of principal: Principal) -> ContentReader {
+    package func reader(for principal: Principal) -> ContentReader {
         ContentReader(
             maxBytes: principal.isRelay ? .max : self.limits.messageBytes,
             maxReceived: self.limits.received, rewriting: self.rewriting(for: principal),
-            repair: HeaderRepair(keepsUnicodeDomains: envelope.utf8))
+            repair: HeaderRepair())
     }
 
     /// Whether a refusal may be reported to this sender. One that the principal may not use is

@@ -8,6 +8,8 @@ package import struct NIOCore.ByteBuffer
 
 extension ClientSession {
     enum AuthStep: Equatable {
+        /// The password is too long for the command, and waits for 334.
+        case plainCommand
         case plain, loginUser, loginPassword, loginEnd
         /// The driver is getting the token; nothing has been sent.
         case noToken
@@ -40,8 +42,8 @@ extension ClientSession {
             return self.lackToken("the host does not offer AUTH XOAUTH2" + note, into: &out)
         }
         if self.capabilities.authPlain {
-            out.writeStaticString("AUTH PLAIN ")
-            ClientCommands.authAnswer(credentials.plainMessage, into: &out)
+            let fits = Self.begin("PLAIN", credentials.plainMessage, into: &out)
+            self.phase = .auth(fits ? .plain : .plainCommand)
             return .proceed
         }
         if self.capabilities.authLogin {
@@ -60,20 +62,24 @@ extension ClientSession {
     package mutating func use(token: String, into out: inout ByteBuffer) -> Action {
         invariant(self.phase == .auth(.noToken), "a token that nobody asked for")
         self.token = token
-        let (command, message) = ("AUTH XOAUTH2", self.tokenMessage)
-        out.writeString(command)
-        guard
-            command.utf8.count + Base64.encode(Array(message.utf8)).count + 3
-                <= Self.commandBytesMax
-        else {
-            self.phase = .auth(.tokenCommand)
-            out.writeStaticString("\r\n")
-            return .proceed
-        }
-        self.phase = .auth(.token)
-        out.writeStaticString(" ")
-        ClientCommands.authAnswer(message, into: &out)
+        let fits = Self.begin("XOAUTH2", self.tokenMessage, into: &out)
+        self.phase = .auth(fits ? .token : .tokenCommand)
         return .proceed
+    }
+
+    /// Writes the command. Returns false if the message is too long to be its initial response.
+    private static func begin(_ mechanism: String, _ message: String, into out: inout ByteBuffer)
+        -> Bool
+    {
+        let command = "AUTH \(mechanism)"
+        let bytes = command.utf8.count + Base64.encode(Array(message.utf8)).count + 3
+        guard bytes <= Self.commandBytesMax else {
+            out.writeString(command + "\r\n")
+            return false
+        }
+        out.writeString(command + " ")
+        ClientCommands.authAnswer(message, into: &out)
+        return true
     }
 
     /// Answers `.getToken` if there is none.
@@ -99,6 +105,7 @@ extension ClientSession {
             return .ready
         case (.loginUser, 334): return self.answer(credentials.user, .loginPassword, into: &out)
         case (.loginPassword, 334): return self.answer(credentials.password, .loginEnd, into: &out)
+        case (.plainCommand, 334): return self.answer(credentials.plainMessage, .plain, into: &out)
         case (.tokenCommand, 334): return self.answer(self.tokenMessage, .token, into: &out)
         case (.token, 334): return self.answer("", .tokenRefused, into: &out)
         case (_, _):

@@ -4,7 +4,7 @@
 // Gives     a command or an error reply. Command order is not checked here.
 // Standard  RFC 5321 §4.1.1, §4.1.2, §4.5.3.1.4; RFC 2920 §3.1.
 //
-// Tolerated: any case, blanks at the end, a blank after the colon of MAIL FROM: and RCPT TO:.
+// Tolerated: any case, blanks at both ends, a blank after the colon of MAIL FROM: and RCPT TO:.
 
 import Primitives
 
@@ -28,7 +28,9 @@ package enum CommandParser {
     static func parse(_ line: UnsafeRawBufferPointer, isLenient: Bool) -> ServerCommand {
         var end = line.count
         while end > 0, line[end - 1] == 0x20 || line[end - 1] == 0x09 { end -= 1 }
-        let bytes = UnsafeRawBufferPointer(rebasing: line[..<end])
+        var start = 0
+        while start < end, line[start] == 0x20 || line[start] == 0x09 { start += 1 }
+        let bytes = UnsafeRawBufferPointer(rebasing: line[start..<end])
         guard bytes.count >= 4 else { return .refused(.unrecognized) }
         var cursor = Cursor(bytes)
         let verb = cursor.word()
@@ -39,7 +41,7 @@ package enum CommandParser {
         case 0x4244_4154 where verb.count == 4: return Self.chunk(&cursor)
         case 0x4548_4C4F where verb.count == 4: return Self.hello(&cursor, isExtended: true)
         case 0x4845_4C4F where verb.count == 4: return Self.hello(&cursor, isExtended: false)
-        case 0x5155_4954 where verb.count == 4: return Self.alone(&cursor, .quit)
+        case 0x5155_4954 where verb.count == 4: return .quit
         case 0x5253_4554 where verb.count == 4: return Self.alone(&cursor, .reset)
         case 0x4E4F_4F50 where verb.count == 4: return .noop
         case 0x4845_4C50 where verb.count == 4: return .help
@@ -106,7 +108,6 @@ package enum CommandParser {
         if let fault = Parameters.read(&cursor, apply: { Parameters.apply($0, to: &command) }) {
             return .refused(fault)
         }
-        if path.cameInUTF8 && !command.utf8 { return .refused(.utf8Needed) }
         return .mail(command)
     }
 

@@ -1,6 +1,9 @@
 // Parameters.swift - the ESMTP parameters of MAIL and RCPT.
 //
-// Gives     nil, or the reply for the first parameter that is malformed, repeated or unknown.
+// Gives     nil, or the reply for the first parameter that is malformed or unknown.
+// Tolerated repeated parameters, of which the last counts; any `AUTH=`; an ENVID or ORCPT with
+//           wrong escapes, which are repaired; and one that is empty or too long to be passed on,
+//           which is ignored. None of these is a reason to refuse a message.
 // A new one 1 Parse it here. 2 MailCommand or RecipientCommand, and Envelope. 3 To keep it with
 //           the message: a feature level, ValueCodec (the log), StaticPart (the queue's rows), and
 //           Command.written(at:), which must strip it below that level.
@@ -39,123 +42,98 @@ enum Parameters {
             return Parameter(keyword: keyword, value: nil)
         }
         let value = cursor.word()
-        guard !value.isEmpty, value.allSatisfy({ $0 > 0x20 && $0 != 0x7F && $0 != 0x3D }) else {
-            return nil
-        }
+        guard value.allSatisfy({ $0 > 0x20 && $0 != 0x7F }) else { return nil }
         return Parameter(keyword: keyword, value: value)
     }
 
-    static func read(
-        _ cursor: inout Cursor, apply: (Parameter) -> (bit: UInt8, isGood: Bool)?
-    ) -> ServerReply? {
-        var seen: UInt8 = 0
+    static func read(_ cursor: inout Cursor, apply: (Parameter) -> Bool?) -> ServerReply? {
         while !cursor.isAtEnd {
             guard let parameter = Self.next(&cursor) else { return .parameterMalformed }
-            guard let (bit, isGood) = apply(parameter) else {
-                return .parameterUnknown
-            }
-            if seen & bit != 0 { return .parameterRepeated }
-            seen |= bit
+            guard let isGood = apply(parameter) else { return .parameterUnknown }
             if !isGood { return .parameterMalformed }
         }
         return nil
     }
 
-    /// Returns nil for an unknown parameter. The bit identifies the parameter, to detect repeats.
-    static func apply(
-        _ parameter: Parameter, to command: inout MailCommand
-    ) -> (bit: UInt8, isGood: Bool)? {
+    /// Returns whether the parameter is well-formed, or nil if it is unknown.
+    static func apply(_ parameter: Parameter, to command: inout MailCommand) -> Bool? {
         let keyword = parameter.keyword
         if Syntax.equals(keyword, "SIZE") {
-            guard let value = parameter.value, value.count <= Limit.sizeDigits,
+            guard let value = parameter.value, (1...Limit.sizeDigits).contains(value.count),
                 value.allSatisfy(Syntax.isDigit)
-            else { return (1, false) }
+            else { return false }
             // A value beyond 64 bits exceeds the size limit; it is not a syntax error.
             command.size = Cursor.number(value) ?? .max
-            return (1, true)
+            return true
         }
         if Syntax.equals(keyword, "BODY") {
-            guard let value = parameter.value else { return (2, false) }
+            guard let value = parameter.value else { return false }
             command.eightBit = Syntax.equals(value, "8BITMIME")
-            return (2, command.eightBit || Syntax.equals(value, "7BIT"))
+            return command.eightBit || Syntax.equals(value, "7BIT")
         }
         if Syntax.equals(keyword, "SMTPUTF8") {
             command.utf8 = true
-            return (4, parameter.value == nil)
+            return parameter.value == nil
         }
         if Syntax.equals(keyword, "RET") {
-            guard let value = parameter.value else { return (8, false) }
-            if Syntax.equals(value, "FULL") { command.ret = .full }
-            if Syntax.equals(value, "HDRS") { command.ret = .headers }
-            return (8, command.ret != nil)
+            guard let value = parameter.value else { return false }
+            let isFull = Syntax.equals(value, "FULL")
+            command.ret = isFull ? .full : .headers
+            return isFull || Syntax.equals(value, "HDRS")
         }
         if Syntax.equals(keyword, "ENVID") {
-            guard let value = parameter.value, value.count <= Limit.envidBytes,
-                Xtext.isValid(value)
-            else { return (16, false) }
-            command.envid = String(decoding: value, as: UTF8.self)
-            return (16, true)
+            guard let text = parameter.value.map(Xtext.repaired) else { return false }
+            command.envid = (1...Limit.envidBytes).contains(text.utf8.count) ? text : nil
+            return true
         }
-        if Syntax.equals(keyword, "AUTH") {
-            // RFC 4954 §5: no client is trusted with AUTH=, so it is parsed and treated as `<>`.
-            return (32, parameter.value.map(Xtext.isValid) ?? false)
-        }
-        return nil
+        // RFC 4954 §5: no client is trusted with AUTH=, so every value is treated as `<>`.
+        return Syntax.equals(keyword, "AUTH") ? parameter.value != nil : nil
     }
 
-    static func apply(
-        _ parameter: Parameter, to command: inout RecipientCommand
-    ) -> (bit: UInt8, isGood: Bool)? {
+    static func apply(_ parameter: Parameter, to command: inout RecipientCommand) -> Bool? {
         if Syntax.equals(parameter.keyword, "NOTIFY") {
-            guard let value = parameter.value, let notify = Self.notify(value) else {
-                return (1, false)
-            }
+            guard let notify = parameter.value.flatMap(Self.notify) else { return false }
             command.notify = notify
-            return (1, true)
+            return true
         }
-        if Syntax.equals(parameter.keyword, "ORCPT") {
-            guard let value = parameter.value, value.count <= Limit.orcptBytes,
-                let semicolon = value.firstIndex(of: UInt8(ascii: ";")),
-                semicolon > value.startIndex, semicolon + 1 < value.endIndex,
-                value[..<semicolon].allSatisfy({
-                    Syntax.isAlphanumeric($0) || $0 == UInt8(ascii: "-")
-                })
-            else { return (2, false) }
-            let address = value[(semicolon + 1)...]
-            let isUTF8 = Syntax.equals(value[..<semicolon], "UTF-8")
-            guard isUTF8 ? Self.isUTF8Address(address) : Xtext.isValid(address),
-                let text = String(validating: value, as: UTF8.self)
-            else { return (2, false) }
-            command.orcpt = text
-            return (2, true)
-        }
-        return nil
+        guard Syntax.equals(parameter.keyword, "ORCPT") else { return nil }
+        guard let value = parameter.value, let semicolon = value.firstIndex(of: UInt8(ascii: ";")),
+            semicolon > value.startIndex
+        else { return false }
+        let text = Self.originalRecipient(value[(semicolon + 1)...], type: value[..<semicolon])
+        command.orcpt = text.flatMap { $0.utf8.count <= Limit.orcptBytes ? $0 : nil }
+        return true
     }
 
-    /// `NEVER`, or a list of the other three without repetition (RFC 3461 §4.1).
+    /// Returns the value of ORCPT in a form that any host accepts, or nil if there is none.
+    private static func originalRecipient(
+        _ address: Slice<UnsafeRawBufferPointer>, type: Slice<UnsafeRawBufferPointer>
+    ) -> String? {
+        guard !address.isEmpty,
+            type.allSatisfy({ Syntax.isAlphanumeric($0) || $0 == UInt8(ascii: "-") })
+        else { return nil }
+        // RFC 6533 §3 allows graphic characters and those above 127, which is all that can be here.
+        let text =
+            Syntax.equals(type, "UTF-8")
+            ? String(validating: address, as: UTF8.self) : Xtext.repaired(address)
+        return text.map { String(decoding: type, as: UTF8.self) + ";" + $0 }
+    }
+
+    /// `NEVER`, or a list of the other three (RFC 3461 §4.1).
     private static func notify(_ value: Slice<UnsafeRawBufferPointer>) -> Notify? {
         if Syntax.equals(value, "NEVER") { return [.never, .explicit] }
         var result: Notify = .explicit
-        for word in value.split(
-            separator: UInt8(ascii: ","), omittingEmptySubsequences: false)
-        {
-            let flag: Notify
+        for word in value.split(separator: UInt8(ascii: ",")) {
             if Syntax.equals(word, "SUCCESS") {
-                flag = .success
+                result.insert(.success)
             } else if Syntax.equals(word, "FAILURE") {
-                flag = .failure
+                result.insert(.failure)
             } else if Syntax.equals(word, "DELAY") {
-                flag = .delay
+                result.insert(.delay)
             } else {
                 return nil
             }
-            guard result.insert(flag).inserted else { return nil }
         }
-        return result
-    }
-
-    /// RFC 6533 §3: graphic characters and those above 127; `\x{…}` is spelt with the former.
-    private static func isUTF8Address(_ bytes: Slice<UnsafeRawBufferPointer>) -> Bool {
-        bytes.allSatisfy { Syntax.isGraphic($0) || $0 >= 0x80 }
+        return result == .explicit ? nil : result
     }
 }

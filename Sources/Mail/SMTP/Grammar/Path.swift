@@ -15,6 +15,8 @@
 // `readLeniently` also accepts these, which programs make by putting brackets around their setting:
 //   <Backup <a@b>>     a name before the address. The name is dropped.
 //   <<a@b>>            doubled brackets.
+//   <a@b;> <a@b (Ann)> a separator or a comment after the address. Dropped.
+//   <"a@b">            quotes around the whole address, or `mailto:` before it. Dropped.
 
 import Primitives
 
@@ -114,7 +116,9 @@ package struct Path: Hashable, Sendable {
         let plain = Self.read(&cursor, kind)
         guard case .failure(.malformed) = plain else { return plain }
         cursor.at = start
-        guard cursor.skip(UInt8(ascii: "<")), Self.skipName(&cursor) else { return plain }
+        guard cursor.skip(UInt8(ascii: "<")) else { return plain }
+        if let path = Self.readDecorated(&cursor, kind) { return .success(path) }
+        guard Self.skipName(&cursor) else { return plain }
         let name = cursor.bytes[(start + 1)..<cursor.at]
         let inner = Self.read(&cursor, kind)
         guard case .success(let path) = inner else { return inner }
@@ -122,6 +126,21 @@ package struct Path: Hashable, Sendable {
         if kind == .forward, Self.isAddress(name, otherThan: path.address) { return plain }
         cursor.skipSpaces()
         return cursor.skip(UInt8(ascii: ">")) ? inner : plain
+    }
+
+    /// Consumes one address with its decoration and the closing bracket, or nothing.
+    private static func readDecorated(_ cursor: inout Cursor, _ kind: Kind) -> Path? {
+        let rest = cursor.bytes[cursor.at...]
+        guard let end = rest.firstIndex(of: UInt8(ascii: ">")),
+            var text = String(validating: rest[..<end], as: UTF8.self)?[...]
+        else { return nil }
+        while let last = text.last, ",; ".contains(last) { text.removeLast() }
+        if text.last == ")", let open = text.lastIndex(of: "(") { text = text[..<open] }
+        if text.first == "\"", text.last == "\"" { text = text.dropFirst().dropLast() }
+        text.trimPrefix("mailto:")
+        guard text.contains("@"), let path = Self.address(String(text), kind) else { return nil }
+        cursor.at = end + 1
+        return path
     }
 
     private static func isAddress(

@@ -39,16 +39,36 @@ package enum Xtext {
 
     /// `text` with everything but graphic characters, and `+` and `=`, encoded.
     package static func encode(_ text: String) -> String {
-        let digits = Array("0123456789ABCDEF".utf8)
+        String(decoding: text.utf8.flatMap(Self.encode), as: UTF8.self)
+    }
+
+    /// Returns the xtext that a client has probably meant. Valid xtext is not changed.
+    ///
+    /// For example, `a+3db` becomes `a+3Db`, but `ann+feed@x` becomes `ann+2Bfeed@x`.
+    static func repaired(_ bytes: some Collection<UInt8>) -> String {
+        if Self.isValid(bytes) { return String(decoding: bytes, as: UTF8.self) }
         var result: [UInt8] = []
-        for byte in text.utf8 {
-            if Syntax.isGraphic(byte) && byte != UInt8(ascii: "+") && byte != UInt8(ascii: "=") {
-                result.append(byte)
+        var rest = bytes[...]
+        while let byte = rest.popFirst() {
+            let digits = String(decoding: rest.prefix(2), as: UTF8.self)
+            if byte == UInt8(ascii: "+"), let meant = UInt8(digits, radix: 16),
+                (0x20..<0x7F).contains(meant)
+            {
+                result += Self.encode(meant)
+                rest = rest.dropFirst(2)
             } else {
-                result += [UInt8(ascii: "+"), digits[Int(byte >> 4)], digits[Int(byte & 15)]]
+                result += Self.encode(byte)
             }
         }
         return String(decoding: result, as: UTF8.self)
+    }
+
+    private static func encode(_ byte: UInt8) -> [UInt8] {
+        if Syntax.isGraphic(byte) && byte != UInt8(ascii: "+") && byte != UInt8(ascii: "=") {
+            return [byte]
+        }
+        let digits = Array("0123456789ABCDEF".utf8)
+        return [UInt8(ascii: "+"), digits[Int(byte >> 4)], digits[Int(byte & 15)]]
     }
 
     private static func hex(_ byte: UInt8) -> UInt8? {

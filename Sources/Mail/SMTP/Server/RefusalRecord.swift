@@ -1,8 +1,8 @@
 // RefusalRecord.swift - what a client was refused, for the log and the history.
 //
 // Takes     the command that was read last, and the reply.
-// Gives     one value per refused sender, recipient or message. Unknown and out-of-order commands
-//           produce none.
+// Gives     one value per refused sender, recipient, message, login or handshake. Unknown and
+//           out-of-order commands produce none.
 // Limits    `textBytes` of an address that could not be parsed.
 
 package import Primitives
@@ -10,6 +10,8 @@ package import Primitives
 package struct RefusalRecord: Equatable, Sendable {
     package enum Subject: Equatable, Sendable {
         case sender, recipient, message
+        /// The verb of a login or a handshake. Its arguments are never kept.
+        case command(String)
     }
     package var subject: Subject
     /// The sender, also if it was refused.
@@ -28,13 +30,15 @@ package struct RefusalRecord: Equatable, Sendable {
     package var isNotKept = false
 }
 
-/// The sender, recipient or message that the last command refers to.
+/// What the last command refers to.
 enum CommandSubject: Equatable, Sendable {
     case none
     case sender(String)
     case recipient(String)
     case message
+    case command(String)
 
+    private static let handshakes = ["EHLO", "HELO", "STARTTLS", "AUTH", "XCLIENT"]
     /// Bytes that are kept of an address that could not be parsed.
     static let textBytes = 320
 
@@ -45,9 +49,11 @@ enum CommandSubject: Equatable, Sendable {
         case .recipient(let recipient): self = .recipient(recipient.path.address)
         case .data, .chunk, .lostChunk: self = .message
         case .refused: self.init(refused: line)
-        case .hello, .reset, .noop, .help, .verify, .expand, .quit, .startTLS, .auth, .xclient,
-            .web:
-            self = .none
+        case .hello(_, let isExtended): self = .command(isExtended ? "EHLO" : "HELO")
+        case .startTLS: self = .command("STARTTLS")
+        case .auth: self = .command("AUTH")
+        case .xclient: self = .command("XCLIENT")
+        case .reset, .noop, .help, .verify, .expand, .quit, .web: self = .none
         }
     }
 
@@ -61,18 +67,20 @@ enum CommandSubject: Equatable, Sendable {
         } else if verb == Array("rcpt".utf8) {
             self = .recipient(String(decoding: text, as: UTF8.self))
         } else {
-            self = .none
+            let word = String(decoding: line.prefix(9).prefix { $0 > 0x20 }, as: UTF8.self)
+            self = Self.handshakes.contains(word.uppercased()) ? .command(word.uppercased()) : .none
         }
     }
 }
 
 extension ServerSession {
-    /// Records a refused sender, recipient or message, to be returned by `next`.
+    /// Records the refusal of the last command, to be returned by `next`.
     mutating func note(_ reply: @autoclosure () -> String) {
         let envelope = self.transaction?.envelope
         let refusal: (subject: RefusalRecord.Subject, sender: String, recipient: String?)
         switch self.subject {
         case .none: return
+        case .command(let verb): refusal = (.command(verb), "", nil)
         case .sender(let address): refusal = (.sender, address, nil)
         case .recipient(let address):
             // The sender was refused, which is already logged.

@@ -23,12 +23,11 @@ extension ServerSession {
     private func obstacle(to mechanism: AuthMechanism) -> ServerReply? {
         if !self.authOffer.mechanisms.contains(mechanism.name) { return .mechanismUnknown }
         if self.options.hides("AUTH \(mechanism.name)") { return .mechanismUnknown }
-        if self.helo.isEmpty { return .helloFirst }
         if self.user != nil && self.mechanism != Self.byCertificate { return .authTwice }
         if self.hasIgnoredLogin { return .authTwice }
         if self.transaction != nil { return .authInTransaction }
-        if self.lacksTLS { return self.options.offersTLS ? .authNeedsTLS : .notImplemented }
-        return self.options.offersAuth ? nil : .notImplemented
+        if self.lacksTLS { return self.options.offersTLS ? .authNeedsTLS : .authWithoutTLS }
+        return self.options.offersAuth ? nil : .authNotOffered
     }
 
     mutating func auth(
@@ -73,9 +72,7 @@ extension ServerSession {
         case .plain:
             // authzid NUL authcid NUL password. Acting as another user is not supported.
             let parts = bytes.split(separator: 0, omittingEmptySubsequences: false)
-            guard parts.count == 3, !parts[1].isEmpty, !parts[2].isEmpty,
-                parts[0].isEmpty || parts[0] == parts[1]
-            else {
+            guard parts.count == 3, parts[0].isEmpty || parts[0] == parts[1] else {
                 self.refuse(.authFailed, into: &out)
                 return nil
             }
@@ -97,6 +94,8 @@ extension ServerSession {
     package mutating func answerAuth(_ decision: AuthDecision, into out: inout ByteBuffer) {
         guard self.phase == .awaiting(.auth) else { return }
         self.phase = .commands
+        // The driver logs its own refusals, with the user's name.
+        if decision.refusal != nil { self.subject = .none }
         switch decision {
         case .user(let name):
             (self.user, self.mechanism) = (name, self.attempted)

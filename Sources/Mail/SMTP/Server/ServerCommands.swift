@@ -77,8 +77,8 @@ extension ServerSession {
             self.skipLongLine(into: &out)
             if self.phase == .skipping { self.phase = .commands }
         case .bare:
+            self.readRefusedSubject()
             if isExchange { self.phase = .commands }
-            self.subject = self.input.withUnsafeReadableBytes { CommandSubject(refused: $0) }
             self.refuse(.bareLineEnd, into: &out)
         case .bytes(let count):
             if isExchange {
@@ -115,9 +115,15 @@ extension ServerSession {
     /// Refuses an overlong line once, however many reads it spans.
     private mutating func skipLongLine(into out: inout ByteBuffer) {
         guard self.phase != .skipping else { return }
+        self.readRefusedSubject()
         self.phase = .skipping
-        self.subject = self.input.withUnsafeReadableBytes { CommandSubject(refused: $0) }
         self.refuse(.lineTooLong, into: &out)
+    }
+
+    /// A line of an AUTH exchange is no command, and may be a password.
+    private mutating func readRefusedSubject() {
+        if case .exchange = self.phase { return }
+        self.subject = self.input.withUnsafeReadableBytes { CommandSubject(refused: $0) }
     }
 
     private enum Line {
@@ -212,7 +218,9 @@ extension ServerSession {
         self.transaction = Transaction(
             envelope: Envelope(
                 sender: sender, recipients: [], eightBit: command.eightBit,
-                utf8: command.utf8, ret: command.ret, envid: command.envid, user: self.user))
+                utf8: command.utf8 || command.sender.isUTF8, ret: command.ret,
+                envid: command.envid, user: self.user),
+            errorsBefore: self.errors)
         self.say(.senderOk, into: &out)
     }
 
@@ -232,7 +240,7 @@ extension ServerSession {
             self.refuse(.parameterUnknown, into: &out)
             return nil
         }
-        if command.path.cameInUTF8 && !transaction.envelope.utf8 {
+        if command.path.cameInUTF8 && !transaction.envelope.utf8 && !self.infersUTF8 {
             self.transaction?.hasRefusals = true
             self.refuse(.utf8Needed, into: &out)
             return nil
@@ -253,6 +261,7 @@ extension ServerSession {
             self.refuse(.tooManyRecipients, into: &out)
             return nil
         }
+        if command.path.isUTF8 { transaction.envelope.utf8 = true }
         self.phase = .awaiting(.recipient(recipient))
         return .askRecipient(recipient)
     }
@@ -267,6 +276,8 @@ extension ServerSession {
         var accepted = recipient
         if case .goAs(let address) = decision { accepted.address = address }
         if self.transaction?.holds(accepted) == false { self.transaction?.add(accepted) }
+        // One message may go to a long list with many mistyped addresses.
+        if self.mayRelay, let before = self.transaction?.errorsBefore { self.errors = before }
         self.say(.recipientOk, into: &out)
     }
 }

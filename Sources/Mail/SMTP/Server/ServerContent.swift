@@ -19,11 +19,10 @@ extension ServerSession {
 
     private mutating func open(_ rewriting: AddressRewriting?, _ ownHosts: [String]) {
         let rewriting = self.mayRelay ? rewriting : nil
-        let isUTF8 = self.transaction?.envelope.utf8 == true
         let reader = ContentReader(
             maxBytes: self.options.limits.messageBytes, maxReceived: self.options.limits.received,
             rewriting: rewriting,
-            repair: rewriting == nil ? nil : HeaderRepair(keepsUnicodeDomains: isUTF8),
+            repair: rewriting == nil ? nil : HeaderRepair(),
             ownHosts: ownHosts)
         self.transaction?.content = Content(reader)
         self.transaction?.isOpen = true

@@ -20,14 +20,14 @@ package enum ServerReply: UInt8, Hashable, Sendable, CaseIterable {
 
     case unrecognized, lineTooLong, bareLineEnd, argumentMissing, argumentUnwanted, mailSyntax
     case recipientSyntax, badSender, badRecipient, pathTooLong, parameterMalformed
-    case parameterRepeated, parameterUnknown, chunkSyntax, badBase64, authCancelled
+    case parameterUnknown, chunkSyntax, badBase64, authCancelled
     case pipeliningHidden
     case notImplemented, helloFirst, mailFirst, recipientFirst, nestedMail, noValidRecipients
     case chunkingBegun, tlsActive, tlsNotOffered, authTwice, authInTransaction, transactionFailed
     case mechanismUnknown, authRequired, tlsRequired, authNeedsTLS, authFailed, keyWithoutScram
     case tooLarge, loneDot, loop, relayDenied, routedAddress, utf8Needed, earlyTalker,
         wrongProtocol
-    case xclientDenied, xclientSyntax, headerTooLarge, authIgnored
+    case xclientDenied, xclientSyntax, headerTooLarge, authIgnored, authNotOffered, authWithoutTLS
 
     /// The whole reply but for its line end.
     package var text: StaticString {
@@ -72,7 +72,6 @@ package enum ServerReply: UInt8, Hashable, Sendable, CaseIterable {
         case .badRecipient: "501 5.1.3 Bad recipient address syntax"
         case .pathTooLong: "501 5.1.3 Address too long"
         case .parameterMalformed: "501 5.5.4 Malformed parameter"
-        case .parameterRepeated: "501 5.5.4 Parameter given twice"
         case .parameterUnknown: "555 5.5.4 Parameter not recognized"
         case .chunkSyntax: "501 5.5.4 Syntax: BDAT size [LAST]"
         case .badBase64: "501 5.5.2 Not base64"
@@ -93,6 +92,8 @@ package enum ServerReply: UInt8, Hashable, Sendable, CaseIterable {
         case .chunkingBegun: "503 5.5.1 The message has begun with BDAT"
         case .tlsActive: "503 5.5.1 TLS is active already"
         case .tlsNotOffered: "502 5.5.1 STARTTLS is not offered"
+        case .authNotOffered: "502 5.5.1 AUTH is not offered"
+        case .authWithoutTLS: "502 5.5.1 AUTH needs TLS, which this port does not offer"
         case .authTwice: "503 5.5.1 Already authenticated"
         case .authInTransaction: "503 5.5.1 Not within a transaction"
         case .transactionFailed: "503 5.5.1 The transaction has failed, send RSET"

@@ -131,8 +131,13 @@ package struct ServerSession: ~Copyable {
         var isOpen = false
         /// BDAT has failed. Further chunks are discarded and refused until the transaction ends.
         var hasFailed = false
+        /// The session's count of errors at MAIL.
+        let errorsBefore: Int
 
-        init(envelope: Envelope) { self.envelope = envelope }
+        init(envelope: Envelope, errorsBefore: Int) {
+            self.envelope = envelope
+            self.errorsBefore = errorsBefore
+        }
 
         /// Whether `recipient` is in the envelope. Local parts are case-sensitive, and domains are
         /// normalized (RFC 5321 §2.4).
@@ -152,6 +157,8 @@ package struct ServerSession: ~Copyable {
 
     /// Command processing pauses when this many reply bytes await a flush.
     package static let unflushedBytes = 16 << 10
+    /// Without a stated limit, a client that may not relay can send this many messages.
+    package static let strangerMessages = 100_000
 
     package let options: ServerOptions
     /// The client may relay without AUTH.
@@ -180,13 +187,14 @@ package struct ServerSession: ~Copyable {
     /// The mechanism of the current AUTH.
     var attempted = ""
     var hasIgnoredLogin = false
-    private var errors = 0
+    /// The 5yz replies so far. For a client that may relay, those since its last accepted mail.
+    var errors = 0
     package private(set) var messages = 0
     /// The closing reply, sent as soon as no transaction is open.
     private(set) var farewell: ServerReply?
     /// The client has closed its sending side.
     private(set) var isInputClosed = false
-    /// The sender, recipient or message that the last command refers to.
+    /// What the last command refers to.
     var subject = CommandSubject.none
     /// A refusal that `next` has not returned yet.
     var refusal: RefusalRecord?
@@ -198,7 +206,7 @@ package struct ServerSession: ~Copyable {
         self.isTrusted = isTrusted
     }
 
-    /// Sends the greeting, or sends `refusal` and closes. Input before the greeting also closes.
+    /// Sends the greeting, or sends `refusal` and closes. It also closes for an early talker.
     package mutating func greet(
         refusal: Reply? = nil, mark: String = "", into out: inout ByteBuffer
     ) {
@@ -217,7 +225,12 @@ package struct ServerSession: ~Copyable {
         }
     }
 
-    package var isEarlyTalker: Bool { self.phase == .silent && self.hasInput }
+    package var isEarlyTalker: Bool {
+        self.phase == .silent && self.hasInput && self.mustAwaitGreeting
+    }
+
+    /// The test is for spam programs. They can send nothing where a login is required.
+    package var mustAwaitGreeting: Bool { !self.isTrusted && !self.options.requiresAuth }
 
     /// Bytes have been received and not processed.
     package var hasInput: Bool { self.input.readableBytes > 0 }
@@ -389,6 +402,7 @@ extension ServerSession {
 
     mutating func countMessage() {
         self.messages += 1
+        if self.mayRelay { self.errors = 0 }
         self.counts.add(250)
     }
 
@@ -449,6 +463,9 @@ extension ServerSession {
     /// The client may send to any domain, and its local addresses are qualified.
     package var mayRelay: Bool { self.isTrusted || self.user != nil }
 
+    /// Many applications send an international address without declaring SMTPUTF8.
+    var infersUTF8: Bool { self.mayRelay && !self.options.hides("SMTPUTF8") }
+
     var lacksTLS: Bool { !self.hasTLS && !self.isExemptFromTLS }
 
     /// The reply that refuses MAIL now; nil if MAIL is allowed.
@@ -460,8 +477,10 @@ extension ServerSession {
             return self.options.offersTLS && self.lacksTLS ? .tlsRequired : .authRequired
         }
         if self.options.hidesParameter(of: command) { return .parameterUnknown }
+        if command.sender.cameInUTF8 && !command.utf8 && !self.infersUTF8 { return .utf8Needed }
         if command.sender.lacksDomain && !self.mayRelay { return .badSender }
-        if self.messages >= self.options.limits.messages { return .tooManyMessages }
+        let most = self.options.limits.messages ?? (self.mayRelay ? .max : Self.strangerMessages)
+        if self.messages >= most { return .tooManyMessages }
         if let size = command.size, size > self.options.limits.messageBytes { return .tooLarge }
         return nil
     }

@@ -27,7 +27,7 @@ extension ServerSession {
         switch subject {
         case .sender(let address): self.heard?[last].sender = address
         case .recipient(let address): self.heard?[last].recipient = address
-        case .none, .message: break
+        case .none, .message, .command: break
         }
     }
 }

@@ -122,14 +122,7 @@ extension RunningNode {
             }
             node.prepareEnrollment(settings, recovery, files)
         }
-        for damage in recovery.damage {
-            logger.warning(
-                "damage found at start",
-                metadata: [
-                    "file": "\(damage.file)", "offset": "\(damage.offset)",
-                    "kind": "\(damage.text)",
-                ])
-        }
+        Self.warn(of: recovery.damage, in: settings.node.data, logger)
         node.bodies.repairs.found(recovery.damage)
         node.fault = fault
         node.history.open(settings, files)
@@ -138,6 +131,18 @@ extension RunningNode {
         return RunningNode(
             intake: Intake(node: node, loops: loops), deliveryLeases: DeliveryLeases(node: node),
             node: node)
+    }
+
+    private static func warn(of damage: [Damage], in directory: String, _ logger: Logger) {
+        for one in damage {
+            logger.warning(
+                "damage found at start",
+                metadata: ["file": "\(one.file)", "offset": "\(one.offset)", "kind": "\(one.text)"])
+        }
+        guard !Storage.holdsReserve(in: directory) else { return }
+        logger.warning(
+            "the file system does not hold the disk reserve, so a full disk can stop the node",
+            metadata: ["remedy": "give node.data its own volume; on ZFS, set refreservation"])
     }
 }
 

@@ -180,6 +180,10 @@ final class Checkpoints: @unchecked Sendable {
                 self.make(head.completion)
             }
         case .failed(let error):
+            if case .busy = error {
+                self.context.logger.warning(
+                    "a checkpoint is postponed", metadata: ["reason": "\(error.remedy)"])
+            }
             self.giveBack { self.end(error, head.completion) }
         }
     }

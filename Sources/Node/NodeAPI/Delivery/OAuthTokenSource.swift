@@ -25,6 +25,8 @@ package protocol OAuthTokenSource: AnyObject, Sendable {
 package struct TokenFailure: Error, Equatable, Sendable {
     /// Precedes the reason in the reply with which mail waits.
     package static let replyPrefix = "no token: "
+    /// Precedes the reason if the endpoint has not answered.
+    package static let noAnswerPrefix = "no answer: "
 
     package var reason: String
     package var remedy: String

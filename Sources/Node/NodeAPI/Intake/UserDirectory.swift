@@ -53,6 +53,9 @@ package protocol UserDirectory: Sendable {
 
     func password(of name: String) -> StoredPassword
 
+    /// The users whose name is this one, but for the case of ASCII letters.
+    func users(namedLike name: String) -> [String]
+
     /// The stream of that user's messages that state none.
     func stream(of name: String) -> StreamMark?
 

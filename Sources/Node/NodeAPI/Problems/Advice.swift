@@ -10,7 +10,7 @@ package import SMTP
 
 package enum Advice: Sendable {
     // These failures precede the mail.
-    case dns, unknownHost, port25, connection, tls, noLogin, login, token
+    case dns, unknownHost, port25, connection, tls, noLogin, login, token, tokenEndpoint
     // A host refuses the envelope or the message.
     case relay, sender, senderRecords, addressRecords, blocked, rate, recipient, other
     // The next hop is not a mail server.
@@ -39,7 +39,8 @@ package enum Advice: Sendable {
         let isOfSender = Self.senderWords.contains { text.contains($0) }
         self =
             switch (status, replyClass) {
-            case _ where text.contains(TokenFailure.replyPrefix): .token
+            case _ where text.contains(TokenFailure.replyPrefix):
+                text.contains(TokenFailure.noAnswerPrefix) ? .tokenEndpoint : .token
             case _ where isOfLogin && isRoute: .login
             case ("4.3", nil): .dns
             case ("4.4", nil), ("1.2", nil): isRoute ? .unknownHost : .dns
@@ -77,6 +78,9 @@ package enum Advice: Sendable {
         case .noLogin: "use the host's submission port with TLS, or remove the route's login"
         case .login: "correct the route's user or password"
         case .token: "correct the route's OAuth credentials"
+        case .tokenEndpoint:
+            "let this machine reach the token's URL; behind a web proxy, set HTTPS_PROXY for the "
+                + "service, and run setup with sudo env HTTPS_PROXY=URL"
         case .relay: "give the route a user and password, or let the host relay for this node"
         case .sender:
             "allow the sender at the host; if the host allows only its login, write a [[rewrite]] "

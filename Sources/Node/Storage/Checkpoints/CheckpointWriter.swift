@@ -135,7 +135,7 @@ final class CheckpointWriter: @unchecked Sendable {
                 if case .saved = result, let last {
                     core.checkpointed(last, self.file.generation)
                 }
-                if case .failed(let fault) = result, !fault.isFull {
+                if case .failed(let fault) = result, !fault.mayPass {
                     core.fault(fault)
                     answer(result)
                     return
@@ -193,7 +193,7 @@ final class CheckpointWriter: @unchecked Sendable {
         } catch {
             failure = .checkpointDamaged(reason: "a row of table \(scan.table): \(error)")
         }
-        if !failure.isFull { core.fault(failure) }
+        if !failure.mayPass { core.fault(failure) }
         return .failure(failure)
     }
 

@@ -189,7 +189,9 @@ struct Opening {
                 try self.files.syncDirectory(self.directory)
                 return connection
             } catch let fault as SQLiteFault {
-                guard fault.isFull, try pool.reserve.release() else { throw fault }
+                guard fault.isFull, try pool.reserve.release() else {
+                    throw fault.storageError(path: rows.path)
+                }
             }
         }
     }

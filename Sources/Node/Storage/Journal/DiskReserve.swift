@@ -13,6 +13,7 @@
 //
 // See       SegmentPool (chooses its size); Docs/Internals/Storage.md#disk-space.
 
+import Glibc
 import Primitives
 
 final class DiskReserve: Sendable {
@@ -135,6 +136,15 @@ final class DiskReserve: Sendable {
         let file = try self.files.open(self.directory + "/reserve", .createIfMissing)
         defer { self.files.close(file) }
         return try body(file)
+    }
+}
+
+extension Storage {
+    /// Returns false if the file system has given the reserve no blocks, as ZFS never does.
+    package static func holdsReserve(in directory: String) -> Bool {
+        var facts = stat()
+        return stat(directory + "/reserve", &facts) != 0
+            || facts.st_blocks * 512 >= facts.st_size / 2
     }
 }
 

@@ -24,13 +24,18 @@ struct SQLiteFault: Error, Equatable {
         return primary == SQLITE_IOERR || primary == SQLITE_CANTOPEN
     }
 
-    /// Only errors about the content count as corruption.
+    /// Only errors about the content count as corruption. A missing table or column, which is a
+    /// general error, is one of those.
     func storageError(path: String) -> StorageError {
         if self.isFull { return .full(path: path) }
-        if self.isSystemFault {
-            return .io(operation: "checkpoint", path: path, errno: self.errno)
+        switch self.code & 0xFF {
+        case SQLITE_CORRUPT, SQLITE_NOTADB, SQLITE_ERROR:
+            return .checkpointDamaged(reason: "\(self.message), code \(self.code)")
+        case SQLITE_BUSY, SQLITE_LOCKED: return .busy(path: path)
+        case SQLITE_READONLY, SQLITE_PERM: return .io(operation: "write", path: path, errno: EACCES)
+        case SQLITE_NOMEM: return .io(operation: "checkpoint", path: path, errno: ENOMEM)
+        case _: return .io(operation: "checkpoint", path: path, errno: self.errno)
         }
-        return .checkpointDamaged(reason: "\(self.message), code \(self.code)")
     }
 }
 

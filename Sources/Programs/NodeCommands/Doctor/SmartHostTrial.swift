@@ -36,8 +36,8 @@ extension RouteCheckDocument.Host {
         if self.refusesEnvelope { return advice == .sender ? .sender : .relay }
         if self.via.hasPrefix("maildir:") { return .folder }
         if self.via.hasPrefix("http") { return .application }
-        if self.refused == "login" { return route?.oauth.tokenURL == nil ? .login : .token }
-        return advice
+        guard self.refused == "login", advice != .tokenEndpoint else { return advice }
+        return route?.oauth.tokenURL == nil ? .login : .token
     }
 
     /// Adds what a well-known provider requires to the general advice.

@@ -260,7 +260,8 @@ extension SetupPlan {
             }
         }
         let fault = "\(host.result); \(host.repair(of: route, self.domain))"
-        guard ![.login, .token].contains(host.advice(on: route)), self.settings.generalRoute == nil
+        guard ![.login, .token, .tokenEndpoint].contains(host.advice(on: route)),
+            self.settings.generalRoute == nil
         else {
             throw CommandFailure(
                 .badData,

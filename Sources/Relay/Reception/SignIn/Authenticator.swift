@@ -104,7 +104,8 @@ final class Authenticator: Sendable {
         guard let hash = known ?? credential.standIn ?? credential.decoy else {
             return decide(.failed)
         }
-        let said = Array(name.utf8) + [0, known == nil ? 0 : 1] + Array(hash.utf8) + [0] + password
+        let folded = Array(Credential.folded(name).utf8)
+        let said = folded + [0, known == nil ? 0 : 1] + Array(hash.utf8) + [0] + password
         let check = Check(
             name: name, password: password, hash: hash, isKnown: known != nil, place: place,
             digest: HMACSHA256.authenticate(said, key: self.key),
@@ -188,7 +189,8 @@ final class Authenticator: Sendable {
         // An unknown user gets the same salt each time and on every node, like a known one.
         let other = credential.decoy ?? ""
         let model = ScramVerifier(text: other)
-        let salt = HMACSHA256.authenticate(Array(scram.user.utf8), key: Array(other.utf8) + [0])
+        let name = Credential.folded(scram.user)
+        let salt = HMACSHA256.authenticate(Array(name.utf8), key: Array(other.utf8) + [0])
         let decoy = (
             Array(salt.bytes.prefix(model?.salt.count ?? Self.decoySaltBytes)),
             model?.iterations ?? ScramVerifier.newIterations

@@ -18,7 +18,7 @@
 // A session stores the hash with which it authenticated. At each MAIL and at the end of each
 // message, it compares that hash with the current one. If they differ, it replies 421 and closes.
 // This also catches a login that was in progress during the change. A change of the node's file of
-// users alone ends no session.
+// users ends a session only at its `relay.session_timeout`.
 //
 // See Docs/Internals/Reception.md#smtp-auth.
 
@@ -48,19 +48,30 @@ extension SessionHandler {
     /// The session's user was removed or has a new password, or its API key is no longer valid.
     var isRevoked: Bool { self.credential.map(self.shared.currentRules.signIn.revokes) ?? false }
 
+    /// Whether the current rules would let this client relay if it connected again. A login that
+    /// Dovecot or a front has vouched for cannot be checked again.
+    var mayStillRelay: Bool {
+        let rules = self.shared.currentRules
+        if let credential { return !rules.signIn.hasChanged(credential) }
+        guard self.session.user != nil else { return rules.trusts(self.caller) }
+        return self.session.user == self.tls.flatMap(self.certifiedUser)
+    }
+
     /// Call this once TLS is established. The next EHLO offers AUTH, and a certificate applies now.
     func secured(_ info: TLSInfo) {
-        let rules = self.shared.currentRules
-        self.session.authOffer = rules.authOffer
+        self.session.authOffer = self.shared.currentRules.authOffer
         // STARTTLS ends a sign-in that came before it.
         self.credential = nil
+        if let name = self.certifiedUser(info) { self.session.certify(name) }
+    }
+
+    private func certifiedUser(_ info: TLSInfo) -> String? {
+        let rules = self.shared.currentRules
         // A resumed session may outlast its certificate.
         guard let certificate = info.clientCertificate, !self.isNamedByFront,
-            rules.listener.settings.offersSignIn,
-            SystemClock.wallTime() < certificate.notAfter,
-            let name = rules.signIn.user(of: certificate)
-        else { return }
-        self.session.certify(name)
+            rules.listener.settings.offersSignIn, SystemClock.wallTime() < certificate.notAfter
+        else { return nil }
+        return rules.signIn.user(of: certificate)
     }
 
     func authenticate(_ user: [UInt8], _ password: [UInt8], _ context: ChannelHandlerContext) {
@@ -76,7 +87,7 @@ extension SessionHandler {
         if let key = credential.key {
             // A secret cannot be guessed, so it needs neither a slow hash nor a limit.
             let isRight = Secrets.equal(SHA256.digest(password).bytes, key.hash)
-            return self.decide(isRight ? .user(name) : .failed, for: user, credential)
+            return self.decide(isRight ? .user(credential.name) : .failed, for: user, credential)
         }
         if self.session.isTrusted, rules.listener.acceptsAnyLogin,
             rules.signIn.mayIgnore(credential, password: password)
@@ -106,13 +117,16 @@ extension SessionHandler {
         let (policy, user) = (self.shared.currentRules.signIn, Array(credential.name.utf8))
         guard let cluster = policy.cluster, policy.mayBeOutdated(credential),
             let loop = self.context?.eventLoop
-        else { return self.decide(decision, for: user) }
+        else { return self.decide(decision, for: user, credential) }
         let bound = NIOLoopBound(self, eventLoop: loop)
         cluster.readBarrier { isCurrent in
             loop.execute {
                 let handler = bound.value
                 guard isCurrent, policy.hasChanged(credential), let context = handler.context
-                else { return handler.decide(isCurrent ? decision : .unavailable, for: user) }
+                else {
+                    return handler.decide(
+                        isCurrent ? decision : .unavailable, for: user, credential)
+                }
                 ifChanged(handler, context)
             }
         }
@@ -155,7 +169,7 @@ extension SessionHandler {
             self.exchange = .scramLast(scram, credential)
             self.decide(decision, for: Array(scram.user.utf8))
         case .scramLast(let scram, let credential):
-            self.exchange = .confirming(user: scram.user, credential)
+            self.exchange = .confirming(user: credential.name, credential)
             let user = Array(scram.user.utf8)
             let decision = authenticator.finish(scram, response, from: self.client, at: now)
             guard decision == .failed else { return self.decide(decision, for: user) }
@@ -183,7 +197,7 @@ extension SessionHandler {
         _ decision: AuthDecision, for user: [UInt8], _ credential: Credential? = nil
     ) {
         var decision = decision
-        var reason: String?
+        var reason = decision == .failed ? credential?.objection : nil
         if case .user = decision, let key = credential?.key,
             !key.networks.permit(self.caller.mayBeTrusted ? self.client : nil)
         {

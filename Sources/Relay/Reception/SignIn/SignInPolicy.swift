@@ -8,7 +8,8 @@
 // The response time must not reveal which names exist. So the password of an unknown name is
 // checked against the hash of a real user, and the result is discarded. Hashes differ in cost, so a
 // keyed digest of the name selects that user, from the file or from the cluster's first 256 users.
-// A user whose hash is invalid is treated like an unknown name.
+// A user whose hash is invalid is treated like an unknown name. All spellings of a known name find
+// the same user, so all spellings of an unknown name must also share their time, salt and limits.
 //
 // For example, Ann's hash takes 3 ms and Bob's takes 300 ms. A login as the unknown user `eve`
 // takes one of those two times, and the same one on each attempt, as if `eve` existed.
@@ -38,7 +39,19 @@ struct Credential: Sendable {
     /// The name is the id of an account's key.
     var key: SignInKey?
 
+    /// Returns the form that is the same for all spellings of a login name.
+    static func folded(_ name: String) -> String {
+        String(decoding: (Normalization.nfc(name) ?? name).utf8.map(Syntax.lower), as: UTF8.self)
+    }
+
     var hash: String? { if case .hash(let text) = self.stored { text } else { nil } }
+
+    /// Tells the log why a login with this credential has failed.
+    var objection: String {
+        if self.key != nil { return "wrong secret" }
+        guard let hash else { return "unknown user" }
+        return PasswordHash.isValid(hash) ? "wrong password" : "the user's hash is not usable"
+    }
 
     /// The name belongs to no user, and does not look like a `KeyToken`'s id. So a revoked key is
     /// still refused. Otherwise a test key's mail would be delivered as the mail of its network.
@@ -54,6 +67,8 @@ final class SignInPolicy: Sendable {
 
     /// The file is nil if `relay.users` is not set.
     private let file: UserFile?
+    /// The key is the name in lower case.
+    private let fileNames: [String: [String]]
     private let firstHash: String?
     /// The hashes in the file that a password can match.
     private let validHashes: [String]
@@ -71,6 +86,7 @@ final class SignInPolicy: Sendable {
     init(_ settings: Settings, users: UserFile?, cluster: (any UserDirectory)? = nil) {
         let hashes = users?.users.map(\.hash) ?? []
         self.file = users
+        self.fileNames = Dictionary(grouping: users?.names ?? [], by: Credential.folded)
         self.firstHash = hashes.first
         self.validHashes = hashes.filter(PasswordHash.isValid)
         self.withoutScram = Mutex(
@@ -105,7 +121,16 @@ final class SignInPolicy: Sendable {
 
     private func isAdopted(_ name: String) -> Bool { self.cluster?.isAdopted(name) == true }
 
+    /// A name in other capitals stands for a user if it can mean no other one.
     private func lookUp(_ name: String) -> Credential {
+        let exact = self.lookUp(exactly: name)
+        guard exact.stored == .none, exact.key == nil else { return exact }
+        let own = self.fileNames[Credential.folded(name)]?.filter { !self.isAdopted($0) } ?? []
+        let similar = Set(own + (self.cluster?.users(namedLike: name) ?? []))
+        return similar.only.map(self.lookUp(exactly:)) ?? exact
+    }
+
+    private func lookUp(exactly name: String) -> Credential {
         guard let hash = self.file?.hash(of: name), !self.isAdopted(name) else {
             let stored = self.cluster?.password(of: name) ?? .none
             let key = stored == .none ? self.cluster?.key(name) : nil
@@ -130,8 +155,8 @@ final class SignInPolicy: Sendable {
     /// took the same time, any other time would prove that a user exists. So each name selects a
     /// user's hash, always the same one and on every node, in a way that clients cannot predict.
     private func standIn(for name: String, secret: String) -> String? {
-        let canonical = Normalization.nfc(name) ?? name
-        let digest = HMACSHA256.authenticate(Array(canonical.utf8), key: Array(secret.utf8) + [1])
+        let folded = Credential.folded(name)
+        let digest = HMACSHA256.authenticate(Array(folded.utf8), key: Array(secret.utf8) + [1])
         let count = UInt64(self.validHashes.count)
         let own = count == 0 ? nil : self.validHashes[Int(digest.a % count)]
         let shared = self.cluster?.sampleHash(digest.a).flatMap {

@@ -3,6 +3,8 @@
 import base64
 import contextlib
 import os
+import sqlite3
+import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -27,18 +29,26 @@ def noise(megabytes: int) -> bytes:
     return b"Subject: Noise\r\n\r\n" + text.replace(b"\n", b"\r\n")
 
 
-def mount_small_volume(rig: Rig) -> None:
+def mount_small_volume(rig: Rig, kind: str = "tmpfs") -> None:
     data = rig.relay.data
     data.mkdir()
-    run(rig.folder, "mount", "-t", "tmpfs", "-o", "size=256000000,mode=700", "v", str(data))
+    if kind == "tmpfs":
+        run(rig.folder, "mount", "-t", "tmpfs", "-o", "size=256000000,mode=700", "v", str(data))
+    else:
+        run(rig.folder, "truncate", "--size", "320M", "image")
+        run(rig.folder, f"mkfs.{kind}", "-q", "image")
+        run(rig.folder, "mount", "-o", "loop", "image", str(data))
     rig.callback(run, rig.folder, "umount", "--lazy", str(data))
 
 
 def take_free_space(node: Node) -> None:
     """As another program's log would."""
     with contextlib.suppress(OSError), (node.data / "other").open("ab", buffering=0) as file:
-        for _ in range(256):
+        for _ in range(320):
             file.write(bytes(1 << 20))
+    with contextlib.suppress(OSError), (node.data / "other").open("ab", buffering=0) as file:
+        for _ in range(4096):
+            file.write(bytes(4096))
 
 
 def test_small_until_there_is_load(rig: Rig) -> None:
@@ -52,6 +62,45 @@ def test_small_until_there_is_load(rig: Rig) -> None:
     node.start()
     rig.deliver(node.port, noise(5))
     wait_for("a larger reserve", lambda: (node.data / "reserve").stat().st_size >= 32 << 20)
+
+
+@pytest.mark.slow
+def test_another_program_locks_the_checkpoint(rig: Rig) -> None:
+    node = rig.relay
+    rig.start()
+    rig.deliver(node.port)
+    with contextlib.closing(sqlite3.connect(node.data / "queue.1.sqlite")) as reader:
+        reader.executescript("BEGIN; SELECT * FROM meta;")
+        node.stop()
+    node.wait_for_log("a checkpoint is postponed", "not damaged")
+    node.start()
+    rig.deliver(node.port)
+
+
+@pytest.mark.root
+def test_a_checkpoint_of_another_owner(rig: Rig) -> None:
+    node = rig.relay
+    rig.start()
+    node.stop()
+    os.chown(node.data / "queue.1.sqlite", 65534, -1)
+    ended = subprocess.run(
+        ["setpriv", "--bounding-set=-dac_override", rig.program, "serve", "--config", node.path],
+        capture_output=True, text=True, timeout=60, check=False)
+    rig.exits(ended, 70, "queue.1.sqlite belongs to nobody, but the node runs as root")
+    node.start()
+
+
+def test_a_reserve_without_blocks(rig: Rig) -> None:
+    """On ZFS, the file is always sparse."""
+    node, warning = rig.relay, "does not hold the disk reserve"
+    rig.start()
+    node.stop()
+    rig.equal("warnings on this file system", node.daemon.find(warning), [])
+    size = (reserve := node.data / "reserve").stat().st_size
+    os.truncate(reserve, 0)
+    os.truncate(reserve, size)
+    node.start()
+    node.wait_for_log(warning, "refreservation")
 
 
 @pytest.mark.root
@@ -81,11 +130,12 @@ def test_a_small_volume_fills_and_drains(rig: Rig) -> None:
 
 
 @pytest.mark.root
-@pytest.mark.parametrize("lists", [10, pytest.param(500, marks=pytest.mark.long)])
-def test_another_file_takes_the_volume(rig: BacklogRig, lists: int) -> None:
+@pytest.mark.parametrize(("kind", "lists"), [
+    ("tmpfs", 10), ("xfs", 10), pytest.param("tmpfs", 500, marks=pytest.mark.long)])
+def test_another_file_takes_the_volume(rig: BacklogRig, kind: str, lists: int) -> None:
     """After each stop, the file also takes what the node has left free."""
     node, rig.parameters = rig.relay, LONG_ORCPT
-    mount_small_volume(rig)
+    mount_small_volume(rig, kind)
     rig.start()
     for _ in range(lists):
         rig.accepted(rig.send_list(node, 100))

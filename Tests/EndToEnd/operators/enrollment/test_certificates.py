@@ -101,7 +101,9 @@ def test_keys(rig: MachineRig) -> None:
         for machine in (a, b):
             (machine.pki / "ca.pem").write_bytes(new + former)
             machine.reload()
-        b.settings["cluster"] = {"ca_key": str(folder / "ca.key"), "share_ca_key": True}
+        b.settings["cluster"] = {"ca_key": str(folder / "no.key"), "share_ca_key": True}
+        rig.exits(b.local("check", "config"), 78, "no.key")
+        b.settings["cluster"]["ca_key"] = str(folder / "ca.key")
         b.restart()
         second = x509.load_pem_x509_certificate(new)
         wait_for("new certificates",

@@ -19,6 +19,8 @@ def test_setup_tries_the_client_secret(rig: OAuthRig, had_password: bool) -> Non
     rig.ends(rig.offline(*words), 64, "--client-secret-file")
     rig.ends(rig.offline(*words, "--client-secret-file", rig.file("mistyped")), 65,
              "invalid_client", "nothing changed")
+    rig.ends(rig.offline(*words[:-1], "https://unknown.test/token", "--client-secret-file",
+                         rig.file(rig.provider.secret)), 65, "sudo env HTTPS_PROXY=")
     result = rig.offline(*words, "--client-secret-file", rig.file(rig.provider.secret))
     rig.ends(result, 0, f"relays mail from {USER}")
     if had_password:

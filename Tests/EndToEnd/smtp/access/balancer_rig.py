@@ -52,12 +52,20 @@ class BalancerRig(Rig):
             text, count = re.subn(old, new, text)
             assert count, f"the sample does not have {old}"
         (config := self.folder / "haproxy.cfg").write_text(text)
-        self.callback(Daemon("haproxy", "-db", "-f", str(config)).kill)
+        self.haproxy = Daemon("haproxy", "-W", "-db", "-f", str(config))
+        self.callback(self.haproxy.kill)
         wait_for("the start of HAProxy", lambda: all(map(is_listening, self.front.values())))
+
+    def ask(self, command: str) -> list[str]:
+        with socket.socket(socket.AF_UNIX) as stats:
+            stats.connect(str(self.folder / "admin.sock"))
+            stats.sendall(f"{command}\n".encode())
+            return stats.makefile().readlines()
+
+    def worker(self) -> list[str]:
+        """Names the process that serves new connections."""
+        return [line for line in self.ask("show info") if line.startswith("Pid:")]
 
     def column(self, name: str, node: str = "a") -> list[str]:
         """From HAProxy's statistics, for the backends smtp, smtps and submission."""
-        with socket.socket(socket.AF_UNIX) as stats:
-            stats.connect(str(self.folder / "admin.sock"))
-            stats.sendall(b"show stat\n")
-            return [row[name] for row in csv.DictReader(stats.makefile()) if row["svname"] == node]
+        return [row[name] for row in csv.DictReader(self.ask("show stat")) if row["svname"] == node]

@@ -45,6 +45,21 @@ def test_users_clients(rig: SignInRig) -> None:
         programs.gsasl(rig, "SCRAM-SHA-256", "a=b,c", PASSWORD, True)
 
 
+def test_users_in_other_capitals(rig: SignInRig) -> None:
+    rig.add_user("alice", PASSWORD)
+    rig.start()
+    for sign_in in sasl.plain, sasl.login, sasl.scram:
+        with rig.case(sign_in.__name__):
+            sign_in(client := rig.connect(), "ALice", PASSWORD).must_be(235)
+            rig.check_relays(client, "alice")
+    with rig.case("the log tells why a login was refused"):
+        for user, reason in ("Alice", "wrong password"), ("alicia", "unknown user"):
+            sasl.plain(rig.connect(), user, "mistyped").must_be(535)
+            rig.relay.wait_for_log("authentication failed", f'"{user}"', reason)
+        sasl.plain(rig.connect_without_tls(), "alice", PASSWORD).must_be(538)
+        rig.relay.wait_for_log("command refused", '"AUTH"', "Encryption required")
+
+
 def test_users_scram(rig: SignInRig) -> None:
     for user in "alice", "bob", "a=b,c", "=2C":
         rig.add_user(user, PASSWORD)

@@ -50,6 +50,19 @@ import Testing
         #expect(trace.say("235 2.7.0 Accepted") == Step(.ready))
     }
 
+    @Test(arguments: [(369, false), (370, true)])
+    func `a password that is too long for the command waits for 334`(count: Int, waits: Bool) {
+        var trace = ClientTrace {
+            $0.credentials = .init(user: "u", password: String(repeating: "p", count: count))
+            $0.authenticatesInPlain = true
+        }
+        _ = trace.say("220 mx.example")
+        let sent = trace.hello(["AUTH PLAIN"]).sent
+        #expect(sent.utf8.count == (waits ? 12 : 509))
+        if waits { #expect(trace.say("334 ").sent.hasPrefix("AHUAcHBw")) }
+        #expect(trace.say("235 2.7.0 Accepted") == Step(.ready))
+    }
+
     @Test(arguments: [("535 5.7.8 no", true), ("454 4.7.0 later", false)])
     func `an objection gets an empty line, and only 5yz refuses the token`(
         reply: String, isRefused: Bool

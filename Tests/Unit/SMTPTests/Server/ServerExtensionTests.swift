@@ -43,7 +43,6 @@ struct ServerSecurityTests {
     @Test func `PLAIN with and without an initial response`() {
         let t = ServerTrace(hasTLS: true)
         t.auth = .user("joe")
-        #expect(t.send("AUTH PLAIN\r\n") == "503 5.5.1 Send EHLO first")
         t.send("EHLO c\r\n")
         #expect(t.send("AUTH PLAIN \(self.plain("joe", "pw"))\r\n").hasPrefix("235 2.7.0"))
         #expect(t.events == ["auth joe pw"])
@@ -55,6 +54,22 @@ struct ServerSecurityTests {
         #expect(u.send("auth plain\r\n") == "334 ")
         #expect(u.send("\(self.plain("joe", "no"))\r\n").hasPrefix("535 5.7.8"))
         #expect(u.session.user == nil)
+    }
+
+    @Test func `the driver judges a login without EHLO or with an empty password`() {
+        let t = ServerTrace(hasTLS: true)
+        t.auth = .ignored
+        #expect(t.send("AUTH PLAIN \(self.plain("joe", ""))\r\n").hasPrefix("235"))
+        #expect(t.events == ["auth joe "])
+    }
+
+    @Test func `refused logins and handshakes are told once, without their arguments`() {
+        let t = ServerTrace(hasTLS: true)
+        t.send("ehlo\r\nSTARTTLS\r\nAUTH CRAM-MD5\r\nAUTH LOGIN\r\nmail:secret\nBOGUS\r\n")
+        t.send("AUTH PLAIN \(self.plain("joe", "wrong"))\r\n")
+        #expect(
+            t.refusals.map(\.subject) == ["EHLO", "STARTTLS", "AUTH", "AUTH"].map { .command($0) })
+        #expect(t.refusals.map { $0.reply.prefix(3) } == ["501", "503", "504", "500"])
     }
 
     @Test func `LOGIN in its three forms`() {
@@ -246,19 +261,19 @@ struct ServerParameterTests {
         ("<a@x> SIZE", "501 5.5.4 Malformed parameter"),
         ("<a@x> SIZE=", "501 5.5.4 Malformed parameter"),
         ("<a@x> SIZE=-1", "501 5.5.4 Malformed parameter"),
-        ("<a@x> SIZE=1 size=2", "501 5.5.4 Parameter given twice"),
+        ("<a@x> SIZE=1 size=2", "250 2.1.0 Ok"),
         ("<a@x> BODY=8bitmime SMTPUTF8", "250 2.1.0 Ok"),
         ("<a@x> BODY=7BIT", "250 2.1.0 Ok"),
         ("<a@x> BODY=BINARYMIME", "501 5.5.4 Malformed parameter"),
         ("<a@x> SMTPUTF8=1", "501 5.5.4 Malformed parameter"),
         ("<a@x> RET=FULL ENVID=a+2Bb", "250 2.1.0 Ok"),
         ("<a@x> RET=SOME", "501 5.5.4 Malformed parameter"),
-        ("<a@x> ENVID=a+2b", "501 5.5.4 Malformed parameter"),
+        ("<a@x> AUTH=a+x@y AUTH=", "250 2.1.0 Ok"),
         ("<a@x> AUTH=<>", "250 2.1.0 Ok"),
         ("<a@x> AUTH=joe+40x", "250 2.1.0 Ok"),
         ("<a@x> FOO=BAR", "555 5.5.4 Parameter not recognized"),
         ("<a@x> =1", "501 5.5.4 Malformed parameter"),
-        ("<a@x> A=B=C", "501 5.5.4 Malformed parameter"),
+        ("<a@x> A=B=C", "555 5.5.4 Parameter not recognized"),
         ("<a@x>SIZE=1", "501 5.5.4 Malformed parameter"),
         ("<a@x> -A=1", "501 5.5.4 Malformed parameter"),
         ("a@x", "250 2.1.0 Ok"),
@@ -272,10 +287,36 @@ struct ServerParameterTests {
         #expect(self.mail(text).said == reply)
     }
 
-    @Test func `ENVID has at most 100 characters`() {
-        let text = String(repeating: "e", count: 100)
-        #expect(self.mail("<a@x> ENVID=\(text)").said == "250 2.1.0 Ok")
-        #expect(self.mail("<a@x> ENVID=\(text)e").said == "501 5.5.4 Malformed parameter")
+    @Test(arguments: [
+        ("a+2Bb+C3", "a+2Bb+C3"), ("a+3db", "a+3Db"), ("a=b", "a+3Db"), ("a+feed", "a+2Bfeed"),
+        ("a+", "a+2B"), ("ü", "+C3+BC"), ("", nil),
+        (String(repeating: "e", count: 100), String(repeating: "e", count: 100)),
+        (String(repeating: "e", count: 101), nil),
+    ]) func `ENVID is repaired, or ignored if it cannot be passed on`(given: String, kept: String?)
+    {
+        let t = self.mail("<a@x> ENVID=\(given)").1
+        t.send("RCPT TO:<b@y>\r\nDATA\r\n.\r\n")
+        #expect(t.submissions.map(\.envelope.envid) == [kept])
+    }
+
+    @Test(arguments: [
+        ("<jörg@x>", "jörg@x", true), ("<a@bücher.example>", "a@xn--bcher-kva.example", false),
+        ("<a@x;>", "a@x", false), ("<a@x (Ann, B.)>", "a@x", false), ("<\"a@x\">", "a@x", false),
+        ("<mailto:a@x,>", "a@x", false),
+    ]) func `an application's address is understood`(given: String, meant: String, isUTF8: Bool) {
+        for (sender, recipient) in [(given, "<b@y>"), ("<b@y>", given)] {
+            let t = ServerTrace(isTrusted: true)
+            t.send(" MAIL FROM:\(sender) SIZE=1\r\nRCPT TO:\(recipient)\r\nDATA\r\n.\r\n")
+            let envelopes = t.submissions.map(\.envelope)
+            #expect(envelopes.map(\.utf8) == [isUTF8])
+            #expect(envelopes.contains { [$0.sender, $0.recipients[0].address].contains(meant) })
+        }
+    }
+
+    @Test(arguments: ["<a@x, b@y>", "<a@x (A), b@y (B)>", "<\"a@x\",\"b@y\">"])
+    func `a list is no address`(given: String) {
+        let t = ServerTrace(isTrusted: true)
+        #expect(t.send("MAIL FROM:<>\r\nRCPT TO:\(given)\r\n").hasSuffix("address syntax"))
     }
 
     @Test(arguments: [
@@ -299,15 +340,13 @@ struct ServerParameterTests {
         ("<b@y> NOTIFY=NEVER", "250 2.1.5 Ok"),
         ("<b@y> NOTIFY=SUCCESS,FAILURE,DELAY", "250 2.1.5 Ok"),
         ("<b@y> NOTIFY=NEVER,DELAY", "501 5.5.4 Malformed parameter"),
-        ("<b@y> NOTIFY=DELAY,DELAY", "501 5.5.4 Malformed parameter"),
+        ("<b@y> NOTIFY=DELAY,DELAY,", "250 2.1.5 Ok"),
         ("<b@y> NOTIFY=", "501 5.5.4 Malformed parameter"),
         ("<b@y> NOTIFY=,", "501 5.5.4 Malformed parameter"),
         ("<b@y> ORCPT=rfc822;b+2Bc@y", "250 2.1.5 Ok"),
         ("<b@y> ORCPT=b@y", "501 5.5.4 Malformed parameter"),
-        ("<b@y> ORCPT=rfc822;", "501 5.5.4 Malformed parameter"),
-        ("<b@y> ORCPT=rfc822;a+b", "501 5.5.4 Malformed parameter"),
         ("<b@y> ORCPT=utf-8;bücher@y", "250 2.1.5 Ok"),
-        ("<b@y> ORCPT=rfc822;a ORCPT=rfc822;a", "501 5.5.4 Parameter given twice"),
+        ("<b@y> ORCPT=rfc822;a ORCPT=rfc822;a", "250 2.1.5 Ok"),
         ("<b@y> SIZE=1", "555 5.5.4 Parameter not recognized"),
         ("<bücher@y>", "553 5.6.7 The address needs SMTPUTF8"),
     ]) func `RCPT`(text: String, reply: String) {
@@ -316,12 +355,15 @@ struct ServerParameterTests {
         #expect(t.send("RCPT TO:" + text + "\r\n") == reply)
     }
 
-    @Test func `ORCPT has at most 500 characters`() {
-        let text = "rfc822;" + String(repeating: "o", count: 493)
+    @Test(arguments: [
+        ("rfc822;a+b@y", "rfc822;a+2Bb@y"), ("rfc822;", nil), ("x.y;a", nil),
+        ("x;" + String(repeating: "o", count: 498), "x;" + String(repeating: "o", count: 498)),
+        ("x;" + String(repeating: "o", count: 499), nil),
+    ]) func `ORCPT is repaired, or ignored if it cannot be passed on`(given: String, kept: String?)
+    {
         let t = ServerTrace()
-        t.send("EHLO c\r\nMAIL FROM:<>\r\n")
-        #expect(t.send("RCPT TO:<b@y> ORCPT=\(text)\r\n") == "250 2.1.5 Ok")
-        #expect(t.send("RCPT TO:<b@y> ORCPT=\(text)o\r\n") == "501 5.5.4 Malformed parameter")
+        t.send("EHLO c\r\nMAIL FROM:<>\r\nRCPT TO:<b@y> ORCPT=\(given)\r\nDATA\r\n.\r\n")
+        #expect(t.submissions.map(\.envelope.recipients[0].orcpt) == [kept])
     }
 
     @Test func `what was asked for is in the envelope`() {

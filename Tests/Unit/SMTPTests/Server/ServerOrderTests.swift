@@ -122,7 +122,7 @@ struct ServerOrderTests {
         #expect(t.send("Vrfy joe\r\n").hasPrefix("252 2.0.0"))
         #expect(t.send("EXPN list\r\n") == "502 5.5.1 Command not implemented")
         #expect(t.send("HELP\r\n").hasPrefix("214 2.0.0"))
-        #expect(t.send("QUIT now\r\n") == "501 5.5.4 No argument expected")
+        #expect(t.send("RSET now\r\n") == "501 5.5.4 No argument expected")
         #expect(t.send("\r\n") == "500 5.5.1 Command not recognized")
         #expect(t.send("EHLO\r\n") == "501 5.5.4 Argument missing")
         #expect(t.send("NOOP\n") == "500 5.5.2 A line ends with CR and LF")
@@ -159,6 +159,33 @@ struct ServerOrderTests {
         #expect(t.send("NOOP\r\n") == "250 2.0.0 Ok")
         #expect(t.send("BOGUS\r\nNOOP\r\n") == "421 4.7.0 Too many errors, closing")
         #expect(t.events == ["close"])
+    }
+
+    @Test(arguments: [true, false])
+    func `accepted mail forgives the errors of a client that may relay`(isTrusted: Bool) {
+        let bad = "RCPT TO:<b@..>\r\n"
+        for round in [self.mail + bad + self.rcpt + "DATA\r\n.\r\nBOGUS\r\n", bad + self.rcpt] {
+            let t = ServerTrace(limits: ServerLimits(errors: 3), isTrusted: isTrusted)
+            t.send("EHLO c\r\n" + (round.hasPrefix(bad) ? self.mail : ""))
+            t.send(String(repeating: round, count: 5))
+            #expect(t.isClosed != isTrusted)
+        }
+    }
+
+    @Test func `a client that may relay is ended if none of its messages is accepted`() {
+        let t = ServerTrace(limits: ServerLimits(errors: 3), isTrusted: true)
+        t.verdict = Reply(550, EnhancedCode(5, 7, 1), "No")
+        t.send(String(repeating: self.mail + self.rcpt + "DATA\r\n.\r\n", count: 4))
+        #expect(t.isClosed)
+    }
+
+    @Test(arguments: [true, false])
+    func `only a stranger has a limit on messages by default`(isTrusted: Bool) {
+        let t = ServerTrace(isTrusted: isTrusted)
+        t.send("EHLO c\r\n")
+        for _ in 1..<ServerSession.strangerMessages { t.session.countMessage() }
+        #expect(t.send(self.mail + self.rcpt + "DATA\r\n.\r\n").contains("Ok id="))
+        #expect(t.send(self.mail).hasPrefix(isTrusted ? "250" : "421"))
     }
 
     @Test func `messages up to the limit are taken, then MAIL is 421`() {
@@ -243,6 +270,14 @@ struct ServerOrderTests {
         t.session.greet(into: &t.out)
         #expect(t.said() == "554 5.5.1 Wait for the greeting")
         #expect(t.isClosed)
+    }
+
+    @Test(arguments: [true, false])
+    func `a device that may relay or must log in can talk early`(isTrusted: Bool) {
+        let t = ServerTrace(requiresAuth: !isTrusted, isTrusted: isTrusted, greets: false)
+        t.send("NOOP\r\n")
+        t.session.greet(into: &t.out)
+        #expect(t.send("").hasSuffix("\n250 2.0.0 Ok"))
     }
 
     @Test func `no room, no leader, stopping: the queue's own words`() {

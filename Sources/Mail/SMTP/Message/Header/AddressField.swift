@@ -60,7 +60,7 @@ package enum AddressField {
     /// Repairs the value that lies at `range` of the draft's bytes, and returns what it had.
     static func repair(
         _ range: Range<Int>, of bytes: UnsafeRawBufferPointer, isAuthor: Bool,
-        keepsUnicodeDomains: Bool, _ edits: inout ByteEdits
+        _ edits: inout ByteEdits
     ) -> RepairNotes.Flaws {
         let value = UnsafeRawBufferPointer(rebasing: bytes[range])
         let shifted = { (inner: Range<Int>) in
@@ -78,7 +78,7 @@ package enum AddressField {
                     flaws.insert(.name)
                 }
             }
-            if !keepsUnicodeDomains, let domain = Self.unicodeDomain(value, mailbox.address),
+            if let domain = Self.unicodeDomain(value, mailbox.address),
                 let labels = DomainName.ascii(value[domain])
             {
                 edits.replace(shifted(domain), by: labels)
@@ -123,6 +123,9 @@ package enum AddressField {
             at -= 1
             seen |= bytes[at]
         }
-        return seen >= 0x80 && at > address.lowerBound ? at..<address.upperBound : nil
+        guard seen >= 0x80, at > address.lowerBound else { return nil }
+        // An address with such a local part needs SMTPUTF8 anyway.
+        return bytes[address.lowerBound..<at].contains { $0 >= 0x80 }
+            ? nil : at..<address.upperBound
     }
 }

@@ -55,8 +55,7 @@ package enum FieldWriter {
             value = value.withUnsafeBytes { bytes in
                 var edits = ByteEdits(bytes)
                 _ = AddressField.repair(
-                    0..<bytes.count, of: bytes, isAuthor: lower == "from",
-                    keepsUnicodeDomains: !inASCII, &edits)
+                    0..<bytes.count, of: bytes, isAuthor: lower == "from", &edits)
                 edits.finish(bytes.count)
                 return edits.out.map { Array($0.readableBytesView) } ?? Array(bytes)
             }

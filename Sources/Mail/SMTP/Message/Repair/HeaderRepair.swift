@@ -20,7 +20,6 @@ package struct HeaderRepair: Sendable {
         package static let headerBytes = 128 << 10
     }
 
-    private let keepsUnicodeDomains: Bool
     /// The start of the content. Its first `soughtBytes` have no empty line.
     private var held = ByteBuffer()
     private var soughtBytes = 0
@@ -30,8 +29,7 @@ package struct HeaderRepair: Sendable {
     package private(set) var isDone = false
     package private(set) var repairs = RepairNotes()
 
-    /// - Parameter keepsUnicodeDomains: the message is sent with SMTPUTF8.
-    package init(keepsUnicodeDomains: Bool) { self.keepsUnicodeDomains = keepsUnicodeDomains }
+    package init() {}
 
     /// - Parameter isLast: nothing follows, so that nothing is kept back.
     package mutating func take(_ piece: consuming ByteBuffer, isLast: Bool) -> ByteBuffer? {
@@ -116,8 +114,7 @@ package struct HeaderRepair: Sendable {
             case .signature: pass.isSigned = true
             case .from, .replyTo, .addresses:
                 let flaws = AddressField.repair(
-                    name.valueStart..<end, of: bytes, isAuthor: name.kind == .from,
-                    keepsUnicodeDomains: self.keepsUnicodeDomains, &edits)
+                    name.valueStart..<end, of: bytes, isAuthor: name.kind == .from, &edits)
                 pass.flaws.formUnion(flaws)
             case .identity, .hidden, .own, .other: break
             }
