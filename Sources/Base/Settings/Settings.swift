@@ -205,7 +205,7 @@ package struct Settings: Hashable, Sendable {
         package static let usualMessagesPerUserPerHour = 1000
         package var maxSessions = 20_000
         package var maxSessionsPerAddress = 500
-        package var maxMessagesPerSession: Int?
+        package var maxMessagesPerSession = 100_000
         /// Between two commands, and between two pieces of a message (RFC 5321 §4.5.3.2.7).
         package var idleTimeout = Duration.seconds(300)
         package var sessionTimeout = Duration.seconds(3600)

@@ -95,7 +95,8 @@ package enum StorageError: Error, Equatable, Sendable {
         case .checkpointDamaged(let reason):
             "The checkpoint of the queue is damaged (\(reason)). \(Self.damageRemedy)"
         case .full(let path):
-            "The disk of \(path) is full, and no reserved space is left. Free space, then start again."
+            "The disk of \(path) is full, and no reserved space is left. Free space, then start"
+                + " again."
         case .busy(let path):
             "Another program has locked \(path), which is not damaged. End that program."
         case .closed:

@@ -274,7 +274,7 @@ extension Logger {
 
     /// Logs the warnings of `check config`. A reload repeats none that this process has logged.
     func warn(of faults: [SettingsFault]) {
-        for fault in faults where Self.isNew(hint: fault.what) {
+        for fault in faults where Self.isNew(hint: "\(fault.line): \(fault.what)") {
             self.warning(
                 "a setting is valid, but may need attention",
                 metadata: [

@@ -14,7 +14,8 @@
 
 import CommandIO
 import Glibc
-import Primitives
+import Logging
+import Storage
 import Synchronization
 
 enum ServiceManager {
@@ -23,10 +24,14 @@ enum ServiceManager {
 
     private static let socket = getenv("NOTIFY_SOCKET").map { String(cString: $0) }
     private static let mark = getenv("RUNTIME_DIRECTORY").map { String(cString: $0) + "/refused" }
+    /// The previous process has left the mark. Reading this removes the mark.
+    private static let hasFailedOnce = Self.mark.map { rmdir($0) == 0 } ?? false
     private static let isStarted = Atomic<Bool>(false)
 
-    /// Whether a command still waits for the result of this start.
-    static var isWaiting: Bool { Self.socket != nil && !Self.isStarted.load(ordering: .relaxed) }
+    /// Whether an operator's command may still wait for the result of this start.
+    static var isWaiting: Bool {
+        !Self.hasFailedOnce && Self.socket != nil && !Self.isStarted.load(ordering: .relaxed)
+    }
 
     /// Reports the start as successful after `peerWait`, unless the task is cancelled.
     @discardableResult
@@ -39,7 +44,6 @@ enum ServiceManager {
 
     static func reportStart() {
         guard let socket, !Self.isStarted.exchange(true, ordering: .relaxed) else { return }
-        if let mark { rmdir(mark) }
         var address = sockaddr_un()
         address.sun_family = sa_family_t(AF_UNIX)
         // An abstract address is written with `@` in place of its first byte, which is 0.
@@ -60,9 +64,7 @@ enum ServiceManager {
     /// Returns the failure with which this start must end, or nil if the node should go on.
     static func failure(despite fault: String) -> StartFailure? {
         guard Self.isWaiting, let mark, mkdir(mark, 0o700) == 0 else { return nil }
-        return StartFailure(
-            remedy:
-                "\(fault)\nThis start fails to make that known. The next one goes on despite it.",
-            status: .tryAgain)
+        let next = "This start fails so that you notice. The next one tries the last settings."
+        return StartFailure(remedy: "\(fault)\n\(next)", status: .tryAgain)
     }
 }

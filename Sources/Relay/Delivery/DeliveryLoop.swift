@@ -435,8 +435,8 @@ final class DeliveryLoop: @unchecked Sendable {
             free -= 1
         }
         if !(self.leaseSource is NoLeases) {
-            let sum = self.meters.connections(self.slots.taken, on: self.loop)
-            self.leaseSource.note(connections: sum)
+            let sum = self.meters.connections(self.slots, on: self.loop)
+            self.leaseSource.note(connections: sum.open, idle: sum.idle)
         }
         if now >= self.stopDeadlines.dots {
             let awaitsVerdicts = now < self.stopDeadlines.verdicts

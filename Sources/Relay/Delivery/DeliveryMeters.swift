@@ -15,7 +15,7 @@ final class DeliveryMeters: Sendable {
         Counter(label: "posthouse_refusals_total", dimensions: [("class", $0.label)])
     }
     /// Open connections per loop.
-    private let counts = Mutex<[ObjectIdentifier: Int]>([:])
+    private let counts = Mutex<[ObjectIdentifier: (open: Int, idle: Int)]>([:])
 
     /// One recipient's verdict.
     func count(_ kind: Verdict.Kind) {
@@ -29,12 +29,15 @@ final class DeliveryMeters: Sendable {
     func count(_ refusal: ReplyClass) { self.refusals[Int(refusal.rawValue)].increment() }
 
     /// - Returns: the total across all loops.
-    func connections(_ count: Int, on loop: any EventLoop) -> Int {
+    func connections(_ slots: ConnectionSlots, on loop: any EventLoop) -> (open: Int, idle: Int) {
+        let own = (open: slots.taken, idle: slots.idleCount)
         let sum = self.counts.withLock { counts in
-            counts[ObjectIdentifier(loop)] = count
-            return counts.values.reduce(0, +)
+            counts[ObjectIdentifier(loop)] = own
+            return counts.values.reduce((open: 0, idle: 0)) {
+                ($0.open + $1.open, $0.idle + $1.idle)
+            }
         }
-        self.open.record(sum)
+        self.open.record(sum.open)
         return sum
     }
 }

@@ -17,7 +17,7 @@ import Synchronization
 extension Reception {
     enum Limit {
         /// Maximum closed listeners whose SMTP sessions still get rule changes. Sessions of older
-        /// listeners keep the rules that they had last.
+        /// listeners end within `relay.session_timeout`.
         static let retired = 64
     }
 
@@ -168,6 +168,7 @@ extension Reception {
             port.socket?.close().whenFailure { [log = self.log] error in
                 log.error("listener not closed", metadata: ["reason": "\(plainText(of: error))"])
             }
+            port.context.isRetired.store(true, ordering: .relaxed)
             port.context.currentTransport.certificates?.stop()
             self.log.notice("listener closed", metadata: ["listener": "\(port.settings.address)"])
         }

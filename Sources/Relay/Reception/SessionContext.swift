@@ -127,6 +127,8 @@ final class SessionContext: Sendable {
     let meters: ReceptionMeters
     let log: Logger
     let transcripts: TranscriptRecorder?
+    /// A reload has closed the listener.
+    let isRetired = Atomic<Bool>(false)
     private let state: Mutex<(rules: SessionRules, transport: ListenerTransport)>
 
     init(

@@ -30,7 +30,7 @@ def roles(rig: ConsoleRig) -> None:
     rig.refused(rig.relay.request("/v1/annotations?since=soon"), 400, "since takes an age")
     page = rig.open("cluster", "read")
     version = rig.relay.get("/v1/cluster")["nodes"][0]["version"]
-    page.shows(".cluster-zone:last-child", "Zone west", "loss tolerated", version, "/min")
+    page.shows(".cluster-zone:last-child", "Zone west", "loss tolerated", version, "/s")
     rig.equal("a reader's buttons:", page.count(".cluster-zone button"), 0)
 
 

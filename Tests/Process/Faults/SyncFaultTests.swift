@@ -40,6 +40,7 @@ struct DiskFault: Sendable, CustomTestStringConvertible {
 
     /// Anywhere: files that are opened or made ready. In a segment: mail that is promised.
     static let all = Call.allCases.flatMap { call in
+        // No case fails only a directory sync of SQLite, which ignores that; the node has its own.
         [(3, nil), (10, nil), (90, nil), (3, Self.segment), (8, Self.segment), (40, Self.segment)]
             .flatMap { at, path in
                 [

@@ -8,8 +8,9 @@ struct ClusterCommandTests {
         {"schema":"posthouse.cluster/1","status":"\(health)","can_lose":0,"leader":"a","term":"4",\
         "flow":{"state":"flowing","sentence":"9/s"},\
         "name":"","nodes":[{"name":"a","role":"voter","state":"ready","leader":true,"lag":0,\
-        "applied":9182734,"leases":3,"sessions":{"in":2,"out":1},"disk_free_ratio":0.714,"seen_ms":0,"address":"10.0.0.1:7650"}],\
-        "queue":\(queue ? "{\"messages\":18204,\"recipients\":18300,\"due\":212,\"leased\":3,\"deferred\":17000,\"held\":9,\"stored_bytes\":1130000000,\"original_bytes\":3800000000,\"oldest_seconds\":2460}" : "null"),\
+        "applied":9182734,"leases":3,"sessions":{"in":2,"out":1},"disk_free_ratio":0.714,"seen_ms":0,"address":"10.0.0.1:7650",\
+        "figures":{"queued_per_minute":14292,"delivered_per_minute":542,"failed_per_minute":24}}],\
+        "queue":\(queue ? "{\"messages\":18204,\"recipients\":18300,\"due\":212,\"leased\":3,\"sending\":2,\"deferred\":17000,\"held\":9,\"stored_bytes\":1130000000,\"original_bytes\":3800000000,\"oldest_seconds\":2460}" : "null"),\
         "rates":{"accepted":238.2,"delivered":9.04,"deferred":0,"bounced":0.4},"possible_duplicates":1,"alarms":[],"node":"a"}
         """
     }
@@ -21,11 +22,12 @@ struct ClusterCommandTests {
                 Node     a   HEALTHY
                 Mail     flowing: 9/s
                 Queue    18,204 messages to 18,300 recipients   1.1 GB stored   oldest 41m
-                         due 212   sending 3   deferred 17,000   held 9   (deliveries)
+                         due 213   sending 2   deferred 17,000   held 9   (deliveries)
                 Traffic  accepted 238/s   delivered 9.0/s   deferred 0/s   failed 0.4/s   \
                 (last 60 s)
                 Possible duplicates: 1
-                Disk     71% free
+                Version  -
+                Load     CPU -   disk 71% free
                 SMTP     2 incoming and 1 outgoing connections
 
                 """)
@@ -41,16 +43,15 @@ struct ClusterCommandTests {
                 Leader   a   term 4
                 Mail     flowing: 9/s
                 Queue    18,204 messages to 18,300 recipients   1.1 GB stored   oldest 41m
-                         due 212   sending 3   deferred 17,000   held 9   (deliveries)
+                         due 213   sending 2   deferred 17,000   held 9   (deliveries)
                 Traffic  accepted 238/s   delivered 9.0/s   deferred 0/s   \
-                failed 0.4/s   (this node, last 60 s)
+                failed 0.4/s   (all nodes, last 60 s)
                 Possible duplicates: 1
 
-                   NODE  ADDRESS        ROLE   STATE  LAG    APPLIED  LEASES  CONNS IN/OUT  \
-                DISK FREE  SEEN  ACCEPTED  DELIVERED
-                *L a     10.0.0.1:7650  voter  ready    0  9,182,734       3         2 / 1  \
-                      71%   now         -          -
-                  (* this node, L leader)   Alarms: none
+                  NODE  ROLE    STATE  VERSION  ACCEPTED  DELIVERED  CPU  DISK FREE  SENDS FROM  \
+                ADDRESS        LAG    APPLIED  LEASES  CONNS IN/OUT  SEEN
+                * a     leader  ready  -           238/s      9.0/s    -        71%  -           \
+                10.0.0.1:7650    0  9,182,734       3         2 / 1   now
 
                 """)
     }
@@ -66,7 +67,19 @@ struct ClusterCommandTests {
         #expect(page.out.contains("HEALTHY   1 warning\nWarning  x\nNext     do x\nMail"))
         let line = run("cluster", "health", "--server", node.url)
         #expect(line.status == 0)
-        #expect(line.out == "healthy, can lose 0 more; 1 warning: x (next: do x)\n")
+        #expect(
+            line.out == "healthy, can lose 0 more; 1 warning: x; see posthouse cluster status\n")
+    }
+
+    @Test func `the reply above is the last one that was quoted`() {
+        let notes = [("a", "1"), ("b", "2"), ("c", "2"), ("d", "1")].map { name, reply in
+            #"{"sentence":"\#(name): \#(reply)","remedy":"x","warning":true,"reply":"\#(reply)"}"#
+        }
+        let list = #""notes":[\#(notes.joined(separator: ","))],"node":"#
+        let body = Self.status("healthy").replacing("\"node\":", with: list)
+        let node = FakeNode { _ in .init(status: 200, body: body) }
+        let page = run("cluster", "status", "--server", node.url).out
+        #expect(page.contains("c, with the reply above\n") && page.contains("d: 1\n"))
     }
 
     @Test func `a critical problem is not called a warning`() {
@@ -135,12 +148,11 @@ struct ClusterCommandTests {
                 Cluster  mail-prod   NO QUORUM   2 of 3 voters needed, 1 reachable   \
                 (local view of a, no leader for 1m 34s)
 
-                   NODE  ADDRESS        ROLE    STATE        LAST SEEN  LAST ERROR
-                *  a     10.0.0.1:7650  voter   ready        now        -
-                   b     10.0.0.2:7650  voter   unreachable  1m 34s     connection refused
-                   d     -              worker  unreachable  2d 4h      -
-                New mail is refused with 451 4.3.2. Queued mail is still stored on this disk. \
-                Log entries: applied 12, committed 13.
+                  NODE  ROLE    STATE        ADDRESS        LAST SEEN  LAST ERROR
+                * a     voter   ready        10.0.0.1:7650  now        -
+                  b     voter   unreachable  10.0.0.2:7650  1m 34s     connection refused
+                  d     worker  unreachable  -              2d 4h      -
+                New mail is refused with 451 4.3.2. Queued mail is still stored on this disk.
                 Next: start b
                 Next: if their disks survive, start the nodes elsewhere with the same node.name
                 Next: if they are permanently lost, stop this node and run posthouse cluster recover
@@ -161,8 +173,8 @@ struct ClusterCommandTests {
             outcome.out == """
                 Cluster  mail   NO QUORUM   not formed yet   (local view of a)
 
-                   NODE  ADDRESS  ROLE   STATE     LAST SEEN  LAST ERROR
-                *  a     -        voter  starting  now        -
+                  NODE  ROLE   STATE     ADDRESS  LAST SEEN  LAST ERROR
+                * a     voter  starting  -        now        -
                 This node waits for all seeds; missing: b (not reached).
                 Next: start all nodes of cluster.seeds, with the same list of seeds
 
@@ -212,22 +224,16 @@ struct ClusterCommandTests {
                 Leader   a   term 4
 
                 """))
-        #expect(outcome.out.hasSuffix("Alarms: none\n  Note: z\n  Next: do z\n"))
+        #expect(outcome.out.hasSuffix("now\n  Note: z\n  Next: do z\n"))
     }
 
-    @Test func `health tells its reasons in its one line, three of them at most`() {
-        var lines = ["x", "y", "z"].map { Self.line("alarm", $0) }
-        let three = FakeNode { [lines] _ in .init(status: 200, body: Self.degraded(lines)) }
-        let told =
-            "degraded, can lose 0 more: x (next: do x); y (next: do y); z (next: do z)"
+    @Test func `health tells its first reason in its one line`() {
+        let lines = ["x", "y", "z", "w"].map { Self.line("alarm", $0) }
+        let four = FakeNode { _ in .init(status: 200, body: Self.degraded(lines)) }
+        let told = "degraded, can lose 0 more: x (and 3 more); see posthouse cluster status\n"
         #expect(
-            run("cluster", "health", "--server", three.url)
-                == Outcome(status: 10, out: told + "\n", messages: []))
-        lines.append(Self.line("alarm", "w"))
-        let four = FakeNode { [lines] _ in .init(status: 200, body: Self.degraded(lines)) }
-        #expect(
-            run("cluster", "health", "--server", four.url).out
-                == told + "; and 1 more (posthouse cluster status)\n")
+            run("cluster", "health", "--server", four.url)
+                == Outcome(status: 10, out: told, messages: []))
         let json = run("cluster", "health", "-o", "json", "--server", four.url)
         #expect(json.status == 10)
         #expect(

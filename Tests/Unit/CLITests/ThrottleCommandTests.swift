@@ -82,10 +82,10 @@ struct ThrottleCommandTests {
         let node = FakeNode { _ in .init(status: 200, body: body) }
         #expect(
             run("queue", "summary", "--server", node.url).out == """
-                PROVIDER   RECIPIENTS  <5m  OLDER    DUE  SENDING  DEFERRED  HELD  LAST REPLY
-                google          1,200  200  1,000  1,000       20       180     0  421 4.7.28 slow?
-                b.example           1    1      0      0        0         0     1  -
-                (total)         1,201  201  1,000  1,000       20       180     1
+                PROVIDER   RECIPIENTS  <5m  OLDER    DUE  ON NODES  DEFERRED  HELD  LAST REPLY
+                google          1,200  200  1,000  1,000        20       180     0  421 4.7.28 slow?
+                b.example           1    1      0      0         0         0     1  -
+                (total)         1,201  201  1,000  1,000        20       180     1
 
                 """)
     }

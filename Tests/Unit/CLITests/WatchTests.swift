@@ -39,7 +39,7 @@ struct WatchTests {
         }
         let lines = WatchScreen(status).lines(columns: 60, rows: 24)
         #expect(lines.count == 23 && lines.allSatisfy { $0.count <= 60 })
-        #expect(lines.contains { $0.hasPrefix("n59 ") })
+        #expect(lines.contains { $0.hasPrefix("  n59 ") })
         #expect(lines.last?.hasSuffix("more lines") == true)
     }
 

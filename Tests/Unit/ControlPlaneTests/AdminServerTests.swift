@@ -49,10 +49,11 @@ struct AdminServerTests {
                     "state":"ready","leader":true,"lag":0,"applied":12,"leases":3,\
                     "sessions":{"in":2,"out":1},"disk_free_ratio":0.5,"seen_ms":0,\
                     "address":"","last_error":null,"symptoms":[]}],\
-                    "queue":{"messages":5,"recipients":6,"due":1,"leased":2,"deferred":3,"held":0,\
-                    "scheduled":0,\
+                    "queue":{"messages":5,"recipients":6,"due":1,"leased":2,"sending":1,\
+                    "deferred":3,"held":0,"scheduled":0,\
                     "stored_bytes":70,"original_bytes":100,"oldest_seconds":null},\
                     "rates":{"accepted":1.5,"delivered":0.0,"deferred":0.0,"bounced":0.0},\
+                    "cluster_rates":{"accepted":0.0,"delivered":0.0,"deferred":0.0,"bounced":0.0},\
                     "possible_duplicates":2,"alarms":[],"reasons":[],"notes":[\
                     {"label":"draining","node":"a","sentence":"a is drained",\
                     "remedy":"undrain it"}],"rules":[],"node":"","feature_level":7,\

@@ -259,6 +259,7 @@ struct HealthReasonsTests {
         facts.copies = .init(reached: 1, placed: 2, wanted: 2, needed: 2, absent: ["b"], takers: 2)
         #expect(facts.judged.reasons.map(\.plannedFor) == [.zero, .zero])
         facts.nodes[1].hasStoppedInOrder = true
+        #expect(facts.judged.reasons[0].sentence.hasSuffix("it was stopped in order"))
         #expect(facts.judged.reasons.map(\.plannedFor) == [PlannedWork.stop, PlannedWork.stop])
         facts.nodes[1].isDrained = true
         #expect(facts.judged.reasons.allSatisfy { $0.plannedFor == PlannedWork.maintenance })

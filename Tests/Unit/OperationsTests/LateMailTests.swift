@@ -125,6 +125,14 @@ import Testing
             .map { $0.subject?.name ?? "" }
     }
 
+    @Test func `a small incident does not hide a large one`() {
+        let yahoo = Mail(count: 3, provider: "yahoo")
+        var relay = Relay()
+        #expect(self.grave(relay.look(yahoo)) == ["yahoo"])
+        #expect(self.grave(relay.look(yahoo, Mail(count: 8), minute: 1)) == ["yahoo"])
+        #expect(self.grave(relay.look(yahoo, Mail(count: 9), minute: 2)) == ["yahoo", "google"])
+    }
+
     @Test func `one incident is reported once, and does not hide a later one`() {
         let (google, yahoo) = (Mail(count: 9), Mail(count: 9, provider: "yahoo"))
         var relay = Relay()

@@ -58,6 +58,11 @@ struct NotificationTests {
         voter.plannedFor = PlannedWork.stop
         var copies = StatusReason(.copiesUnreachable, on: "b", "some copies are on b")
         #expect(StatusReason.linkingCauses([voter, copies])[0].plannedFor == .zero)
+        var drained = StatusReason(.allDrained, on: "a", "a is drained")
+        drained.plannedFor = PlannedWork.stop
+        var refused = StatusReason(.mailRefused, "no node accepts mail")
+        refused.cause = drained.identity
+        #expect(StatusReason.linkingCauses([drained, refused])[0].plannedFor == PlannedWork.stop)
         copies.plannedFor = PlannedWork.stop
         let both = StatusReason.linkingCauses([voter, copies])
         #expect(self.messages(for: 1000, told: &told) { _ in both } == ["900 begun"])
@@ -123,7 +128,7 @@ struct NotificationTests {
             acme_failing auth_failing certificate_expired certificate_expiring \
             comes_back copies_held crash_loop declaration_failed dkim_record_lost drop_stuck \
             host_not_found host_unusable key_expiring key_surge links_flapping mail_failing \
-            mail_held mail_refused mail_stuck memory_low oauth_failing pool_missing \
+            mail_held mail_late mail_refused mail_stuck memory_low oauth_failing pool_missing \
             proxy_failing reload_refused reports_dropped source_blocked table_file table_missing
             """
         #expect(grave.map(\.rawValue).sorted().joined(separator: " ") == expected)

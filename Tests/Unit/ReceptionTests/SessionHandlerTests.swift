@@ -145,6 +145,22 @@ struct SessionHandlerTests {
         }
     }
 
+    @Test(arguments: [true, false])
+    func `a session of a closed or changed listener is not extended`(isClosed: Bool) throws {
+        let settings = SessionBench.settings {
+            $0.relay.allowed = AddressRange("192.0.2.0/24").map { [.range($0)] } ?? []
+            $0.relay.sessionTimeout = .seconds(100)
+        }
+        let bench = try SessionBench(settings).hello()
+        #expect(try bench.send(Self.mail + "x\r\n.\r\n").contains("Ok id="))
+        var listener = Settings.Listener()
+        listener.proxyProtocol = !isClosed
+        bench.shared.use(SessionRules(settings, listener, users: nil, bench.shared.admission.rules))
+        bench.shared.isRetired.store(isClosed, ordering: .relaxed)
+        bench.loop.advanceTime(by: .seconds(100))
+        #expect(try bench.said() == "421 4.4.2 The session takes too long, closing")
+    }
+
     @Test func `a session that waits for the queue is not idle`() throws {
         let bench = try SessionBench().hello()
         bench.intake.state.withLock { $0.isHolding = true }

@@ -46,6 +46,9 @@ private final class FakeDirectory: UserDirectory {
         let found = ["ANN", "Bob", "bob", "cy", "CY", "Dee"].map { policy.credential(of: $0) }
         #expect(found.map(\.hash) == ["one", "two", nil, "four", nil, "six"])
         #expect(found[0].name == "ann" && found[2].objection == "unknown user")
+        #expect(policy.credential(of: "PHG7V2AFYC6SCAN4V24Z").objection.contains("revoked"))
+        let counted = ["ANN", "Bob", "BOB", "Eve"].map { policy.credential(of: $0).countedName }
+        #expect(counted == ["ann", "Bob", "BOB", "eve"])
     }
 
     @Test func `the first user of the cluster brings AUTH, with SCRAM`() throws {

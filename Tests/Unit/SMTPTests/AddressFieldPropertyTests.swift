@@ -132,12 +132,21 @@ struct AddressFieldPropertyTests {
         return repair.take(.init(bytes: bytes), isLast: true).map(Array.init(buffer:)) ?? []
     }
 
-    /// The addresses with a domain, as the signer finds them.
+    /// The addresses with a domain, as the signer finds them. A Unicode domain is in A-labels.
     private static func authors(_ field: [UInt8]) -> [[UInt8]] {
         field.drop { $0 != 0x20 }.withUnsafeBytes { bytes in
             var spans = AddressSpans(bytes)
             return sequence(state: ()) { _ in spans.next() }.map { Array(bytes[$0]) }
                 .filter { $0.dropFirst().dropLast().contains(UInt8(ascii: "@")) }
+                .map(Self.withALabels)
         }
+    }
+
+    private static func withALabels(_ address: [UInt8]) -> [UInt8] {
+        let start = address.lastIndex(of: UInt8(ascii: "@")).map { $0 + 1 } ?? 0
+        guard address[start...].contains(where: { $0 >= 0x80 }),
+            let labels = address.withUnsafeBytes({ DomainName.ascii($0[start...]) })
+        else { return address }
+        return address[..<start] + labels
     }
 }

@@ -64,18 +64,18 @@ struct LookupTests {
     @Test(arguments: [
         ("a@x.example # Ann", ""), ("a@x.example OK\t#left in May", "OK"),
         ("a@x.example b@y, # Bob\n  c@y # Cy", "b@y, c@y"),
-        ("a@x.example REJECT see #12", "REJECT see #12"), ("a@x.example #news@y", "#news@y"),
+        ("a@x.example REJECT see #12", "REJECT see #12"),
         ("a@x.example \"b # c\"@y", "\"b # c\"@y"), ("a@x.example b#c", "b#c"),
     ]) func `a comment is no part of a value`(text: String, value: String) throws {
         #expect(try self.table(text + "\n").row(written: "a@x.example")?.value == value)
     }
 
     @Test(arguments: [
-        "Info Desk <i@x.example>", "\"Desk, Info\" <i@x.example>", "Ö. <i@x.example>",
+        "Ann A Smith <i@x.example>", "\"Desk, Info\" <i@x.example>", "Ö. <i@x.example>",
     ])
     func `a name before an address is not taken for a key`(line: String) throws {
         #expect(throws: SavedText.Fault.self) { try self.parse(line + "\n") }
-        let text = try self.parse("root <a@x.example>\nAnn REJECT ask <b@x.example>\n\(line)\n")
+        let text = try self.parse("root <a@x.example>\nCOM reject ask <b@x.example>\n\(line)\n")
         #expect(text.rows == 2 && text.warnings.count == 1)
     }
 

@@ -65,7 +65,7 @@ struct CheckpointTests {
         let pool = rig.storage.core.pool
         #expect(rig.told.until { _ in pool.reserve.bytes == smallOptions().reserveBytes })
         let file = CheckpointFile(directory: rig.directory.path)
-        let connection = try file.open()
+        let connection = try file.open(DiskFiles())
         let writer = CheckpointWriter(file: file, connection: connection, pool: pool)
         let first = CheckpointMeta(appliedIndex: 1, appliedTerm: 1, meta: [1])
         #expect(writer.take(RowBatch([RowChange(key: [1], row: [1])]), first) == .saved)

@@ -118,21 +118,19 @@ extension Catalogue {
                 "Maximum concurrent sessions from one IP address."
             ).perNode,
             Key(
-                "max_messages_per_session", .optional(.integer(1...1_000_000_000)),
-                \.maxMessagesPerSession,
-                "Maximum messages per session; then the relay closes the session with 421. If "
-                    + "empty, the limit is 100000 for strangers, and there is none for a client "
-                    + "that may relay."),
+                "max_messages_per_session", .integer(1...1_000_000_000), \.maxMessagesPerSession,
+                "Maximum messages per session; then the relay closes the session with 421. The "
+                    + "default value does not apply to a client that may relay."),
             Key(
                 "idle_timeout", .duration("1s", to: "1h"), \.idleTimeout,
                 "How long a client may be idle; RFC 5321 §4.5.3.2.7 asks for at least 5m."),
             Key(
                 "session_timeout", .duration("1s", to: "7d"),
                 \.sessionTimeout,
-                "The maximum duration of an SMTP session. It is extended by the same time whenever "
-                    + "the client has sent a message in it and may still relay. A login that "
-                    + "Dovecot or XCLIENT has vouched for cannot be checked again, and gets no "
-                    + "extension. A transaction in progress may finish. "
+                "The maximum duration of an SMTP session. It is extended by the same time if the "
+                    + "client has sent a message in it, its address or password still lets it "
+                    + "relay, and its listener is unchanged. A login by certificate, Dovecot or "
+                    + "XCLIENT gets no extension. A transaction in progress may finish. "
                     + "A transaction has its own limit of one hour, which is extended while "
                     + "content arrives at an average of at least 1 kB/s."),
             Key(
@@ -249,7 +247,7 @@ extension Catalogue {
                 "late_after", .duration("1s", to: "60d"), \.lateAfter,
                 "Transactional mail that has waited this long counts as late. The problem "
                     + "`mail_late` reports it."
-            ),
+            ).since(.v7),
             Key(
                 "connections_per_destination", .integerOrAuto(1...10_000),
                 \.statedConnections,

@@ -240,6 +240,17 @@ struct Check {
         }
     }
 
+    /// A deleted key is an error of `check config` only, because mail does not depend on it.
+    private mutating func authorityKey(_ file: String) {
+        do {
+            guard !file.isEmpty else { return }
+            _ = try self.files.read(file)
+        } catch {
+            if error == .missing { return }
+        }
+        self.pem(file, "cluster.ca_key", holds: "PRIVATE KEY")
+    }
+
     mutating func cluster(_ settings: inout Settings) {
         guard var cluster = settings.cluster else { return }
         self.join(&cluster, data: settings.node.data)
@@ -259,9 +270,7 @@ struct Check {
         self.times(cluster)
         if hasOwnFiles {
             if !cluster.ca.isEmpty { self.pem(cluster.ca, "cluster.ca", holds: "CERTIFICATE") }
-            if !cluster.caKey.isEmpty {
-                self.pem(cluster.caKey, "cluster.ca_key", holds: "PRIVATE KEY")
-            }
+            self.authorityKey(cluster.caKey)
             self.certificate(
                 at: "cluster", name: "cluster", certificate: cluster.certificate, key: cluster.key,
                 neededBy: "a cluster")

@@ -88,8 +88,8 @@ package struct LookupText: Sendable {
         if !row.isEmpty { try self.add(row, at: firstLine) }
     }
 
-    /// A comment begins with `#` after a blank, outside keys and quotes. A word such as `#12` in a
-    /// reply, or `#news@example.org` among targets, is no comment.
+    /// A comment begins with `#` after a blank, outside keys and quotes. A number such as `#12` in
+    /// a reply is no comment.
     private static func withoutComment(_ line: String, hasKey: Bool) -> String {
         let bytes = line.utf8
         guard bytes.contains(UInt8(ascii: "#")) else { return line }
@@ -97,13 +97,9 @@ package struct LookupText: Sendable {
         for place in bytes[(hasKey ? Self.endOfKey(in: bytes) : bytes.startIndex)...].indices {
             if bytes[place] == UInt8(ascii: "\"") { isQuoted.toggle() }
             let rest = bytes[place...].dropFirst()
-            guard !isQuoted, Self.isBlank(bytes[place]), rest.first == UInt8(ascii: "#") else {
-                continue
-            }
-            let word = rest.dropFirst().prefix { !Self.isBlank($0) }
-            if word.first.map(Syntax.isDigit) == true || word.contains(UInt8(ascii: "@")) {
-                continue
-            }
+            guard !isQuoted, Self.isBlank(bytes[place]), rest.first == UInt8(ascii: "#"),
+                rest.dropFirst().first.map("0123456789".utf8.contains) != true
+            else { continue }
             return SavedText.trimmed(Substring(bytes[..<place]))
         }
         return line
@@ -111,11 +107,11 @@ package struct LookupText: Sendable {
 
     /// Recognizes a line of an address book, such as `Info Desk <info@example.com>`.
     private static func isNamedAddress(_ key: String, _ value: String) -> Bool {
-        guard value.hasSuffix(">"), value.contains("<"), value.contains("@") else { return false }
-        let isAction = value.prefix { $0 != " " }.allSatisfy { $0.isUppercase || $0.isNumber }
-        let isName = key.first?.isUppercase == true || key.hasPrefix("\"")
-        return isName && !key.contains("@") && Syntax.domain(key)?.contains(".") != true
-            && !isAction
+        guard value.hasSuffix(">"), value.contains("<"), value.contains("@"), !key.contains("@"),
+            key.first?.isUppercase == true || key.hasPrefix("\"")
+        else { return false }
+        return Syntax.domain(key)?.contains(".") != true && AccessValue(value) == nil
+            && RouteValue(value) == nil
     }
 
     private static let psqlHint = "with psql, use the options -At -F ' '"

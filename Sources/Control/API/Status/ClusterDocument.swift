@@ -320,16 +320,15 @@ package struct ReasonDocument: Document {
     }
 
     /// Returns the list as people see it: the sentence of a cause includes those of its effects,
-    /// and a reply is quoted only once.
+    /// and a reply is not quoted twice in a row.
     package static func folded(_ reasons: [ReasonDocument]) -> [ReasonDocument] {
-        var quoting: [String: String] = [:]
+        var above: ReasonDocument?
         return reasons.filter { $0.causedBy == nil }.map { reason in
             var folded = reason
-            if let reply = reason.reply {
-                if quoting[reply] == nil { quoting[reply] = reason.sentence }
-                if quoting[reply] != reason.sentence {
-                    folded.sentence.replace(": \(reply)", with: ", with the reply above")
-                }
+            if let reply = reason.reply, reply != above?.reply {
+                above = reason
+            } else if let reply = reason.reply, reason.sentence != above?.sentence {
+                folded.sentence.replace(": \(reply)", with: ", with the reply above")
             }
             folded.sentence = ([folded.sentence] + (reason.effects ?? [])).joined(separator: "; ")
             folded.effects = nil

@@ -128,6 +128,7 @@ extension Authority {
         guard let row = self.state.authority else {
             return try await self.store(Self.read(self.state.settings))
         }
+        self.node.raise(self.keyProblem, from: "authority")
         // Once the authority is replaced, the first node's key file is left over.
         guard let own = try? Self.read(self.state.settings) else { return }
         let isNewer =
@@ -137,6 +138,16 @@ extension Authority {
         let isForeign = try !self.trusts(row) && self.state.roster.members == [self.state.name]
         let isLost = self.node.seal.fault(opening: row.privateKey, of: row) == .lost
         if isNewer || isForeign || isLost { try await self.store(own) }
+    }
+
+    private var keyProblem: StatusReason? {
+        do {
+            _ = try Self.text(self.keyFile)
+            return nil
+        } catch {
+            return StatusReason(
+                .reloadRefused, "\(self.state.name) cannot use cluster.ca_key: \(error.sentence)")
+        }
     }
 
     private func store(_ authority: IssuedCertificate) async throws {

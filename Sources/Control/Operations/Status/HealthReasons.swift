@@ -195,9 +195,9 @@ extension ClusterStatus {
                 .voterRefused, on: voter.name,
                 "the data directory of \(name) was rolled back or copied")
         case .absent:
+            let why = voter.hasStoppedInOrder ? "it was stopped in order" : voter.lastError
             var reason = StatusReason(
-                .voterUnreachable, on: voter.name,
-                "\(name) is unreachable\(self.cause(voter.lastError))",
+                .voterUnreachable, on: voter.name, "\(name) is unreachable\(self.cause(why))",
                 remedy: self.remedy(for: voter))
             reason.plannedFor = voter.plannedAbsence
             return reason

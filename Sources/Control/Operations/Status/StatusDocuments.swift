@@ -10,7 +10,8 @@ extension ClusterStatus {
     mutating func completeDocument() {
         self.document.status = self.health.rawValue
         self.document.term = "\(self.term)"
-        self.document.alarms = self.own?.vitals?.alarms ?? []
+        self.document.alarms =
+            (self.own?.vitals?.symptoms ?? []).compactMap(\.label.alarmName).withoutDuplicates
         self.document.reasons = self.reasons.map { ReasonDocument($0) }
         self.document.notes = self.notes.map { ReasonDocument($0) }
         if let tolerance {
@@ -24,9 +25,10 @@ extension ClusterStatus {
         }
         self.document.nodes = self.nodes.map { ClusterDocument.Node($0, in: self) }
         self.document.clusterRates = ClusterDocument.Rates(of: self.document.nodes)
-        // A lease is being sent only if it has a connection. The others wait on their node.
+        // A lease is being sent only if it has a busy connection. The others wait on their node.
         let sending = self.nodes.filter { $0.state != .unreachable }.reduce(0) {
-            $0 + min($1.leases, $1.sessions.outgoing)
+            let idle = Int(clamping: $1.vitals?.figures[NodeVitals.idleConnections] ?? 0)
+            return $0 + min($1.document.leases, max(0, $1.document.sessions.outgoing - idle))
         }
         let leased = self.queue?.leased ?? 0
         self.document.queue?.sending = min(leased, sending)

@@ -88,7 +88,7 @@ package enum ServerCommand: Hashable, Sendable {
     case auth(AuthMechanism, initial: [UInt8]?)
     /// Nil: its attributes are malformed. Boxed, or its size would slow down every command.
     indirect case xclient(XClient?)
-    /// An HTTP request, possibly a cross-protocol attack through a browser.
+    /// An HTTP request, possibly a cross-protocol attack through a browser, or a PROXY header.
     case web
     /// A BDAT whose length cannot be read: where the next command begins is not known.
     case lostChunk

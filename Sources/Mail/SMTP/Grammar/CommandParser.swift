@@ -56,6 +56,8 @@ package enum CommandParser {
             || Syntax.equals(verb, "PUT") || Syntax.equals(verb, "HEAD")
             || Syntax.equals(verb, "CONNECT") || Syntax.equals(verb, "OPTIONS"):
             return .web
+        // Otherwise every client of a balancer would get the rights of the balancer's address.
+        case _ where Syntax.equals(verb, "PROXY"): return .web
         case _: return .refused(.unrecognized)
         }
     }

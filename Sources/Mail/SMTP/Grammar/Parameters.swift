@@ -2,7 +2,7 @@
 //
 // Gives     nil, or the reply for the first parameter that is malformed or unknown.
 // Tolerated repeated parameters, of which the last counts; any `AUTH=`; an ENVID or ORCPT with
-//           wrong escapes, which are repaired; and one that is empty or too long to be passed on,
+//           wrong escapes, which are repaired; and one that cannot be passed on,
 //           which is ignored. None of these is a reason to refuse a message.
 // A new one 1 Parse it here. 2 MailCommand or RecipientCommand, and Envelope. 3 To keep it with
 //           the message: a feature level, ValueCodec (the log), StaticPart (the queue's rows), and
@@ -82,7 +82,8 @@ enum Parameters {
             return isFull || Syntax.equals(value, "HDRS")
         }
         if Syntax.equals(keyword, "ENVID") {
-            guard let text = parameter.value.map(Xtext.repaired) else { return false }
+            guard let value = parameter.value else { return false }
+            let text = Xtext.repaired(value) ?? ""
             command.envid = (1...Limit.envidBytes).contains(text.utf8.count) ? text : nil
             return true
         }
@@ -115,7 +116,8 @@ enum Parameters {
         // RFC 6533 §3 allows graphic characters and those above 127, which is all that can be here.
         let text =
             Syntax.equals(type, "UTF-8")
-            ? String(validating: address, as: UTF8.self) : Xtext.repaired(address)
+            ? String(validating: address, as: UTF8.self)?.replacing("=", with: "\\x{3D}")
+            : Xtext.repaired(address)
         return text.map { String(decoding: type, as: UTF8.self) + ";" + $0 }
     }
 

@@ -42,11 +42,13 @@ package enum Xtext {
         String(decoding: text.utf8.flatMap(Self.encode), as: UTF8.self)
     }
 
-    /// Returns the xtext that a client has probably meant. Valid xtext is not changed.
+    /// Returns the xtext that a client has probably meant. Valid xtext is not changed. The result
+    /// is nil for text that is not ASCII, since other hosts would refuse it (RFC 3461 §4.2, §4.4).
     ///
     /// For example, `a+3db` becomes `a+3Db`, but `ann+feed@x` becomes `ann+2Bfeed@x`.
-    static func repaired(_ bytes: some Collection<UInt8>) -> String {
+    static func repaired(_ bytes: some Collection<UInt8>) -> String? {
         if Self.isValid(bytes) { return String(decoding: bytes, as: UTF8.self) }
+        guard bytes.allSatisfy({ $0 < 0x80 }) else { return nil }
         var result: [UInt8] = []
         var rest = bytes[...]
         while let byte = rest.popFirst() {

@@ -10,7 +10,7 @@ package import Primitives
 package struct RefusalRecord: Equatable, Sendable {
     package enum Subject: Equatable, Sendable {
         case sender, recipient, message
-        /// The verb of a login or a handshake. Its arguments are never kept.
+        /// The verb of a handshake, or AUTH with its mechanism. Other arguments are never kept.
         case command(String)
     }
     package var subject: Subject
@@ -38,7 +38,12 @@ enum CommandSubject: Equatable, Sendable {
     case message
     case command(String)
 
-    private static let handshakes = ["EHLO", "HELO", "STARTTLS", "AUTH", "XCLIENT"]
+    private static let handshakes = ["EHLO", "HELO", "STARTTLS", "AUTH", "XCLIENT", "PROXY"]
+    /// Any other word after AUTH may be a password.
+    private static let mechanisms = [
+        "PLAIN", "LOGIN", "CRAM-MD5", "DIGEST-MD5", "NTLM", "GSSAPI", "XOAUTH2", "OAUTHBEARER",
+        "SCRAM-SHA-",
+    ]
     /// Bytes that are kept of an address that could not be parsed.
     static let textBytes = 320
 
@@ -48,12 +53,14 @@ enum CommandSubject: Equatable, Sendable {
         case .mail(let mail): self = .sender(mail.sender.address)
         case .recipient(let recipient): self = .recipient(recipient.path.address)
         case .data, .chunk, .lostChunk: self = .message
-        case .refused: self.init(refused: line)
+        case .refused, .web: self.init(refused: line)
         case .hello(_, let isExtended): self = .command(isExtended ? "EHLO" : "HELO")
         case .startTLS: self = .command("STARTTLS")
-        case .auth: self = .command("AUTH")
+        case .auth(let mechanism, _):
+            let isKnown = Self.mechanisms.contains { mechanism.name.hasPrefix($0) }
+            self = .command(isKnown ? "AUTH \(mechanism.name.prefix(20))" : "AUTH")
         case .xclient: self = .command("XCLIENT")
-        case .reset, .noop, .help, .verify, .expand, .quit, .web: self = .none
+        case .reset, .noop, .help, .verify, .expand, .quit: self = .none
         }
     }
 

@@ -72,8 +72,11 @@ extension ServerSession {
         case .plain:
             // authzid NUL authcid NUL password. Acting as another user is not supported.
             let parts = bytes.split(separator: 0, omittingEmptySubsequences: false)
-            guard parts.count == 3, parts[0].isEmpty || parts[0] == parts[1] else {
-                self.refuse(.authFailed, into: &out)
+            // Some devices send the NUL that ends a string in C.
+            guard parts.count == 3 || parts.count == 4 && parts[3].isEmpty,
+                parts[0].isEmpty || parts[0].map(Syntax.lower) == parts[1].map(Syntax.lower)
+            else {
+                self.refuse(.plainMalformed, into: &out)
                 return nil
             }
             self.phase = .awaiting(.auth)

@@ -191,14 +191,40 @@ extension ServerSession {
         case .auth(let mechanism, let initial):
             return self.auth(mechanism, initial: initial, into: &out)
         case .xclient(let attributes): return self.xclient(attributes, into: &out)
-        case .web: self.end(.wrongProtocol, into: &out)
+        case .web:
+            self.note("\(ServerReply.wrongProtocol.text)")
+            self.end(.wrongProtocol, into: &out)
         case .lostChunk: self.end(.chunkSyntax, into: &out)
-        case .refused(let reply): self.refuse(reply, into: &out)
+        case .refused(let reply):
+            if case .recipient = self.subject { self.transaction?.hasRefusals = true }
+            self.refuse(reply, into: &out)
         }
         return nil
     }
 
     // MARK: Transactions
+
+    /// Many applications send an international address without declaring SMTPUTF8.
+    private var infersUTF8: Bool { self.mayRelay && !self.options.hides("SMTPUTF8") }
+
+    /// The reply that refuses MAIL now; nil if MAIL is allowed.
+    private func obstacle(to command: MailCommand) -> ServerReply? {
+        if self.helo.isEmpty && !self.mayRelay { return .helloFirst }
+        if self.transaction != nil { return .nestedMail }
+        if self.options.requiresTLS && self.lacksTLS { return .tlsRequired }
+        if self.options.requiresAuth && !self.isTrusted && self.user == nil {
+            return self.options.offersTLS && self.lacksTLS ? .tlsRequired : .authRequired
+        }
+        if self.options.hidesParameter(of: command) { return .parameterUnknown }
+        if command.sender.cameInUTF8 && !command.utf8 && !self.infersUTF8 { return .utf8Needed }
+        if command.sender.lacksDomain && !self.mayRelay { return .badSender }
+        let most = self.options.limits.messages
+        if self.messages >= most, !self.mayRelay || most != ServerLimits.strangerMessages {
+            return .tooManyMessages
+        }
+        if let size = command.size, size > self.options.limits.messageBytes { return .tooLarge }
+        return nil
+    }
 
     private mutating func mail(_ command: MailCommand, into out: inout ByteBuffer) -> Action? {
         if let obstacle = self.obstacle(to: command) {
@@ -261,7 +287,6 @@ extension ServerSession {
             self.refuse(.tooManyRecipients, into: &out)
             return nil
         }
-        if command.path.isUTF8 { transaction.envelope.utf8 = true }
         self.phase = .awaiting(.recipient(recipient))
         return .askRecipient(recipient)
     }
@@ -272,6 +297,9 @@ extension ServerSession {
         guard self.isGo(decision, into: &out) else {
             self.transaction?.hasRefusals = true
             return
+        }
+        if recipient.address.utf8.contains(where: { $0 >= 0x80 }) {
+            self.transaction?.envelope.utf8 = true
         }
         var accepted = recipient
         if case .goAs(let address) = decision { accepted.address = address }

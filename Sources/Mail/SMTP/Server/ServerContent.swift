@@ -37,7 +37,12 @@ extension ServerSession {
 
     mutating func data(into out: inout ByteBuffer) -> Action? {
         if let obstacle = self.obstacleToContent(isChunk: false) {
-            self.refuse(obstacle, into: &out)
+            // A client that pipelines cannot know that its recipients were refused.
+            if obstacle == .noValidRecipients, self.mayRelay {
+                self.say(obstacle, into: &out)
+            } else {
+                self.refuse(obstacle, into: &out)
+            }
             return nil
         }
         self.phase = .awaiting(.data)

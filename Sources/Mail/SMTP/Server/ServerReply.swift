@@ -28,6 +28,7 @@ package enum ServerReply: UInt8, Hashable, Sendable, CaseIterable {
     case tooLarge, loneDot, loop, relayDenied, routedAddress, utf8Needed, earlyTalker,
         wrongProtocol
     case xclientDenied, xclientSyntax, headerTooLarge, authIgnored, authNotOffered, authWithoutTLS
+    case plainMalformed
 
     /// The whole reply but for its line end.
     package var text: StaticString {
@@ -102,6 +103,7 @@ package enum ServerReply: UInt8, Hashable, Sendable, CaseIterable {
         case .tlsRequired: "530 5.7.0 Send STARTTLS first"
         case .authNeedsTLS: "538 5.7.11 Encryption required for this mechanism"
         case .authFailed: "535 5.7.8 Authentication failed"
+        case .plainMalformed: "535 5.7.8 PLAIN needs one user name and a password"
         case .keyWithoutScram: "535 5.7.8 A declared API key cannot use SCRAM; use PLAIN or LOGIN"
         case .tooLarge: "552 5.3.4 Message too large"
         case .loneDot: "550 5.5.2 A dot alone on its line must stand between CR LF and CR LF"

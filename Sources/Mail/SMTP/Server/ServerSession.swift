@@ -157,8 +157,6 @@ package struct ServerSession: ~Copyable {
 
     /// Command processing pauses when this many reply bytes await a flush.
     package static let unflushedBytes = 16 << 10
-    /// Without a stated limit, a client that may not relay can send this many messages.
-    package static let strangerMessages = 100_000
 
     package let options: ServerOptions
     /// The client may relay without AUTH.
@@ -463,27 +461,7 @@ extension ServerSession {
     /// The client may send to any domain, and its local addresses are qualified.
     package var mayRelay: Bool { self.isTrusted || self.user != nil }
 
-    /// Many applications send an international address without declaring SMTPUTF8.
-    var infersUTF8: Bool { self.mayRelay && !self.options.hides("SMTPUTF8") }
-
     var lacksTLS: Bool { !self.hasTLS && !self.isExemptFromTLS }
-
-    /// The reply that refuses MAIL now; nil if MAIL is allowed.
-    func obstacle(to command: MailCommand) -> ServerReply? {
-        if self.helo.isEmpty && !self.mayRelay { return .helloFirst }
-        if self.transaction != nil { return .nestedMail }
-        if self.options.requiresTLS && self.lacksTLS { return .tlsRequired }
-        if self.options.requiresAuth && !self.isTrusted && self.user == nil {
-            return self.options.offersTLS && self.lacksTLS ? .tlsRequired : .authRequired
-        }
-        if self.options.hidesParameter(of: command) { return .parameterUnknown }
-        if command.sender.cameInUTF8 && !command.utf8 && !self.infersUTF8 { return .utf8Needed }
-        if command.sender.lacksDomain && !self.mayRelay { return .badSender }
-        let most = self.options.limits.messages ?? (self.mayRelay ? .max : Self.strangerMessages)
-        if self.messages >= most { return .tooManyMessages }
-        if let size = command.size, size > self.options.limits.messageBytes { return .tooLarge }
-        return nil
-    }
 
     mutating func startTLS(into out: inout ByteBuffer) -> Action? {
         if self.hasTLS {

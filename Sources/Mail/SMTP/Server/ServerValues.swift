@@ -2,19 +2,23 @@
 
 /// Per-session limits.
 package struct ServerLimits: Hashable, Sendable {
+    /// The default of `messages`.
+    package static let strangerMessages = 100_000
+
     /// Bytes of content (RFC 1870).
     package var messageBytes: UInt64
     /// Recipients of one transaction; at least 100 (RFC 5321 §4.5.3.1.8).
     package var recipients: Int
-    /// Accepted messages of one session. If this is nil, only strangers have a limit.
-    package var messages: Int?
+    /// Accepted messages of one session. `strangerMessages` does not limit a client that may relay.
+    package var messages: Int
     /// 5yz replies allowed before the session is ended.
     package var errors: Int
     /// Received fields of one message (RFC 5321 §6.3).
     package var received: Int
 
     package init(
-        messageBytes: UInt64 = 50_000_000, recipients: Int = 1000, messages: Int? = nil,
+        messageBytes: UInt64 = 50_000_000, recipients: Int = 1000,
+        messages: Int = Self.strangerMessages,
         errors: Int = 20, received: Int = 100
     ) {
         self.messageBytes = messageBytes

@@ -17,6 +17,7 @@ import QueueModel
 import Replication
 import SMTP
 import Storage
+import Synchronization
 
 extension PeerTopic {
     static let vitals = PeerTopic("vitals")
@@ -176,6 +177,8 @@ extension Node {
         vitals.figures["failed_per_minute"] = UInt64((self.rates.bounced.perSecond * 60).rounded())
         vitals.figures[LeasePlacement.figure] = UInt64(self.context.clusterSettings.nodeConnections)
         vitals.figures[LeasePlacement.underusedFigure] = self.connectionQuota.isUnderused ? 1 : nil
+        vitals.figures[NodeVitals.idleConnections] = UInt64(
+            self.shared.idleConnections.load(ordering: .relaxed))
         vitals.tellCondition()
         vitals.eachSecond(now)
     }

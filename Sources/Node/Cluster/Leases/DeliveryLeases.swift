@@ -132,7 +132,9 @@ package final class DeliveryLeases: LeaseSource {
         self.node.onLoop { $0.propose(.waiveReport(report), .nothing) }
     }
 
-    package func note(connections: Int) { self.node.note(connectionsOut: connections) }
+    package func note(connections: Int, idle: Int) {
+        self.node.note(connectionsOut: connections, idle: idle)
+    }
 
     package func note(_ fault: StatusReason?, of destination: String) {
         self.node.onLoop { node in

@@ -193,7 +193,7 @@ final class NodeSeal: @unchecked Sendable {
         node.withholdMail(notice?.label == .noSealKey, for: "seal")
         if let notice, !notice.sentence.isEmpty {
             self.context.logger.error(
-                "the seal key is not on this node's disk",
+                "the seal key cannot be read from this node's disk",
                 metadata: ["reason": "\(notice.sentence)", "remedy": "\(notice.remedy)"])
         } else if notice == nil, self.posted?.sentence.isEmpty == false {
             self.context.logger.notice("the seal key is on this node's disk now")
@@ -217,8 +217,10 @@ final class NodeSeal: @unchecked Sendable {
                     "make \(self.path) writable, or put the output of "
                     + "posthouse seal export FILE there")
         }
+        let sentence = "\(name) lacks seal key \(key), so it accepts and delivers no mail\(cause)"
+        // The usual remedy ends with a reset, which would give up a key that is not lost.
+        guard cause.contains("cannot read") else { return StatusReason(.noSealKey, sentence) }
         return StatusReason(
-            .noSealKey,
-            "\(name) lacks seal key \(key), so it accepts and delivers no mail\(cause)")
+            .noSealKey, sentence, remedy: "let the relay's user own and read \(self.path)")
     }
 }

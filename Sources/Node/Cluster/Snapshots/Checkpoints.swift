@@ -8,6 +8,7 @@
 // Never     two checkpoints at a time.
 // See       MailQueue's CheckpointSlices, Docs/Internals/Storage.md, "Checkpoints".
 
+import Logging
 import MailQueue
 import NIOCore
 import Networking

@@ -148,7 +148,7 @@ package protocol LeaseSource: AnyObject, ProblemSink {
     /// The recorder is nil if there is no node, as in the trial of a route.
     var transcripts: TranscriptRecorder? { get }
     /// Connections that Delivery has open, for `cluster status`.
-    func note(connections: Int)
+    func note(connections: Int, idle: Int)
 
     /// Records a fault that blocks a destination and that an operator can fix; nil clears it.
     func note(_ fault: StatusReason?, of destination: String)

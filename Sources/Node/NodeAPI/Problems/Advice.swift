@@ -79,8 +79,8 @@ package enum Advice: Sendable {
         case .login: "correct the route's user or password"
         case .token: "correct the route's OAuth credentials"
         case .tokenEndpoint:
-            "let this machine reach the token's URL; behind a web proxy, set HTTPS_PROXY for the "
-                + "service, and run setup with sudo env HTTPS_PROXY=URL"
+            "let this machine reach the token's URL and trust its certificate; behind a web proxy, "
+                + "set HTTPS_PROXY for the service, and run setup with sudo env HTTPS_PROXY=URL"
         case .relay: "give the route a user and password, or let the host relay for this node"
         case .sender:
             "allow the sender at the host; if the host allows only its login, write a [[rewrite]] "

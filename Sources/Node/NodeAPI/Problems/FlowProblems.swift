@@ -64,7 +64,7 @@ extension ProblemKind {
             A real share of the transactional mail of a provider or an account has waited longer \
             than `delivery.late_after`. See [Late mail](MailFlow.md#late-mail).
             """,
-        remedy: "`posthouse why PROVIDER` explains the cause, and says what to do")
+        remedy: "to see the cause and what to do, run `posthouse why PROVIDER`")
 
     package static let accountRefused = ProblemKind(
         "account_refused", .warning, about: .account,

@@ -21,7 +21,7 @@ extension StatusReason {
             linked[index].cause = place.map { problems[$0].identity }
             guard let place else { continue }
             linked[place].severity = min(linked[place].severity, effect.severity)
-            if effect.weight != .note {
+            if effect.weight == .reason {
                 linked[place].plannedFor = min(linked[place].plannedFor, effect.plannedFor)
             }
             let isExplained = problems[place].reply != nil || effect.weight == .note

@@ -12,6 +12,8 @@ package struct NodeVitals: Equatable, Sendable {
     package static let textBytesMax = 1000
     /// The name of the figure that tells how long ago a filter has last failed on the node.
     package static let sinceFilterFailure = "since_filter_failure_s"
+    /// The name of the figure that counts the open outgoing connections without a delivery.
+    package static let idleConnections = "idle_connections"
 
     /// The longest list of names in the record of a condition.
     private static let namesMax = 32

@@ -6,8 +6,6 @@
 //           connection, so they need no write-ahead log (Docs/Internals/Storage.md#tables). A
 //           checkpoint counts after a second connection has read its meta back.
 
-import CSQLite
-import Glibc
 import Primitives
 import Tables
 
@@ -47,17 +45,25 @@ struct CheckpointFile {
     }
 
     /// Opens the file for writing; makes it if there is none.
-    func open() throws(SQLiteFault) -> SQLiteConnection {
-        try Self.create(self.path)
+    ///
+    /// The file and its journal are created here, because SQLite would hide the cause of a failure:
+    /// it opens a file for reading if it cannot open it for writing.
+    ///
+    /// - Throws: `FileFault` or `SQLiteFault`.
+    func open(_ files: any FileSystem) throws -> SQLiteConnection {
+        files.close(try files.open(self.path, .createIfMissing))
         let connection = try SQLiteConnection(self.path, readOnly: false)
+        try connection.run("PRAGMA busy_timeout = 10000")
         // This comes before any write, which would otherwise delete the journal. A full XFS cannot
         // create it again.
         try connection.run("PRAGMA journal_mode = TRUNCATE")
-        try Self.create(self.path + "-journal")
+        files.close(try files.open(self.path + "-journal", .createIfMissing))
+        // A journal whose name is lost in a power failure cannot undo a partial write.
+        let slash = self.path.lastIndex(of: "/") ?? self.path.startIndex
+        try files.syncDirectory(String(self.path[..<slash]))
         try connection.run("PRAGMA auto_vacuum = INCREMENTAL")
         try connection.run("PRAGMA synchronous = FULL")
         try connection.run("PRAGMA cache_size = -8192")
-        try connection.run("PRAGMA busy_timeout = 10000")
         try connection.run(
             """
             CREATE TABLE IF NOT EXISTS meta (
@@ -67,15 +73,6 @@ struct CheckpointFile {
                 WITHOUT ROWID;
             """)
         return connection
-    }
-
-    /// SQLite opens a file for reading if it cannot open it for writing, and so hides the cause.
-    private static func create(_ path: String) throws(SQLiteFault) {
-        let file = Glibc.open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
-        guard file >= 0 else {
-            throw SQLiteFault(code: SQLITE_CANTOPEN, message: "cannot open", errno: errno)
-        }
-        close(file)
     }
 
     func openForReading() throws(StorageError) -> SQLiteConnection {

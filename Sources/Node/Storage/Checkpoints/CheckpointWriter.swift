@@ -250,7 +250,7 @@ final class CheckpointWriter: @unchecked Sendable {
         }
         do {
             try files.syncDirectory(self.pool.directory)
-            let connection = try next.open()
+            let connection = try next.open(files)
             guard let meta = try next.meta(connection), meta == snapshot.meta else {
                 throw StorageError.checkpointDamaged(reason: "not the snapshot that was checked")
             }
@@ -298,7 +298,7 @@ final class CheckpointWriter: @unchecked Sendable {
                 try files.rename(copy.path, to: self.file.path)
             }
             try files.syncDirectory(self.pool.directory)
-            self.connection = try self.file.open()
+            self.connection = try self.file.open(files)
             return .success(())
         } catch {
             let fault = SnapshotError(error, path: self.file.path).asFault(self.file.path)

@@ -185,13 +185,15 @@ struct Opening {
         }
         while true {
             do {
-                let connection = try rows.open()
+                let connection = try rows.open(self.files)
                 try self.files.syncDirectory(self.directory)
                 return connection
             } catch let fault as SQLiteFault {
                 guard fault.isFull, try pool.reserve.release() else {
                     throw fault.storageError(path: rows.path)
                 }
+            } catch let fault as FileFault {
+                guard fault.isFull, try pool.reserve.release() else { throw fault }
             }
         }
     }

@@ -150,7 +150,11 @@ package struct ClusterHealthCommand: APICommand {
             let outage = health.hasQuorum ? StatusLine.outage(health.flow) : nil
             let late = StatusLine.hasLateMail(health.notes) ? "mail late" : nil
             let head = "\(Human.safe(health.status)), can lose \(health.canLose) more\(why)"
-            var parts = [head, outage ?? late, warnings.isEmpty ? nil : StatusLine.count(warnings)]
+            // The line quotes one problem, and a warning only if it names nothing graver.
+            let quoted =
+                why.isEmpty && outage == nil && late == nil ? Array(warnings.prefix(1)) : []
+            let count = StatusLine.count(warnings) + StatusLine.tail(quoted)
+            var parts = [head, outage ?? late, warnings.isEmpty ? nil : count]
             if !why.isEmpty || !warnings.isEmpty { parts.append("see posthouse cluster status") }
             return parts.compactMap(\.self).joined(separator: "; ") + "\n"
         }

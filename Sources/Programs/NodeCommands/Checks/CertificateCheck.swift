@@ -5,6 +5,7 @@
 //           incomplete chains and for names that are not this relay's.
 // Standard  RFC 5280 §4.1.2.5 (validity), RFC 9525 §6.3 (names).
 
+import CLI
 import OpenSSL
 import Operations
 import Primitives
@@ -40,6 +41,7 @@ struct CertificateCheck {
         if let cluster = settings.cluster, !cluster.seeds.isEmpty {
             let files = CertificateFiles(cluster, data: settings.node.data)
             pairs.append(("cluster", files.certificate, files.key))
+            self.faults += Self.faults(ofKey: cluster.caKey)
         }
         for (owner, certificate, key) in pairs {
             do throws(OpenSSLError) {
@@ -148,6 +150,12 @@ struct CertificateCheck {
     /// The last two labels.
     private static func parent(_ name: String) -> String {
         name.split(separator: ".").suffix(2).joined(separator: ".")
+    }
+
+    private static func faults(ofKey file: String) -> [SettingsFault] {
+        guard !file.isEmpty, !SetupFiles.exists(file) else { return [] }
+        let remedy = "restore it, or remove cluster.ca_key and cluster.share_ca_key"
+        return [SettingsFault(line: 0, what: "the CA's key \(file) does not exist", remedy: remedy)]
     }
 }
 

@@ -29,6 +29,9 @@ struct ConnectionSlots {
     /// These connections were idle when they were added. The list has no duplicates.
     private var idle = Deque<ClientConnection>()
 
+    /// This is exact after `dropBusy`.
+    var idleCount: Int { self.idle.count }
+
     /// - Returns: false if the destination is already waiting.
     mutating func wait(_ destination: Destination) -> Bool {
         if !destination.awaitsFirstSlot, destination.provider.connectionCount == 0 {

@@ -27,7 +27,7 @@ final class NoLeases: LeaseSource {
     func takeConnection(to destination: String) -> Bool { true }
     func returnConnection(to destination: String) {}
     func requestConnections(to destination: String) {}
-    func note(connections: Int) {}
+    func note(connections: Int, idle: Int) {}
     func suspend(destination: String, reply: Reply) { self.ended?(Verdict(.deferred, reply)) }
     func clearSuspension(destination: String) {}
 

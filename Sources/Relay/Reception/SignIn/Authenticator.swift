@@ -99,13 +99,13 @@ final class Authenticator: Sendable {
         let isUsable =
             credential.standIn == nil || credential.hash.map(PasswordHash.isValid) == true
         let known = isUsable ? credential.hash : nil
-        let place = PasswordGuessLimiter.Place(name, address)
+        let place = PasswordGuessLimiter.Place(credential.countedName, address)
         // An unknown user is checked against another's hash, so that it takes as long.
         guard let hash = known ?? credential.standIn ?? credential.decoy else {
             return decide(.failed)
         }
-        let folded = Array(Credential.folded(name).utf8)
-        let said = folded + [0, known == nil ? 0 : 1] + Array(hash.utf8) + [0] + password
+        let counted = Array(credential.countedName.utf8)
+        let said = counted + [0, known == nil ? 0 : 1] + Array(hash.utf8) + [0] + password
         let check = Check(
             name: name, password: password, hash: hash, isKnown: known != nil, place: place,
             digest: HMACSHA256.authenticate(said, key: self.key),
@@ -184,7 +184,8 @@ final class Authenticator: Sendable {
         at now: Instant
     ) -> AuthDecision {
         guard credential.stored != .sealed else { return .unavailable }
-        if let refusal = self.obstacle(.init(scram.user, address), at: now) { return refusal }
+        let place = PasswordGuessLimiter.Place(credential.countedName, address)
+        if let refusal = self.obstacle(place, at: now) { return refusal }
         if credential.key != nil, credential.stored == .none { return .keyWithoutScram }
         // An unknown user gets the same salt each time and on every node, like a known one.
         let other = credential.decoy ?? ""
@@ -203,9 +204,10 @@ final class Authenticator: Sendable {
 
     /// A challenge means success: it is the server's last message.
     func finish(
-        _ scram: ScramExchange, _ response: [UInt8], from address: IPAddress, at now: Instant
+        _ scram: ScramExchange, _ response: [UInt8], against credential: Credential,
+        from address: IPAddress, at now: Instant
     ) -> AuthDecision {
-        let place = PasswordGuessLimiter.Place(scram.user, address)
+        let place = PasswordGuessLimiter.Place(credential.countedName, address)
         // The limits are checked again, since many exchanges may have begun at once.
         if let refusal = self.obstacle(place, at: now) { return refusal }
         guard let last = scram.finish(response) else {

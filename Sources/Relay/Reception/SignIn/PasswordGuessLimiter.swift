@@ -49,7 +49,7 @@ final class PasswordGuessLimiter: Sendable {
         var network: IPAddress
 
         init(_ user: String, _ address: IPAddress) {
-            self.user = SHA256.digest(Array(Credential.folded(user).utf8)).a
+            self.user = SHA256.digest(Array(user.utf8)).a
             self.network = address.clientNetwork
         }
 

@@ -31,6 +31,7 @@ import OpenSSL
 import Primitives
 import SMTP
 import Settings
+import Synchronization
 
 /// The step that the client's next response belongs to.
 enum SignInExchange {
@@ -48,30 +49,30 @@ extension SessionHandler {
     /// The session's user was removed or has a new password, or its API key is no longer valid.
     var isRevoked: Bool { self.credential.map(self.shared.currentRules.signIn.revokes) ?? false }
 
-    /// Whether the current rules would let this client relay if it connected again. A login that
-    /// Dovecot or a front has vouched for cannot be checked again.
+    /// Whether this client could relay in the same way if it connected again. That cannot be
+    /// checked for a certificate, or for a client that Dovecot or a front has vouched for.
     var mayStillRelay: Bool {
         let rules = self.shared.currentRules
+        guard !self.shared.isRetired.load(ordering: .relaxed), !self.isNamedByFront,
+            rules.listener.settings == self.rules.listener.settings
+        else { return false }
         if let credential { return !rules.signIn.hasChanged(credential) }
-        guard self.session.user != nil else { return rules.trusts(self.caller) }
-        return self.session.user == self.tls.flatMap(self.certifiedUser)
+        return self.session.user == nil && rules.trusts(self.caller)
     }
 
     /// Call this once TLS is established. The next EHLO offers AUTH, and a certificate applies now.
     func secured(_ info: TLSInfo) {
-        self.session.authOffer = self.shared.currentRules.authOffer
+        let rules = self.shared.currentRules
+        self.session.authOffer = rules.authOffer
         // STARTTLS ends a sign-in that came before it.
         self.credential = nil
-        if let name = self.certifiedUser(info) { self.session.certify(name) }
-    }
-
-    private func certifiedUser(_ info: TLSInfo) -> String? {
-        let rules = self.shared.currentRules
         // A resumed session may outlast its certificate.
         guard let certificate = info.clientCertificate, !self.isNamedByFront,
-            rules.listener.settings.offersSignIn, SystemClock.wallTime() < certificate.notAfter
-        else { return nil }
-        return rules.signIn.user(of: certificate)
+            rules.listener.settings.offersSignIn,
+            SystemClock.wallTime() < certificate.notAfter,
+            let name = rules.signIn.user(of: certificate)
+        else { return }
+        self.session.certify(name)
     }
 
     func authenticate(_ user: [UInt8], _ password: [UInt8], _ context: ChannelHandlerContext) {
@@ -171,7 +172,8 @@ extension SessionHandler {
         case .scramLast(let scram, let credential):
             self.exchange = .confirming(user: credential.name, credential)
             let user = Array(scram.user.utf8)
-            let decision = authenticator.finish(scram, response, from: self.client, at: now)
+            let decision = authenticator.finish(
+                scram, response, against: credential, from: self.client, at: now)
             guard decision == .failed else { return self.decide(decision, for: user) }
             // The client's proof is for the old salt, so it cannot be checked again.
             self.refuse(credential) { handler, _ in handler.decide(.unavailable, for: user) }

@@ -46,10 +46,17 @@ struct Credential: Sendable {
 
     var hash: String? { if case .hash(let text) = self.stored { text } else { nil } }
 
+    /// The name under which guesses are counted, which is the same for all its spellings.
+    var countedName: String {
+        self.stored == .none && self.key == nil ? Self.folded(self.name) : self.name
+    }
+
     /// Tells the log why a login with this credential has failed.
     var objection: String {
         if self.key != nil { return "wrong secret" }
-        guard let hash else { return "unknown user" }
+        guard let hash else {
+            return self.isMadeUp ? "unknown user" : "the key is unknown or revoked, or may not send"
+        }
         return PasswordHash.isValid(hash) ? "wrong password" : "the user's hash is not usable"
     }
 

@@ -19,8 +19,6 @@ package struct QueueCursor: Sendable {
     package fileprivate(set) var isDone = false
     package init() {}
 
-    mutating func finish() { self.isDone = true }
-
     /// Starts behind the message with this `MessageView.order`, which need not be queued any more.
     package init(after order: UInt64) {
         self.order = min(order, .max - 1) + 1

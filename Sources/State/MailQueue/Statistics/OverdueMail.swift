@@ -1,7 +1,7 @@
 // OverdueMail.swift - counts the transactional mail that has waited longer than a limit.
 //
-// Never     counts newsletters, test mail, scheduled mail, reports, archive copies or incoming mail.
-// Cost      one pass over the messages that are older than the limit, in slices.
+// Never     counts bulk, test, scheduled or incoming mail, reports or archive copies.
+// Cost      one pass over the messages, in slices. Of a young message, only the flags are read.
 // See       Operations' LateMail, which decides whether this mail is a problem.
 
 package import Primitives
@@ -71,18 +71,22 @@ package struct OverdueMail: Sendable {
         provider: (String) -> String
     ) {
         self.limit = limit
-        var isAtYoungMail = false
         queue.core.walk(QueueFilter(), &cursor, steps: Self.sliceMessages) { slot in
-            let age = queue.core.age(of: slot, at: now)
-            let flags = queue.core.messages[slot].flags
-            // Scheduled mail is younger than the messages that came after it.
-            isAtYoungMail = age < limit && !flags.contains(.wasScheduled)
-            if age >= limit, !flags.contains(.isReport), !queue.core.messages[slot].isIncoming {
+            let (row, age) = (queue.core.messages[slot], queue.core.age(of: slot, at: now))
+            if age >= limit || Self.isHalfExpired(row, age: age), !row.flags.contains(.isReport),
+                !row.isIncoming
+            {
                 self.count(slot, age: age, in: queue, provider)
             }
-            return !isAtYoungMail
+            return true
         }
-        if isAtYoungMail { cursor.finish() }
+    }
+
+    /// A login code may expire before it reaches the limit, and would then never be late.
+    private static func isHalfExpired(_ row: MessageRow, age: Duration) -> Bool {
+        guard row.flags.contains(.hasLimit), case let timing = row.head.timing, let end = timing.end
+        else { return false }
+        return age * 2 >= end - timing.start
     }
 
     private mutating func count(
@@ -105,7 +109,9 @@ package struct OverdueMail: Sendable {
             count.byAge[ageClass] += view.indexes.count
             let room = max(0, Self.mailboxesMax - count.mailboxes.count)
             for recipient in room == 0 ? [] : row.recipients(at: Array(view.indexes.prefix(room))) {
-                count.mailboxes.insert(recipient.address.lowercased().hashValue)
+                var hash = StableHash()
+                hash.add(recipient.address.lowercased())
+                count.mailboxes.insert(Int(truncatingIfNeeded: hash.value))
             }
             count.oldest = max(count.oldest, age)
             count.samples = (count.samples + [view.id]).suffix(Self.samplesMax)

@@ -72,7 +72,7 @@ def test_another_program_locks_the_checkpoint(rig: Rig) -> None:
     with contextlib.closing(sqlite3.connect(node.data / "queue.1.sqlite")) as reader:
         reader.executescript("BEGIN; SELECT * FROM meta;")
         node.stop()
-    node.wait_for_log("a checkpoint is postponed", "not damaged")
+    rig.contains("the log", str(node.daemon.lines), "a checkpoint is postponed", "not damaged")
     node.start()
     rig.deliver(node.port)
 
@@ -94,8 +94,9 @@ def test_a_reserve_without_blocks(rig: Rig) -> None:
     """On ZFS, the file is always sparse."""
     node, warning = rig.relay, "does not hold the disk reserve"
     rig.start()
-    node.stop()
+    rig.deliver(node.port)
     rig.equal("warnings on this file system", node.daemon.find(warning), [])
+    node.stop()
     size = (reserve := node.data / "reserve").stat().st_size
     os.truncate(reserve, 0)
     os.truncate(reserve, size)

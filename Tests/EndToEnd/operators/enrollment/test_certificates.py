@@ -102,7 +102,11 @@ def test_keys(rig: MachineRig) -> None:
             (machine.pki / "ca.pem").write_bytes(new + former)
             machine.reload()
         b.settings["cluster"] = {"ca_key": str(folder / "no.key"), "share_ca_key": True}
-        rig.exits(b.local("check", "config"), 78, "no.key")
+        b.restart()
+        rig.exits(b.local("check", "config", "--config", str(b.path)), 78, "no.key")
+        wait_for("the warning", lambda: "no.key" in a.local("cluster", "status").stdout)
+        b.settings["cluster"]["ca_key"] = str(folder)
+        rig.exits(b.local("check", "config", "--config", str(b.path)), 78, str(folder))
         b.settings["cluster"]["ca_key"] = str(folder / "ca.key")
         b.restart()
         second = x509.load_pem_x509_certificate(new)

@@ -8,6 +8,7 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+import pytest
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import rsa
 
@@ -186,6 +187,21 @@ def test_restore(rig: Rig) -> None:
         rig.arrived(to)
         rig.check("signed mail", is_signed(rig, node))
         ends(rig, node.run("seal", "status"), 0, "On disk    a")
+
+
+@pytest.mark.root
+def test_a_key_of_another_owner_is_not_given_up(rig: Rig) -> None:
+    node = rig.relay
+    rig.start()
+    add_domain(rig)
+    node.stop()
+    os.chown(node.data / "seal.key", 65534, -1)
+    node.launcher = ["setpriv", "--bounding-set=-dac_override,-dac_read_search"]
+    node.launch()
+    line = node.daemon.wait_for_line("the seal key cannot be read")
+    rig.check("the remedy", "let the relay's user own" in line and "reset" not in line, line)
+    os.chown(node.data / "seal.key", 0, -1)
+    node.wait_until_ready()
 
 
 def test_lost(rig: Rig) -> None:

@@ -5,7 +5,7 @@ import subprocess
 
 import pytest
 
-from kit.node import Node
+from kit.node import Node, toml
 from kit.rig import Rig
 from kit.system import LOOPBACK, wait_for
 
@@ -22,7 +22,8 @@ class Unit:
 
     def start(self) -> int | None:
         """Returns the exit code, or None once the node has reported its start."""
-        variables = {"NOTIFY_SOCKET": self.socket.getsockname(), "RUNTIME_DIRECTORY": self.rig.folder}
+        variables = {"NOTIFY_SOCKET": self.socket.getsockname(),
+                     "RUNTIME_DIRECTORY": self.rig.folder}
         with self.log.open("w") as log:
             self.process = subprocess.Popen(
                 [self.rig.program, "serve", "--config", self.node.path], stderr=log, env=variables)
@@ -55,27 +56,24 @@ def test_a_single_node(rig: Rig) -> None:
     node.start()
 
 
-@pytest.mark.parametrize(("line", "reason"), [
-    ("unknown = 1", "unknown"), ('[relay]\nmax_received = 77', "max_received")])
-def test_a_refused_file_fails_one_start(rig: Rig, line: str, reason: str) -> None:
-    """The second file contradicts a value that is stored while the node is down."""
+@pytest.mark.parametrize("key", ["unknown", "max_received"])
+def test_a_refused_file_fails_one_start(rig: Rig, key: str) -> None:
+    """The second key contradicts a value that is stored while the node is down."""
     rig.cluster()
     rig.start()
     node, other = rig.relays[:2]
     node.stop()
     other.command("cluster", "health", "--without", node.name, "--wait", "60s")
     other.command("config", "set", "relay.max_received", "66")
-    (parts := node.path.with_suffix(".d")).mkdir(exist_ok=True)
-    (parts / "more.toml").write_text(line)
+    node.path.write_text(toml(node.settings | {"relay": node.settings["relay"] | {key: 77}}))
     unit = Unit(rig, node)
     for _ in range(2):
         rig.equal("the operator's start", unit.start(), 75)
-        rig.contains("the reason", unit.log.read_text(), reason)
+        rig.contains("the reason", unit.log.read_text(), key)
         rig.equal("the next start", unit.start(), None)
         wait_for("the node", lambda: node.request("/readyz").status == 200)
         rig.deliver(node.port)
         unit.stop()
-    (parts / "more.toml").unlink()
     node.start()
 
 

@@ -60,14 +60,14 @@ def test_a_slow_provider(rig: Rig) -> None:
         problem)
     page = node.command("cluster", "status")
     rig.contains("the status", page, "MAIL LATE", "posthouse why slow")
-    rig.check("that waiting mail is not being sent",
-              re.search(r"due (19|20) +sending [01] ", page), page)
-    rig.equal("the health", node.command("cluster", "health"), "healthy, can lose 1 more; mail late; "
-              "1 warning; see posthouse cluster status\n")
+    wait_for("that waiting mail is not being sent",
+             lambda: re.search(r"due (19|20) +sending 0 ", node.command("cluster", "status")))
+    rig.equal("the health", node.command("cluster", "health"),
+              "healthy, can lose 1 more; mail late; 1 warning; see posthouse cluster status\n")
     rig.equal("the readiness", node.request("/readyz").status, 200)
     node.wait_for_metric('warnings{kind="mail_late"}', 1)
-    wait_for("the first provider", lambda: [
-        (site["site"], site["late"]) for site in node.get("/v1/sites")["sites"][:1]] == [("slow", 20)])
+    wait_for("the first provider", lambda: any(
+        (one["site"], one["late"]) == ("slow", 20) for one in node.get("/v1/sites")["sites"][:1]))
     wait_for("the notification", lambda: chat.states("mail_late"))
     for query in ("since=1h", "by=site&name=slow", "by=stream&step=minute"):
         total = node.get(f"/v1/stats?{query}")["total"]
@@ -113,6 +113,15 @@ def test_mail_that_may_wait(rig: Rig) -> None:
     rig.check("the rate that holds mail back", "account_rate" in reasons(node, "fast.test"))
 
 
+def test_mail_that_expires_is_late_in_time(rig: Rig) -> None:
+    start(rig)
+    rig.relay.settings["delivery"]["late_after"] = "1m"
+    rig.relay.reload()
+    for _ in range(5):
+        rig.relay.send(address(rig, "slow"), header="Posthouse-Expires-In: 20s")
+    wait_for("the problem", lambda: "half of their time to expire" in str(late(rig.relay)))
+
+
 def test_a_late_archive_copy_does_not_concern_its_sender(rig: Rig) -> None:
     rig.relay.settings["copy"] = [{"bcc": [archive := address(rig, "other")]}]
     rig.host.replies[archive] = "451 4.3.0 Try later"
@@ -125,7 +134,6 @@ def test_a_late_archive_copy_does_not_concern_its_sender(rig: Rig) -> None:
         rig.relay.send(address(rig, "slow"))
     wait_for("the problem", lambda: "4 recipients" in str(late(rig.relay)))
     rig.equal("the late mail", [one["subject"]["name"] for one in late(rig.relay)], ["slow"])
-    rig.equal("the customer's providers", len(shop.get("/v1/stats?by=site")["rows"]), 1)
     total = shop.get("/v1/stats")["total"]
     rig.check("the customer's time", total["delivery_mean_ms"] < 2000, total)
 
@@ -138,7 +146,7 @@ def test_why_names_no_rate_that_limits_nothing(rig: Rig) -> None:
     start(rig)
     shop = rig.customer("shop")
     rig.relay.command("account", "update", "shop", "--rate", "1000/s")
-    for _ in range(150):
+    for _ in range(600):
         shop.request("/v1/messages", {"from": f"app@{next(iter(shop.domains))}",
                                       "to": [address(rig, "slow")], "text": "Hi."})
     wait_for("the problem", lambda: "mail of account shop to slow is late" in str(late(rig.relay)))

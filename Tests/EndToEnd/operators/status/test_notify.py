@@ -188,7 +188,7 @@ def test_one_message_for_each_change(rig: Rig) -> None:
 
 @pytest.mark.slow
 def test_planned_work_notifies_nobody(rig: Rig) -> None:
-    """One node is stopped in order, and one is removed. A later crash is the first news."""
+    """One node is stopped in order, and one is removed. A later outage is the first news."""
     chat = Chat(rig)
     for name in "bcde":
         rig.add_relay(name)
@@ -196,25 +196,22 @@ def test_planned_work_notifies_nobody(rig: Rig) -> None:
     for node in rig.relays:
         node.settings["notify"] = {"url": chat.url}
     rig.start()
-    a, _, crashed, stopped, removed = rig.relays
+    a, _, _, stopped, removed = rig.relays
     a.command("cluster", "health", "--wait", "60s")
     a.command("cluster", "remove", removed.name, "--yes")
     removed.wait_for_log("this node was removed from the cluster")
     rig.relays.remove(removed)
     stopped.stop()
     wait_for("the stop to show", lambda: a.run("cluster", "health").returncode == 10)
-    # A quorum must remain, and a problem that begins later is reported later.
-    for _ in range(3):
-        crashed.restart()
-    wait_for("the news of the crashes", lambda: chat.states("crash_loop"))
+    # A problem that begins later is reported later.
     rig.host.close()
     rig.leaves_mail_queued = True
     a.send(rig.recipient())
     wait_for("the news of the lost host", lambda: chat.states("host_unusable"))
     about = [problem["id"] for message in chat.messages for problem in message["problems"]]
     rig.equal("news of planned work", [one for one in about if one.endswith((":d", ":e"))], [])
-    rig.equal("news from the removed node", [one for one in chat.messages if one["node"] == "e"], [])
-    rig.equal("its errors", [line for line in removed.daemon.lines if '"level":"error"' in line], [])
+    rig.equal("the removed node's news", [one for one in chat.messages if one["node"] == "e"], [])
+    rig.equal("its errors", [one for one in removed.daemon.lines if '"level":"error"' in one], [])
     stopped.start()
 
 

@@ -55,6 +55,7 @@ class BalancerRig(Rig):
         self.haproxy = Daemon("haproxy", "-W", "-db", "-f", str(config))
         self.callback(self.haproxy.kill)
         wait_for("the start of HAProxy", lambda: all(map(is_listening, self.front.values())))
+        wait_for("its socket", (self.folder / "admin.sock").exists)
 
     def ask(self, command: str) -> list[str]:
         with socket.socket(socket.AF_UNIX) as stats:

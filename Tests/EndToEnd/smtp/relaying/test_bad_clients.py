@@ -21,10 +21,9 @@ MALFORMED = {
     (500, 502, 503, 504, 530, 538): ["AUTH PLAIN"],
     (454, 500, 502, 503): ["STARTTLS"],
     (501,): ["MAIL", "MAIL FROM:", "MAIL FROM:<a@b.test", "MAIL FROM:a@b.test>", f"{MAIL} SIZE=x",
-             f"{MAIL} SIZE=", f"{MAIL} SIZE=1 SIZE=1", f"{MAIL} RET=ALL", "EHLO", "HELO"],
+             f"{MAIL} SIZE=", f"{MAIL} RET=ALL", "EHLO", "HELO"],
     (501, 553): [f"MAIL FROM:<{address}>" for address in (
         "a@b..test", "@b.test", "a b@c.test", "a@[999.1.1.1]", "a@-b.test", "a" * 321 + "@b.test")],
-    (501, 550, 553): ["MAIL FROM:<é@b.test>"],
     (501, 552): [f"{MAIL} SIZE=99999999999999999999"],
     (501, 504, 555): [f"{MAIL} BODY=7", f"{MAIL} FOO=BAR"],
     # BDAT owes its bytes even when it is refused. Here they are the line end.

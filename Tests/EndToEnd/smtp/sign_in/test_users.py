@@ -53,11 +53,11 @@ def test_users_in_other_capitals(rig: SignInRig) -> None:
             sign_in(client := rig.connect(), "ALice", PASSWORD).must_be(235)
             rig.check_relays(client, "alice")
     with rig.case("the log tells why a login was refused"):
-        for user, reason in ("Alice", "wrong password"), ("alicia", "unknown user"):
+        for user, reason in ("alice", "wrong password"), ("alicia", "unknown user"):
             sasl.plain(rig.connect(), user, "mistyped").must_be(535)
             rig.relay.wait_for_log("authentication failed", f'"{user}"', reason)
         sasl.plain(rig.connect_without_tls(), "alice", PASSWORD).must_be(538)
-        rig.relay.wait_for_log("command refused", '"AUTH"', "Encryption required")
+        rig.relay.wait_for_log("command refused", '"AUTH PLAIN"', "Encryption required")
 
 
 def test_users_scram(rig: SignInRig) -> None:

@@ -93,7 +93,7 @@ def everything(app: Application) -> list[str]:
     """All that the account can list, without times and DNS checks, which move by themselves."""
     paths = [path for method, path, _ in operations(app.node.api)
              if method == "GET" and "{" not in path and path != "/v1/queue/summary"]
-    moving = r'\d\d:\d\d:[\d.]+Z|"(dns|problem|checked\w*)":("[^"]*"|null)'
+    moving = r'\d\d:\d\d:[\d.]+Z|"(dns|problem|checked\w*)":("[^"]*"|null)|"delivery_\w+_ms":\w+'
     return [re.sub(moving, "", comparable(app.request(path), "", "")[1]) for path in paths]
 
 

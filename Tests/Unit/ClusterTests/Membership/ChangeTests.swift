@@ -210,7 +210,7 @@ struct ChangeTests {
             self.reason(await self.refusal(rig, at: other, .promote, name)).contains("was removed"))
         // Its old disk stays outside.
         let alarms = { await rig.status(gone).alarms }
-        try await rig.wait { await alarms() == [.removed] }
+        try await rig.wait { await alarms() == ["removed"] }
         try await rig.kill(gone)
         try await rig.replaceDisk(gone)
         try await self.healthy(rig, [0, 1, 2])

@@ -5,6 +5,7 @@ import Primitives
 import QueueModel
 import Raft
 import SMTP
+import Storage
 import Testing
 
 @testable import Cluster
@@ -222,7 +223,7 @@ struct ThreeNodeTests {
             }
             return seen
         }
-        #expect(alarms == [[], [], [], [.stateDiffers], []])
+        #expect(alarms == [[], [], [], ["state_differs"], []])
         try await rig.end()
     }
 }

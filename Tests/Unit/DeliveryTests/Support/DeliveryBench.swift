@@ -190,7 +190,7 @@ final class NotingLeaseSource: LeaseSource {
                 String(buffer: head(queueID)) + String(buffer: content)))
     }
     func waiveReport(_ report: ReportID) { self.input.yield(.waived(report)) }
-    func note(connections: Int) {}
+    func note(connections: Int, idle: Int) {}
     func note(_ fault: StatusReason?, of destination: String) {
         self.rules.withLock { $0.faults[destination] = fault }
     }

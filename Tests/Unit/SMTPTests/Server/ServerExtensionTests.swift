@@ -63,13 +63,20 @@ struct ServerSecurityTests {
         #expect(t.events == ["auth joe "])
     }
 
+    @Test(arguments: ["JOE\0joe\0pw", "\0joe\0pw\0"])
+    func `PLAIN may repeat the name in other capitals, or end with NUL`(message: String) {
+        let t = ServerTrace(hasTLS: true)
+        t.send("AUTH PLAIN \(Base64.text(Array(message.utf8)))\r\n")
+        #expect(t.events == ["auth joe pw"])
+    }
+
     @Test func `refused logins and handshakes are told once, without their arguments`() {
         let t = ServerTrace(hasTLS: true)
         t.send("ehlo\r\nSTARTTLS\r\nAUTH CRAM-MD5\r\nAUTH LOGIN\r\nmail:secret\nBOGUS\r\n")
-        t.send("AUTH PLAIN \(self.plain("joe", "wrong"))\r\n")
-        #expect(
-            t.refusals.map(\.subject) == ["EHLO", "STARTTLS", "AUTH", "AUTH"].map { .command($0) })
-        #expect(t.refusals.map { $0.reply.prefix(3) } == ["501", "503", "504", "500"])
+        t.send("AUTH PLAIN \(self.plain("joe", "wrong"))\r\nAUTH secret\r\n")
+        let commands = ["EHLO", "STARTTLS", "AUTH CRAM-MD5", "AUTH LOGIN", "AUTH"]
+        #expect(t.refusals.map(\.subject) == commands.map { .command($0) })
+        #expect(t.refusals.map { $0.reply.prefix(3) } == ["501", "503", "504", "500", "504"])
     }
 
     @Test func `LOGIN in its three forms`() {
@@ -289,7 +296,7 @@ struct ServerParameterTests {
 
     @Test(arguments: [
         ("a+2Bb+C3", "a+2Bb+C3"), ("a+3db", "a+3Db"), ("a=b", "a+3Db"), ("a+feed", "a+2Bfeed"),
-        ("a+", "a+2B"), ("ü", "+C3+BC"), ("", nil),
+        ("a+", "a+2B"), ("ü", nil), ("", nil),
         (String(repeating: "e", count: 100), String(repeating: "e", count: 100)),
         (String(repeating: "e", count: 101), nil),
     ]) func `ENVID is repaired, or ignored if it cannot be passed on`(given: String, kept: String?)
@@ -311,6 +318,19 @@ struct ServerParameterTests {
             #expect(envelopes.map(\.utf8) == [isUTF8])
             #expect(envelopes.contains { [$0.sender, $0.recipients[0].address].contains(meant) })
         }
+    }
+
+    @Test func `a refused recipient does not make the message need SMTPUTF8`() {
+        let t = ServerTrace(isTrusted: true)
+        t.recipients["jörg@y"] = .fixed(.relayDenied)
+        t.send("MAIL FROM:<>\r\nRCPT TO:<b@y>\r\nRCPT TO:<jörg@y>\r\nDATA\r\n.\r\n")
+        #expect(t.submissions.map(\.envelope.utf8) == [false])
+    }
+
+    @Test func `a PROXY header that the listener does not expect ends the session`() {
+        let t = ServerTrace(isTrusted: true)
+        #expect(t.send("PROXY UNKNOWN\r\nMAIL FROM:<>\r\n") == "500 5.5.1 This is SMTP")
+        #expect(t.isClosed && t.refusals.map(\.subject) == [.command("PROXY")])
     }
 
     @Test(arguments: ["<a@x, b@y>", "<a@x (A), b@y (B)>", "<\"a@x\",\"b@y\">"])
@@ -356,7 +376,8 @@ struct ServerParameterTests {
     }
 
     @Test(arguments: [
-        ("rfc822;a+b@y", "rfc822;a+2Bb@y"), ("rfc822;", nil), ("x.y;a", nil),
+        ("rfc822;a+b@y", "rfc822;a+2Bb@y"), ("rfc822;", nil), ("rfc822;ü@y", nil),
+        ("utf-8;ü=@y", "utf-8;ü\\x{3D}@y"), ("x.y;a", nil),
         ("x;" + String(repeating: "o", count: 498), "x;" + String(repeating: "o", count: 498)),
         ("x;" + String(repeating: "o", count: 499), nil),
     ]) func `ORCPT is repaired, or ignored if it cannot be passed on`(given: String, kept: String?)

@@ -1,7 +1,8 @@
 import NIOCore
-import SMTP
 import TestSupport
 import Testing
+
+@testable import SMTP
 
 @Suite("Server session, RFC 5321 §3 and §4.1")
 struct ServerOrderTests {
@@ -163,13 +164,22 @@ struct ServerOrderTests {
 
     @Test(arguments: [true, false])
     func `accepted mail forgives the errors of a client that may relay`(isTrusted: Bool) {
-        let bad = "RCPT TO:<b@..>\r\n"
-        for round in [self.mail + bad + self.rcpt + "DATA\r\n.\r\nBOGUS\r\n", bad + self.rcpt] {
+        let message = "BOGUS\r\n" + self.mail + self.rcpt + "DATA\r\n.\r\n"
+        let list = (0..<5).map { "RCPT TO:<b@..>\r\nRCPT TO:<b\($0)@y.example>\r\n" }
+        for dialogue in [String(repeating: message, count: 5), self.mail + list.joined()] {
             let t = ServerTrace(limits: ServerLimits(errors: 3), isTrusted: isTrusted)
-            t.send("EHLO c\r\n" + (round.hasPrefix(bad) ? self.mail : ""))
-            t.send(String(repeating: round, count: 5))
+            t.send("EHLO c\r\n" + dialogue)
             #expect(t.isClosed != isTrusted)
         }
+    }
+
+    @Test(arguments: [true, false])
+    func `a pipelined DATA is no second error of a client that may relay`(isTrusted: Bool) {
+        let t = ServerTrace(limits: ServerLimits(errors: 3), isTrusted: isTrusted)
+        let round = "EHLO c\r\n" + self.mail + "RCPT TO:<b@x,y>\r\nDATA\r\n"
+        #expect(t.send(round).hasSuffix("554 5.5.1 No valid recipients"))
+        t.send(round + round)
+        #expect(t.isClosed != isTrusted)
     }
 
     @Test func `a client that may relay is ended if none of its messages is accepted`() {
@@ -183,13 +193,14 @@ struct ServerOrderTests {
     func `only a stranger has a limit on messages by default`(isTrusted: Bool) {
         let t = ServerTrace(isTrusted: isTrusted)
         t.send("EHLO c\r\n")
-        for _ in 1..<ServerSession.strangerMessages { t.session.countMessage() }
+        for _ in 1..<ServerLimits.strangerMessages { t.session.countMessage() }
         #expect(t.send(self.mail + self.rcpt + "DATA\r\n.\r\n").contains("Ok id="))
         #expect(t.send(self.mail).hasPrefix(isTrusted ? "250" : "421"))
     }
 
-    @Test func `messages up to the limit are taken, then MAIL is 421`() {
-        let t = ServerTrace(limits: ServerLimits(messages: 2))
+    @Test(arguments: [true, false])
+    func `messages up to the limit are taken, then MAIL is 421`(isTrusted: Bool) {
+        let t = ServerTrace(limits: ServerLimits(messages: 2), isTrusted: isTrusted)
         t.send("EHLO c\r\n")
         let message = self.mail + self.rcpt + "DATA\r\n.\r\n"
         #expect(t.send(message).hasSuffix("250 2.0.0 Ok id=A-1"))

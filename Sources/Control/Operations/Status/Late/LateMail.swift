@@ -39,6 +39,8 @@ struct LateMail {
         static let doubtfulMailboxes = OverdueMail.mailboxesMax
         /// Mail that becomes late within this time of other mail belongs to the same incident.
         static let incident = Duration.seconds(3600)
+        /// That does not hold for mail of this many times as many recipients.
+        static let factorForOwnIncident = 3
     }
 
     /// The late mail of a provider or an account. Mail without an account has the empty name.
@@ -51,17 +53,24 @@ struct LateMail {
         var isSubsiding = false
     }
 
+    private struct Span {
+        let since: Instant
+        /// The most recipients that the finding has had.
+        var peak = 0
+        /// When the finding was last part of another one.
+        var partAt: Instant?
+    }
+
     typealias Groups = [OverdueMail.Group: OverdueMail.Count]
 
     /// The groups that were late at the last look.
     private var lasting: Set<OverdueMail.Group> = []
-    /// When each finding began, and when it was last part of another one.
-    private var spans: [StatusReason.Subject: (since: Instant, partAt: Instant?)] = [:]
+    private var spans: [StatusReason.Subject: Span] = [:]
     private var intended: [OverdueMail.Group: Int] = [:]
     /// Old mail that is released, or that its account's rate lets go, gets the limit anew.
     private var releases: [(recipients: [OverdueMail.Group: Int], at: Instant)] = []
 
-    /// - Parameter delivered: one for each age class. It may be empty if `needsDeliveries` is false.
+    /// - Parameter delivered: one for each age class, or none if `needsDeliveries` is false.
     mutating func look(
         at overdue: OverdueMail, _ delivered: [DeliveredMail], isNamed: @escaping (String) -> Bool,
         _ now: Instant
@@ -137,24 +146,26 @@ struct LateMail {
         _ found: [StatusReason.Subject: Groups], _ limit: Duration, _ now: Instant
     ) -> [Finding] {
         self.spans = self.spans.filter { found[$0.key] != nil }
-        for subject in found.keys where self.spans[subject] == nil {
-            self.spans[subject] = (now, nil)
+        for (subject, groups) in found {
+            var span = self.spans[subject] ?? Span(since: now)
+            span.peak = max(span.peak, groups.recipients)
+            self.spans[subject] = span
         }
-        let ordered = self.spans.map {
-            (subject: $0.key, span: $0.value, groups: found[$0.key] ?? [:])
+        let ordered = self.spans.sorted {
+            ($0.value.since, $1.value.peak, $0.key.name)
+                < ($1.value.since, $0.value.peak, $1.key.name)
         }
-        .sorted {
-            ($0.span.since, $0.subject.name) < ($1.span.since, $1.subject.name)
-        }
-        var first: (subject: StatusReason.Subject, since: Instant)?
-        return ordered.map { subject, span, groups in
-            var finding = Finding(subject: subject, groups: groups)
-            if let first, span.since - first.since < Limit.incident {
+        var first: (subject: StatusReason.Subject, span: Span)?
+        return ordered.map { subject, span in
+            var finding = Finding(subject: subject, groups: found[subject] ?? [:])
+            if let first, span.since - first.span.since < Limit.incident,
+                span.peak < Limit.factorForOwnIncident * first.span.peak
+            {
                 finding.part = first.subject
                 self.spans[subject]?.partAt = now
             } else {
-                first = (subject, span.since)
-                finding.isSubsiding = span.partAt.map { now - $0 < limit } ?? false
+                finding.isSubsiding = first == nil && span.partAt.map { now - $0 < limit } == true
+                first = (subject, span)
             }
             return finding
         }

@@ -17,10 +17,11 @@ extension LateMail.Finding {
         let (count, provider) = (self.groups.recipients, self.groups.mainProvider.name)
         let account = Set(self.groups.keys.map(\.account)).only?.nilIfEmpty
         let others = Set(self.groups.keys.map(\.provider)).count > 1 ? " and other providers" : ""
+        let time = self.groups.oldest < limit ? "half of their time to expire" : limit.roughText
         var sentence =
             "mail \(account.map { "of account \($0) " } ?? "")to \(providerTitle(provider))"
             + "\(others) is late: \(count) \(count == 1 ? "recipient has" : "recipients have") "
-            + "waited more than \(limit.roughText), the longest \(self.groups.oldest.roughText)"
+            + "waited more than \(time), the longest \(self.groups.oldest.roughText)"
         let cause = mostFrequent(late.compactMap(\.cause).map { ($0, 1) })
         let typical = late.filter { $0.cause == cause }
         if let cause {
@@ -49,9 +50,10 @@ extension LateMail.Finding {
         if cause == .throttled, let end = (late + last).compactMap(\.nextAttempt).max(), end > now {
             return "the mail that waits now needs about \((end - now).roughText)"
         }
-        guard let next = late.compactMap(\.nextAttempt).min(), next > now else {
-            return "the end is unknown"
-        }
+        // Mail that waits for a pause is tried as soon as the pause ends, whatever its own time.
+        guard [.retry, .unreachable].contains(cause),
+            let next = late.compactMap(\.nextAttempt).min(), next > now
+        else { return "the end is unknown" }
         return "the end is unknown, and the next attempt is in \((next - now).roughText)"
     }
 }
@@ -63,7 +65,7 @@ extension WaitCause {
         case .providerPaused: "sending is paused, because the provider has refused mail"
         case .retry: "the attempts were deferred"
         case .unreachable: "no host can be used"
-        case .noSource: "no node has an address from which to send this mail"
+        case .noSource: "no node delivers mail, or none has an address for this mail"
         case .sourcePaused: "the source addresses are paused or refused"
         case .domainLimited: "the provider limits the sender's domain"
         case .dkimRecordLost: "the sender's DKIM record is missing or wrong"

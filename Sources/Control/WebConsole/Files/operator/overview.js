@@ -198,7 +198,7 @@ function totalTiles({ total, range }) {
       href: search("returned,bounced,expired") },
     { title: "Hard bounce rate", value: percent(total.bad_mailbox_rate), href: url(["senders"]) },
     { title: "Complaints", value: count(total.complained), href: search("complained") },
-    { title: "95 % delivered in", value: slowest === null ? NOTHING : duration(slowest) },
+    { title: "Time to delivery, 95 %", value: slowest === null ? NOTHING : duration(slowest) },
   ]);
 }
 

@@ -194,7 +194,7 @@ function mailCards({ view, account }) {
     above: totals, onData: ({ total }) => update(totals, tiles([
       ...["accepted", "delivered", "returned", "bounced", "complained", "suppressed"].map(kind =>
         ({ title: stateTitle(kind), value: count(total[kind]) })),
-      { title: "95 % delivered in", value: span(total.delivery_p95_ms && total.delivery_p95_ms / 1000) }])) });
+      { title: "Time to delivery, 95 %", value: span(total.delivery_p95_ms && total.delivery_p95_ms / 1000) }])) });
   let searchedFor = 0;
   const shown = view.every(SLOW_MS, async () => {
     const [domains, sites, streams, lists] = await Promise.all(["domain", "site", "stream", "list"].map(by =>
