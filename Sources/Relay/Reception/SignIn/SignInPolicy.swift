@@ -205,8 +205,8 @@ final class SignInPolicy: Sendable {
         return now.key != credential.key || now.stored != credential.stored
     }
 
-    /// Whether a session that has signed in with `credential` must end. Changes of a file alone
-    /// end no session.
+    /// Whether a session that has signed in with `credential` must end at once. After a change of a
+    /// file alone, it ends at its session timeout.
     func revokes(_ credential: Credential) -> Bool {
         (!credential.isFromFile || self.isAdopted(credential.name)) && self.hasChanged(credential)
     }
