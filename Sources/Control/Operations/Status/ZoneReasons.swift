@@ -5,6 +5,7 @@
 //           be healthy.
 // See       ZoneTolerance (the facts); Docs/Reference/Status.md.
 
+import API
 import Cluster
 import NodeAPI
 import Primitives
