@@ -105,7 +105,7 @@ def test_without_an_account(rig: MarksRig) -> None:
 
 @pytest.mark.release("0.6.0")
 def test_narrowing_an_earlier_import(rig: MarksRig) -> None:
-    """The steps of Docs/Guides/MoveSuppressions.md, with and without the imported file."""
+    """The steps of Docs/Reference/Changelog.md, with and without the imported file."""
     node = rig.relay
     node.program = releases.program("0.6.0")
     node.settings["suppression"] = {"enabled": True}
