@@ -9,7 +9,10 @@ from kit.certificates import Certificate
 from kit.dkim_key import Key
 from kit.system import ROOT
 
-FILES = {"blog.token": f"phk_PH{'A' * 18}_{'a' * 40}\n", "example.com.dkim": Key().pem.decode(),
+TOKEN = f"phk_PH{'A' * 18}_{'a' * 40}\n"
+DKIM_KEY = Key().pem.decode()
+FILES = {"blog.token": TOKEN, "shop-app.token": TOKEN,
+         "example.com.dkim": DKIM_KEY, "shop.example.pem": DKIM_KEY,
          "aliases": "sales: bob@example.com\n", "blocked-networks.txt": "192.0.2.99\n", "users": "",
          "postfix_domains": "lists.example.com OK\n",
          "postfix_lmtp": "staff@lists.example.com lmtp:[127.0.0.1]:8024\n"}
@@ -33,7 +36,7 @@ def with_files(text: str, folder: Path) -> str:
         path.write_text(FILES.get(path.name, secret))
         return f'"{path}"'
 
-    return re.sub(r'"(/(?:etc|var/lib/mailman3)/[^"]+)"', create, text)
+    return re.sub(r'"(/(?:etc|run/secrets|var/lib/mailman3)/[^"]+)"', create, text)
 
 
 def examples(folder: Path) -> Iterator[tuple[str, str]]:

@@ -38,7 +38,6 @@ CANNOT_RUN = {
 CONTEXT = {
     'sign = "once"': '[[route]]\ndomains = ["*"]\nvia = "smtp://smtp.provider.example"\n',
     "# all but that domain": '[[access]]\ndo = "refuse"\n',
-    'listeners = ["0.0.0.0:25"]': '[[listener]]\naddress = "0.0.0.0:25"\n',
 }
 TABLES = {"domains": "shop.example OK", "users": "ann@example.com OK", "senders": "spam.example OK",
           "virtual": "info@example.com bob@example.com", "transport": "shop.example discard:"}
