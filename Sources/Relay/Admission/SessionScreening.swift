@@ -98,7 +98,8 @@ extension AdmissionSession {
 
     /// No alias, route or next host has a say about such an address.
     func isSimulator(_ address: String) -> Bool {
-        self.customer != nil && SimulatedResult(address: address) != nil
+        (self.customer != nil || self.principal.keyAccount != nil)
+            && SimulatedResult(address: address) != nil
     }
 
     /// Call after the filters and before the aliases.

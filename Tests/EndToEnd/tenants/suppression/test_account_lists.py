@@ -4,6 +4,8 @@ import datetime
 import subprocess
 from urllib.parse import urlencode
 
+import pytest
+
 from kit.application import Application
 from kit.http_client import Answer, request
 from kit.milter_protocol import CONTINUE, END, add_recipient
@@ -180,12 +182,14 @@ def test_bounces(rig: AccountRig) -> None:
     rig.equal("undone", shop.request(REMOVE, {"since_ms": 3_600_000}).json["changed"], 1)
 
 
-def test_simulator(rig: AccountRig) -> None:
+@pytest.mark.parametrize("kind", ["--no-own", "--own"])
+def test_simulator(rig: AccountRig, kind: str) -> None:
     node = rig.relay
     port = node.add_submission()
     node.settings["copy"] = [{"bcc": [ARCHIVE]}]
     node.settings["alias"] = [{"match": "*@simulator.amazonses.com", "to": ["alias@far.test"]}]
     rig.start()
+    node.command("account", "create", "shop", kind)
     live, test = rig.application("shop"), rig.application("shop", "--test")
     expected = {"delivered+a@simulator.posthouse.test": "delivered",
                 "bounced@simulator.posthouse.test": "returned",
