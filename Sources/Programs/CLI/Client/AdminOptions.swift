@@ -39,7 +39,7 @@ package struct AdminAddress: ParsableArguments {
             return try self.client(at: text, terminal)
         }
         let given = config ?? self.nodeConfig
-        let named = given ?? terminal.statedVariable("POSTHOUSE_CONFIG")
+        let named = given ?? terminal.namedSettingsFile
         // A slip in this name must not send the command to another node.
         if let named, !SetupFiles.exists(named) {
             let source = given == nil ? "$POSTHOUSE_CONFIG" : "--config"

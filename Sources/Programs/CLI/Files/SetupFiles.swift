@@ -12,6 +12,9 @@ package enum SetupFiles {
         access(Self.systemSettings, F_OK) == 0 || errno == EACCES
     }
 
+    /// Says in the help of `--config` what `Terminal.settingsFile` returns.
+    package static let defaultsText = "Defaults to $POSTHOUSE_CONFIG, then \(Self.systemSettings)."
+
     /// The system's settings file, or else the one that `serve --via` has written.
     package static var defaultSettings: String {
         let written = Self.settings(inData: Self.dataWithoutFile(.current))
@@ -139,8 +142,9 @@ package enum SetupFiles {
 }
 
 extension Terminal {
+    /// The settings file that the environment names.
+    package var namedSettingsFile: String? { self.statedVariable("POSTHOUSE_CONFIG") }
+
     /// The file of settings for a command without `--config`.
-    package var settingsFile: String {
-        self.statedVariable("POSTHOUSE_CONFIG") ?? SetupFiles.defaultSettings
-    }
+    package var settingsFile: String { self.namedSettingsFile ?? SetupFiles.defaultSettings }
 }

@@ -42,33 +42,34 @@ struct CheckConfigCommand: CLICommand {
             each file.
             """
     )
-    @Option(help: "The settings file.")
-    var config = SetupFiles.defaultSettings
+    @Option(help: "The settings file. \(SetupFiles.defaultsText)")
+    var config: String?
     @Flag(help: "Check only the local files, as `serve` reads them with the same option.")
     var withoutClusterSettings = false
 
     func perform(_ terminal: Terminal) throws(CommandFailure) {
+        let file = self.config ?? terminal.settingsFile
         let (node, access) = try NodeSettings.forCheck(
-            self.config, withCluster: !self.withoutClusterSettings, terminal)
+            file, withCluster: !self.withoutClusterSettings, terminal)
         let check = ConfigCheck(node.settings, now: terminal.wallTime)
         let certificates = check.certificates
-        node.settings.lookups.attach(RemoteTables(config: self.config))
-        let upgrade = UpgradeCheck(node, running: AdminClient.running(self.config))
+        node.settings.lookups.attach(RemoteTables(config: file))
+        let upgrade = UpgradeCheck(node, running: AdminClient.running(file))
         let faults =
-            access.faults + certificates.faults + self.closingFaults(of: node.combined)
+            access.faults + certificates.faults + self.closingFaults(of: node.combined, in: file)
             + upgrade.faults
-        for fault in faults { terminal.tell(fault.text(in: self.config)) }
+        for fault in faults { terminal.tell(fault.text(in: file)) }
         if !faults.isEmpty { throw CommandFailure(.configuration) }
         // Without a node, there is no status that would show the waiting mail.
-        let hasNode = AdminClient.running(self.config) != nil
+        let hasNode = AdminClient.running(file) != nil
         let unverified = hasNode ? [] : VerificationCheck.faults(node.settings)
         for warning in access.warnings + check.warnings + certificates.warnings + unverified {
-            terminal.tell(warning.text(in: self.config, note: "warning: "))
+            terminal.tell(warning.text(in: file, note: "warning: "))
         }
-        for text in node.narrowingNotes { terminal.tell("\(self.config): warning: \(text)") }
+        for text in node.narrowingNotes { terminal.tell("\(file): warning: \(text)") }
         if !node.differing.isEmpty {
             terminal.tell(
-                "\(self.config): warning: the cluster's settings apply where the files differ in "
+                "\(file): warning: the cluster's settings apply where the files differ in "
                     + "\(node.differing.joined(separator: ", ")); copy the newer files to this "
                     + "node, or run posthouse config submit to make these files count")
         }
@@ -76,14 +77,14 @@ struct CheckConfigCommand: CLICommand {
             terminal.tell("\(note.place): note: \(note.key) replaces the cluster's")
         }
         let under = node.version.map { ", over version \($0) of the cluster's settings" } ?? ""
-        terminal.write("\(self.config): no faults\(under)\n")
+        terminal.write("\(file): no faults\(under)\n")
     }
 
     /// A reload refuses files that would close the stored listeners of the running node.
-    private func closingFaults(of combined: CombinedSettings) -> [SettingsFault] {
+    private func closingFaults(of combined: CombinedSettings, in file: String) -> [SettingsFault] {
         guard !combined.overrides.isEmpty else { return [] }
         // Without a running node, the next step is a start, which refuses no override.
-        let running = try? AdminClient.running(self.config)?.call(API.effectiveConfig).value
+        let running = try? AdminClient.running(file)?.call(API.effectiveConfig).value
         let stored = (running?.values ?? []).filter {
             $0.key.hasPrefix("listener[") && $0.key.hasSuffix(".address")
                 && $0.origin.hasPrefix("cluster version")

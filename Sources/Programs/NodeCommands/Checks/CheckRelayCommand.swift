@@ -33,8 +33,8 @@ struct CheckRelayCommand: CLICommand {
             suppression list, or check the token in a return address.
             """)
 
-    @Option(help: "The settings file.")
-    var config = SetupFiles.defaultSettings
+    @Option(help: "The settings file. \(SetupFiles.defaultsText)")
+    var config: String?
     @Option(help: "The submission method. `posthouse send` uses http.")
     var wayIn = SubmissionMethod.smtp
     @Option(help: "The local user who runs sendmail, or who uses HTTP without a token.")
@@ -76,18 +76,19 @@ struct CheckRelayCommand: CLICommand {
             throw CommandFailure(.usage, "name one recipient at least")
         }
         try self.checkOptions()
-        let node = try NodeSettings(self.config, terminal)
+        let file = self.config ?? terminal.settingsFile
+        let node = try NodeSettings(file, terminal)
         let (settings, version) = (node.settings, node.version)
         let (sender, recipients) = (
             try Self.address(self.sender), try self.recipients.map(Self.address)
         )
         let keyed = try self.account.map { name throws(CommandFailure) in
-            try RelayAccount(named: name, key: self.user, from: .running(self.config))
+            try RelayAccount(named: name, key: self.user, from: .running(file))
         }
         var stored = keyed
         if keyed == nil {
             stored = try RelayAccount(
-                of: try self.client(settings), settings, from: .running(self.config))
+                of: try self.client(settings), settings, from: .running(file))
         }
         let admission = AdmissionTrial(
             settings, stored: stored?.account, on: MultiThreadedEventLoopGroup.singleton.next())
@@ -96,7 +97,7 @@ struct CheckRelayCommand: CLICommand {
             let listener = try self.listener(of: settings)
             let trial = RelayDryRun(
                 settings, admission, listener, caller: try self.caller(at: listener),
-                users: keyed == nil ? try self.users(settings) : nil, keyed: keyed,
+                users: keyed == nil ? try self.users(settings, in: file) : nil, keyed: keyed,
                 hasTLS: self.tls || listener.tls == .implicit)
             report = trial.run(
                 user: keyed?.key.id ?? self.user, sender: sender, recipients: recipients)
@@ -114,7 +115,7 @@ struct CheckRelayCommand: CLICommand {
         report.stored = stored
         let way = RelayTrace(
             report, admission.policy, try self.routeClient(report, admission.policy),
-            node: AdminClient.running(self.config))
+            node: AdminClient.running(file))
         if !way.isPlain { for gap in way.gaps { terminal.tell("note: \(Human.safe(gap))") } }
         terminal.show(report.json(way), as: self.output.format) { report.table(way) }
         guard report.answers.allSatisfy(\.isAccepted) else { throw CommandFailure(.notPermitted) }
@@ -183,7 +184,7 @@ struct CheckRelayCommand: CLICommand {
     private func listener(of settings: Settings) throws(CommandFailure) -> Settings.Listener {
         let names = settings.listeners.map(\.address.description)
         guard let first = settings.listeners.first else {
-            throw CommandFailure(.configuration, "\(self.config) has no [[listener]]")
+            throw CommandFailure(.configuration, "the settings have no [[listener]]")
         }
         guard let name = self.listener else { return first }
         guard let place = names.firstIndex(of: name) else {
@@ -210,12 +211,12 @@ struct CheckRelayCommand: CLICommand {
     }
 
     /// Only a running node knows the cluster's users. Without its answer, the file decides.
-    private func users(_ settings: Settings) throws(CommandFailure) -> UserFile? {
+    private func users(_ settings: Settings, in file: String) throws(CommandFailure) -> UserFile? {
         var query = UserQuery()
         query.name = self.user
         guard let user, UserFile.isValid(name: user), settings.relay.dovecot == nil,
             // A node that does not answer is like none.
-            let known = try? AdminClient.running(self.config)?.call(API.listUsers, query: query)
+            let known = try? AdminClient.running(file)?.call(API.listUsers, query: query)
         else { return try Self.usersInFile(settings) }
         var users = UserFile()
         if !known.value.users.isEmpty { users.set(user, hash: "unused") }

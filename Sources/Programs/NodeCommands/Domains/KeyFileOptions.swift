@@ -10,7 +10,7 @@ import Settings
 
 struct KeyFileOptions: ParsableArguments {
 
-    @Option(help: "The settings file. Defaults to /etc/posthouse/posthouse.toml, if it exists.")
+    @Option(help: "The settings file. \(SetupFiles.defaultsText)")
     var config: String?
     @Option(
         help: ArgumentHelp(
@@ -19,8 +19,9 @@ struct KeyFileOptions: ParsableArguments {
 
     func settings(_ terminal: Terminal) throws(CommandFailure) -> Settings {
         var settings = Settings()
-        if self.config != nil || access(SetupFiles.defaultSettings, F_OK) == 0 {
-            settings = try NodeSettings.load(self.config ?? SetupFiles.defaultSettings, terminal)
+        let named = self.config ?? terminal.namedSettingsFile
+        if named != nil || access(SetupFiles.defaultSettings, F_OK) == 0 {
+            settings = try NodeSettings.load(named ?? SetupFiles.defaultSettings, terminal)
         }
         guard self.keys != "" else { throw CommandFailure(.usage, "--keys is empty") }
         if let keys { settings.dkim.keys = KeyPattern(keys) ?? KeyPattern(directory: keys) }

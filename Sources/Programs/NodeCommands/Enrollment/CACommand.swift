@@ -100,7 +100,7 @@ struct CAShow: CLICommand {
             """
     )
     @Option(
-        help: "The settings file. Defaults to $POSTHOUSE_CONFIG, then \(SetupFiles.systemSettings)."
+        help: "The settings file. \(SetupFiles.defaultsText)"
     )
     var config: String?
 

@@ -20,7 +20,8 @@ struct InitCommand: CLICommand {
     @OptionGroup var options: NewNodeOptions
 
     func perform(_ terminal: Terminal) throws(CommandFailure) {
-        try Installation.change(self.options.config, terminal) { machine throws(CommandFailure) in
+        let file = self.options.config ?? terminal.settingsFile
+        try Installation.change(file, terminal) { machine throws(CommandFailure) in
             let node = try NewNode(self.options, machine.settings, peer: nil)
             let service = RelayService(machine, terminal)
             if let cluster = machine.settings.cluster {

@@ -56,7 +56,8 @@ struct JoinCommand: CLICommand {
     }
 
     func perform(_ terminal: Terminal) throws(CommandFailure) {
-        try Installation.change(self.options.config, terminal) { machine throws(CommandFailure) in
+        let file = self.options.config ?? terminal.settingsFile
+        try Installation.change(file, terminal) { machine throws(CommandFailure) in
             let address = try NewNode.endpoint(self.address)
             let token = try JoinToken.read(self.tokenFile, terminal)
             let client = JoinClient(address: address, secret: token.secret, token: token)

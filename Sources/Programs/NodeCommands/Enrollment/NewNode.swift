@@ -10,8 +10,8 @@ import Primitives
 import Settings
 
 struct NewNodeOptions: ParsableArguments {
-    @Option(help: "The settings file, which is created if it does not exist.")
-    var config = SetupFiles.defaultSettings
+    @Option(help: "The settings file, which is created if missing. \(SetupFiles.defaultsText)")
+    var config: String?
     @Option(help: "This node's name. Defaults to node.name, then the host name.")
     var node: String?
     @Option(

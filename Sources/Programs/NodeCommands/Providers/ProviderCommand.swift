@@ -34,17 +34,18 @@ struct ProviderCommand: CommandWithExamples {
 
 struct ProviderOptions: ParsableArguments {
     @Option(
-        help: "The settings file. Defaults to /etc/posthouse/posthouse.toml, if it is readable.")
+        help: "The settings file. \(SetupFiles.defaultsText)")
     var config: String?
     @OptionGroup var output: OutputOption
 
     func settings(_ terminal: Terminal) throws(CommandFailure) -> Settings {
         let usual = SetupFiles.defaultSettings
-        if self.config == nil, access(usual, R_OK) != 0 {
+        let named = self.config ?? terminal.namedSettingsFile
+        if named == nil, access(usual, R_OK) != 0 {
             if errno != ENOENT { terminal.tell("note: \(usual) cannot be read; it is left out") }
             return Settings()
         }
-        return try NodeSettings.load(self.config ?? usual, terminal)
+        return try NodeSettings.load(named ?? usual, terminal)
     }
 }
 

@@ -89,7 +89,7 @@ struct BackupSave: RecoveryCommand {
     }
 
     private func readDisk(_ write: AdminClient.Sink, _ terminal: Terminal) throws -> Salvage {
-        let local = try LocalNode(config: self.config ?? SetupFiles.defaultSettings, terminal)
+        let local = try LocalNode(config: self.config ?? terminal.settingsFile, terminal)
         return try local.salvage { salvage in
             var encoder = BackupEncoder()
             try salvage.read { if let bytes = encoder.add($0) { try write(bytes) } }
@@ -138,7 +138,7 @@ struct BackupRestore: RecoveryCommand {
     @OptionGroup var options: NewClusterOptions
 
     func attempt(_ terminal: Terminal) throws {
-        let local = try LocalNode(config: self.options.config, terminal)
+        let local = try LocalNode(config: self.options.config ?? terminal.settingsFile, terminal)
         let backup = try BackupFile(self.file)
         let theirs = try BackupSummary(of: backup.read).header.origin
         let ours = local.settings.backupOrigin

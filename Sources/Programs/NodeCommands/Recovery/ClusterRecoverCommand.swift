@@ -30,7 +30,7 @@ struct ClusterRecoverCommand: RecoveryCommand {
     @OptionGroup var options: NewClusterOptions
 
     func attempt(_ terminal: Terminal) throws {
-        let local = try LocalNode(config: self.options.config, terminal)
+        let local = try LocalNode(config: self.options.config ?? terminal.settingsFile, terminal)
         let backups = try self.with.map { try BackupFile($0) }
         let keys = try self.options.givenKeys()
         try local.open(needsLog: true) { node in

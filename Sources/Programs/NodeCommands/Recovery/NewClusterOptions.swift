@@ -11,8 +11,8 @@ import Settings
 import Storage
 
 struct NewClusterOptions: ParsableArguments {
-    @Option(help: "The settings file of this node.")
-    var config = SetupFiles.defaultSettings
+    @Option(help: "The settings file of this node. \(SetupFiles.defaultsText)")
+    var config: String?
     @Option(
         help: ArgumentHelp(
             "A file from 'posthouse seal export', if this node does not have the seal key.",

@@ -8,6 +8,8 @@ import ssl
 import subprocess
 from pathlib import Path
 
+import pytest
+
 from kit.certificates import Certificate
 from kit.messages import SENDER
 from kit.node import TOKEN, Node
@@ -118,6 +120,22 @@ def test_root(rig: Rig) -> None:
     with rig.case("a node that stops removes it"):
         node.stop()
         rig.check("no socket", not (node.data / "admin.sock").exists())
+
+
+@pytest.mark.parametrize("line", [
+    "check config", "check relay a@relay.test b@far.test", "check sender a@relay.test",
+    "provider show far.test", "init", "join 127.0.0.1:1 --join-token-file TOKEN",
+    "backup save --offline BACKUP", "backup restore BACKUP --dry-run", "cluster recover --dry-run"])
+def test_the_variable_names_the_settings_file(rig: Rig, line: str) -> None:
+    """Otherwise the commands of one shell would act on two different nodes."""
+    named, other = rig.folder / "named.toml", rig.folder / "other"
+    (other / "etc").mkdir(parents=True)
+    # A command that ignores the variable finds the second file, and not the one of this machine.
+    for path in (named, other / "etc/posthouse.toml"):
+        path.write_text("[relay\n")
+    line = line.replace("BACKUP", f"{rig.folder}/backup").replace("TOKEN", "/dev/null")
+    shell = Shell(rig, POSTHOUSE_CONFIG=str(named), POSTHOUSE_DATA=str(other))
+    shell.ends(line, 78, f"{named}:1")
 
 
 def test_login(rig: Rig) -> None:
