@@ -60,23 +60,28 @@ package enum SettingsPrinter {
     }
 
     private static let introduction = """
-        The settings are in a TOML file, whose path you give with `--config`. Unknown keys are \
-        errors. Write a size as `"25MB"` (B, KB, MB and GB are powers of 1000; KiB, MiB and GiB \
-        are powers of 1024), and a duration as `"90s"` (ms, s, m, h or d). `posthouse check \
-        config` reports every error with its line and a remedy, and warns about valid but risky \
-        settings. `Config/posthouse.toml` is a complete example.
+        Settings are written in TOML. Store them with the `config` commands (see \
+        Docs/Guides/Configure.md), or write them in a node's files. Unknown keys are errors. Write \
+        a size as `"25MB"` (B, KB, MB and GB are powers of 1000; KiB, MiB and GiB are powers of \
+        1024), and a duration as `"90s"` (ms, s, m, h or d). `posthouse check config` reports \
+        every error with its line and a remedy, and warns about valid but risky settings. \
+        `Config/posthouse.toml` is a complete example.
 
-        The column *change* shows whether a change takes effect after a reload (SIGHUP), or only \
-        after a restart.
+        The column *change* shows whether a change takes effect only after a restart. Any other \
+        change takes effect when a command stores it, or when you reload (SIGHUP) the node whose \
+        file you have edited.
 
-        After the main file, Posthouse reads the files `posthouse.d/*.toml` beside it, in the \
-        order of their names. This lets you use a separate file for each customer.
+        A node reads its main file, and then the files `posthouse.d/*.toml` beside it, in the \
+        order of their names. These files combine with the settings that commands have stored:
 
-        - A key in a later file replaces the earlier value. Some lists, which are marked below, \
-        are extended instead, even if the main file leaves them at their default.
-        - The repeated tables of all files are combined. Routes, rewrites, aliases, copies, TLS \
-        overrides and accounts in `posthouse.d` are tried before those in the main file. A table \
-        for the domain `"*"` is tried after the tables of all other files.
+        - A key in a later file replaces the value of an earlier file. Some lists, which are \
+        marked below, are extended instead, even if the main file leaves them at their default.
+        - If all nodes share such a list, the list also has the entries that commands have stored. \
+        A file and a command cannot give different values to any other key that all nodes share.
+        - Repeated tables are combined. The routes, access rules, rewrites, aliases, copies, tags, \
+        TLS overrides and accounts of the commands are tried first, then those in `posthouse.d`, \
+        and then those in the main file. A table for the domain `"*"` is tried after the tables of \
+        all other sources.
 
         The column *from* shows which nodes a value applies to. With `cluster`, all nodes have one \
         value, whether a command or a node's file gives it; see Docs/Guides/Files.md. With `any`, \

@@ -158,7 +158,7 @@ package enum MetricCatalogue {
         entry(
             "deferred_total", .counter, "Recipients deferred for a later attempt.",
             alert: "more than 30 % of all attempts for 15 min"),
-        entry("dkim_signatures_total", .counter, "DKIM signatures made with this node's keys."),
+        entry("dkim_signatures_total", .counter, "DKIM signatures that this node has made."),
         entry(
             "failed_total", .counter, "Recipients that failed permanently.",
             alert: "more than 5 % of all final results for 15 min"),

@@ -1,6 +1,6 @@
 // MilterMacros.swift - facts about a session that filters read by sendmail's macro names.
 //
-// See       Docs/Guides/Milters.md for the default lists.
+// See       Docs/Reference/FilterProtocols.md#macros for the default lists.
 
 package import Primitives
 import SMTP

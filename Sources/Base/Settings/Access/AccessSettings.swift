@@ -60,7 +60,8 @@ extension Catalogue {
         let users = Key.patterns(
             "users", \Settings.Access.users, example: "\"jo\"",
             "Matches the authenticated user, the local user, or the name or id of the API key. "
-                + "\"*\" matches any user or key.")
+                + "\"*\" matches any user or key. To accept an account's API key, or to except "
+                + "it from a rule, write its id.")
         let from = Key.patterns(
             "from", \Settings.Access.from, example: "\"*@spam.example\"",
             "Matches the envelope sender before rewriting; see Docs/Guides/Rules.md#patterns.")

@@ -112,7 +112,8 @@ package enum Catalogue {
             Key(
                 "ca_key", .path, \.caKey,
                 "The CA's private key, with which this node issues certificates to machines that "
-                    + "run posthouse join. If empty, the node issues no certificates."
+                    + "run posthouse join. If empty, the node issues certificates only if the "
+                    + "cluster stores that key."
             ).needsRestart,
             Key(
                 "share_ca_key", .flag, \.sharesCAKey,
@@ -155,8 +156,7 @@ package enum Catalogue {
                 \.forgetAfter,
                 "Removes a worker that has been unreachable for this long, once no message "
                     + "depends on it. 0s means never. If empty, the time is 1h when "
-                    + "`join_secret_file` is set, and otherwise never. The leader's value "
-                    + "applies."
+                    + "`join_secret_file` is set, and otherwise never."
             ),
         ]
     }
@@ -166,7 +166,7 @@ package enum Catalogue {
             Key(
                 "copies", .optional(.integer(1...9)), \.copies,
                 "The number of nodes that must store a message before it is accepted. If empty, "
-                    + "the number is a majority of the voters. The leader's value applies."
+                    + "the number is a majority of the voters."
             ),
             Key(
                 "commit_timeout", .duration("1s", to: "9m"), \.commitTimeout,
@@ -175,20 +175,19 @@ package enum Catalogue {
             Key(
                 "session_time", .duration("2s", to: "1m"), \.sessionTime,
                 "If a node is silent for this long, its cluster session expires and other nodes "
-                    + "get its share of the connections. The leader's value applies. A change "
-                    + "affects only new sessions."
+                    + "get its share of the connections. A change affects only new sessions."
             ),
             Key(
                 "hold_down", .duration("0s", to: "1m"), \.holdDown,
                 "After a session expires, wait this long before another node retries its "
                     + "deliveries; they may have succeeded. With the default value, a node that "
                     + "is only silent gets 27s instead. Any other value applies to every node. "
-                    + "The leader's value applies, as for session_time."
+                    + "A change affects only new sessions."
             ),
             Key(
                 "clock_drift", .integer(1...20), \.clockDrift,
-                "Maximum drift of a node's clock, fast or slow, in percent. The leader's value "
-                    + "applies, as for session_time."
+                "Maximum drift of a node's clock, fast or slow, in percent. A change affects only "
+                    + "new sessions."
             ),
             Key(
                 "renewal", .duration("100ms", to: "10s"), \.renewal,
@@ -285,7 +284,8 @@ package enum Catalogue {
             ).needsRestart.perNode,
             Key(
                 "token_file", .path, \.tokenFile,
-                "A file whose first line is the bearer token that every client must send. "
+                "A file whose first line is the admin token, which grants everything. With this "
+                    + "file, local users too must send that token or an API key. "
                     + "Without this file, root and the relay's system user have full access, "
                     + "other local users have the rights in "
                     + "Docs/Guides/Console.md#without-an-api-key, and remote clients need an API "
@@ -303,7 +303,7 @@ package enum Catalogue {
                 "max_idempotency_keys", .integer(1...50_000_000), \.maxIdempotencyKeys,
                 "The maximum number of idempotency keys from the last 24 hours, for the "
                     + "operators and for each account; see "
-                    + "Docs/Guides/Sending.md#send-over-http."
+                    + "Docs/Guides/Sending.md#idempotency-keys."
             ).needsRestart,
         ])
 }

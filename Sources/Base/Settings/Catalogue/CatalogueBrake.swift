@@ -24,8 +24,7 @@ extension Catalogue {
     static let brake = Section<Settings.Brake>(
         name: "brake", storage: .one(\.brake), check: { $0.brake(&$1) },
         text: "The thresholds at which Posthouse warns about an account or pauses it; see "
-            + "Docs/Guides/AutomaticPause.md. An empty string disables a threshold. "
-            + "The leader's values apply.",
+            + "Docs/Guides/AutomaticPause.md. An empty string disables a threshold.",
         keys: brakeKeys + abuseKeys)
 
     private static var brakeKeys: [Key<Settings.Brake>] {

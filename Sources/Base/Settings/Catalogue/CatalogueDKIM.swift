@@ -3,8 +3,7 @@
 extension Catalogue {
     static let dkim = Section<Settings.DKIM>(
         name: "dkim", storage: .one(\.dkim), check: { $0.dkim($1) },
-        text: "DKIM signing of outgoing mail; see Docs/Guides/DKIM.md. Use the same values on "
-            + "all nodes.",
+        text: "DKIM signing of outgoing mail; see Docs/Guides/DKIM.md.",
         keys: [
             Key(
                 "keys", Self.keyPattern, \.keys,

@@ -107,7 +107,8 @@ extension Catalogue {
                 \.maxMessagesPerUserPerHour,
                 "The maximum number of messages per authenticated user per hour, across all "
                     + "nodes. Further messages are rejected with 450. If empty, the limit is "
-                    + "1000, unless the user's account has its own rate limit."),
+                    + "1000, unless the user's account has its own rate limit. The limit never "
+                    + "applies to an account's API keys, or to the users of a customer's account."),
             Key(
                 "max_sessions", .integer(1...1_000_000), \.maxSessions,
                 "Maximum concurrent SMTP sessions; more are refused with 421. Each needs a file "

@@ -14,8 +14,7 @@ extension Settings {
 extension Catalogue {
     static let suppression = Section<Settings.Suppression>(
         name: "suppression", storage: .one(\.suppression),
-        text: "The list of addresses to which no mail is sent; see Docs/Guides/Suppression.md. "
-            + "The leader's values apply.",
+        text: "The list of addresses to which no mail is sent; see Docs/Guides/Suppression.md.",
         keys: suppressionKeys)
 
     private static var suppressionKeys: [Key<Settings.Suppression>] {

@@ -120,8 +120,8 @@ package struct AliasFile {
         // Whoever may change the cluster's settings must not thereby read the nodes' files.
         guard let source = self.isStored ? self.stored?.included(file)?.name : file else {
             throw ValueFault(
-                what: "a file that the cluster keeps cannot include \(file)",
-                remedy: "write its addresses here")
+                what: "a file that a command has stored cannot include \(file)",
+                remedy: "write its addresses here, or move the [[alias]] to a node's settings file")
         }
         guard file.hasPrefix("/") else {
             throw ValueFault(what: ":include:\(file) is refused", remedy: "use an absolute path")

@@ -152,8 +152,9 @@ extension Catalogue {
     static let filter = Section<Settings.Filter>(
         name: "filter", storage: .many(\.filters), identity: ["name"], check: { $0.filters($1) },
         text: "A milter or policy service that checks each message before it is accepted; see "
-            + "Docs/Guides/Milters.md. Filters run in the order in which they are listed, "
-            + "starting with the main file.",
+            + "Docs/Guides/Milters.md. Filters run in the order in which they are listed: "
+            + "first those of the main file, then those that commands have stored, and then those "
+            + "of posthouse.d.",
         keys: filterKeys + policyKeys)
 
     private static var policyKeys: [Key<Settings.Filter>] {

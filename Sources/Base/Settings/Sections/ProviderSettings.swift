@@ -99,7 +99,8 @@ extension Catalogue {
         text: "A provider is a group of recipient domains that share limits; see "
             + "Docs/Guides/Throttling.md#throttling. If the name is that of a built-in "
             + "provider, the table changes only the values that it specifies. Limits apply to "
-            + "each address of a pool, or without a pool to the whole cluster.",
+            + "each address of a pool. Without a pool, each public address has its own limits, but "
+            + "if you set `connections` or `rate`, the limits apply to the whole cluster.",
         keys: providerKeys,
         synonyms: [
             "hosts": "mx", "max_connections": "connections", "connection_limit": "connections",

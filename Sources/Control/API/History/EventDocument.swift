@@ -113,7 +113,10 @@ package struct EventDocument: Document {
         visitor.visitIfPresent("tls_fallback", &self.tlsFallback, "Why TLS was given up.")
         visitor.visitIfPresent(
             "failed_certificate", &self.failedCertificate, "The certificate of a failed handshake.")
-        visitor.visit("dkim", &self.dkim, "The [signatures](../Guides/DKIM.md#which-key-signs).")
+        visitor.visit(
+            "dkim", &self.dkim,
+            "The signatures, or [why there is "
+                + "none](../Guides/DKIM.md#why-a-message-has-no-dkim-signature).")
         visitor.visit("smtp", &self.reply)
         visitor.visit(
             "class", &self.replyClass, "[What a refusal means](Replies.md#classes-of-replies).")

@@ -71,7 +71,8 @@ extension API {
 
             The message passes [admission](Admission.md), with the account and the \
             filters that the settings give to HTTP. The `Received` field, the log and the events \
-            name the address of the HTTP client. Behind a proxy, that is the proxy's address.
+            name the address of the HTTP client. Behind a proxy, that is the proxy's address, \
+            unless the proxy is trusted to report the client's address.
             """)
 
     package static let sendBatch = HTTPEndpoint(

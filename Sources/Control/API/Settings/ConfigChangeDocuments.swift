@@ -129,7 +129,9 @@ package struct ConfigChangeDocument: Document {
             )
             visitor.visit("faults", &self.faults, "Why it refuses, or was not reached.")
             visitor.visit("restart", &self.restart, "Keys that count only after its restart.")
-            visitor.visit("overrides", &self.overrides, "Where its own files win.")
+            visitor.visit(
+                "overrides", &self.overrides,
+                "Settings of one machine, such as listeners, for which its own files apply.")
             visitor.visit(
                 "differing", &self.differing, "Where its own files differ, and do not count.")
             visitor.visit(
@@ -145,7 +147,7 @@ package struct ConfigChangeDocument: Document {
         package init() {}
 
         package mutating func visitMembers(_ visitor: inout MemberVisitor) {
-            visitor.visit("kind", &self.kind, "`user`, `domain` or `authority`.")
+            visitor.visit("kind", &self.kind, "`user` or `domain`.")
             visitor.visit("count", &self.count)
             visitor.visit("names", &self.names, "The first few.")
         }

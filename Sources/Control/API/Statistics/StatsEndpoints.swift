@@ -9,7 +9,7 @@ extension API {
         summary: "Counts events, by sender, provider or time.",
         query: StatsQuery.self, answer: StatsAnswer.self,
         errors: [.noSuchAccount, .conflict] + .ofReading,
-        details: "[The guide](../Guides/Monitoring.md#statistics) explains the numbers. An "
+        details: "[Statistics](Statistics.md#the-numbers) explains the numbers. An "
             + "account's key sees only that account, and cannot ask by `source`.")
 }
 

@@ -24,7 +24,8 @@ extension API {
 extension ErrorCode {
     package static let noSuchUser = Self("no_such_user", 404, "The cluster has no such user.")
     package static let fromFile = Self(
-        "from_file", 409, "It comes from a file of the node, and can only be changed there.")
+        "from_file", 409,
+        "The settings declare it, or it comes from a node's file. It can only be changed there.")
 }
 
 package struct UserPath: Document {

@@ -119,6 +119,7 @@ struct TokenExchange {
         switch code {
         case "invalid_client":
             "the client secret is wrong or has expired: put a new one into oauth_client_secret_file"
+                + "; if a command has stored the route, then run posthouse config refresh FILE"
         case "invalid_grant" where self.refreshToken != nil,
             "interaction_required" where self.refreshToken != nil:
             Self.newTokenRemedy
@@ -129,6 +130,7 @@ struct TokenExchange {
 
     static let newTokenRemedy =
         "sign in at the provider again, and put the new refresh token into oauth_refresh_token_file"
+        + "; if a command has stored the route, then run posthouse config refresh FILE"
 
     private func failure(_ what: String) -> TokenFailure {
         TokenFailure("\(self.client.url.server.host) \(what)", remedy: "check oauth_token_url")

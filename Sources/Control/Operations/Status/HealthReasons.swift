@@ -243,7 +243,7 @@ extension ClusterStatus {
             return [
                 StatusReason(
                     .copiesSetting, "\(few), since cluster.copies is \(copies.wanted)",
-                    remedy: "set cluster.copies to \(copies.needed) on all nodes and reload them")
+                    remedy: "set cluster.copies to \(copies.needed)")
             ]
         }
         if copies.takers < copies.wanted {

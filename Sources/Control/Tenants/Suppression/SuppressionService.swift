@@ -182,7 +182,7 @@ package final class SuppressionService: Sendable {
         switch edit {
         case .add, .addImported, .replace:
             guard isOn else {
-                throw .conflict("suppression is off; set suppression.enabled on all nodes")
+                throw .conflict("suppression is off; set suppression.enabled to true")
             }
         case .remove, .removeSince: break
         }

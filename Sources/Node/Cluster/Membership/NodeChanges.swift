@@ -255,7 +255,7 @@ extension Node {
         guard left < copies else { return nil }
         return "without \(name) \(left) \(left == 1 ? "node is" : "nodes are") left, and each "
             + "message is to have \(copies) copies: new mail would be refused. Next: add a node "
-            + "first, or set cluster.copies to \(left) in all files and reload them"
+            + "first, or set cluster.copies to \(left)"
     }
 
     private func judge(

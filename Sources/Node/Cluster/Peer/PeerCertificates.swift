@@ -4,7 +4,7 @@
 //           that the node has renewed.
 // Gives     TLS contexts for new connections, reloaded when the files change. Open connections are
 //           not verified again.
-// See       WatchedFiles; Docs/Guides/HighAvailability.md for new certificates and a new authority.
+// See       WatchedFiles; Docs/Guides/NodeCertificates.md for new certificates and a new authority.
 
 import Logging
 import Networking

@@ -94,7 +94,7 @@ extension ProblemKind {
             `cluster.copies` is so low that the copies tolerate fewer node failures than the \
             quorum does.
             """,
-        remedy: "raise cluster.copies on all nodes and reload them")
+        remedy: "raise cluster.copies")
 
     package static let copiesNodes = ProblemKind(
         "copies_nodes", .reason, about: .cluster,

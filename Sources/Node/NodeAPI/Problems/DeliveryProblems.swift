@@ -48,7 +48,7 @@ extension ProblemKind {
             a node's own DNS check has found such a problem. The affected mail [uses other \
             addresses](../Guides/Blocks.md#when-one-address-is-refused) where it can. The warning \
             also appears if a provider [blocks or limits incoming \
-            mail](../Guides/Blocks.md#confirmation), which waits if it has no other address. \
+            mail](../Guides/Incoming.md#incoming-mail), which waits if it has no other address. \
             Each address has at most one such warning.
             """,
         remedy: """

@@ -299,8 +299,7 @@ extension ProblemKind {
         "alarm_garbage_refused", .reason, .critical, about: .node,
         meaning: """
             The node was about to delete message bodies that are still needed, and a safety \
-            check prevented the deletion. See [A broken \
-            node](../Guides/HighAvailability.md#a-broken-node).
+            check prevented the deletion.
             """,
         remedy: "keep the node's data directory, and report this bug in Posthouse")
 

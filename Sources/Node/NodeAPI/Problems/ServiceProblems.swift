@@ -53,7 +53,7 @@ extension ProblemKind {
             The last attempt to [obtain or renew the \
             certificate](../Guides/Certificates.md) of `[acme]` has failed, and the \
             warning quotes the CA's answer. The warning also appears if a node cannot open \
-            `acme.listen`, if `acme.agree` is not set, or if the upgrade is not finalized.
+            `acme.listen`, or if `acme.agree` is not set.
             """,
         remedy: "see why the renewal fails: `posthouse certificate list`")
 

@@ -39,8 +39,9 @@ struct AccountLimitOptions: ParsableArguments {
     @Flag(
         inversion: .prefixedNo,
         help: """
-            Create one of your own accounts, which uses your DKIM keys and your bounce list. That \
-            is the default if the account is created with users, networks or --from.
+            Mark the account as one of your own, which uses your DKIM keys and your bounce list. \
+            That is the default with --users, --networks, --local-users or --from. You cannot \
+            change this option after the account is created.
             """)
     var own: Bool?
     @Option(help: "The SMTP users that belong to the account, separated by commas.")
@@ -61,7 +62,10 @@ struct AccountLimitOptions: ParsableArguments {
     var pool: String?
     @Option(help: "The delivery priority: high, normal or low.") var priority: String?
     @Option(
-        help: "The maximum number of queued messages. Defaults to a tenth of the queue's limit.")
+        help: """
+            The maximum number of queued messages. For a customer, the default is a tenth of the \
+            queue's limit.
+            """)
     var maxQueuedMessages: Int?
     @Option(help: "The maximum size of the account's queued mail, such as 10GB.")
     var maxQueuedBytes: String?

@@ -179,7 +179,7 @@ struct ClusterRemoveCommand: CLICommand {
         discussion: """
             The node is drained first. Messages that would have too few copies are copied to other \
             nodes. The command fails with exit code 75 if the node has the only copy of a message, \
-            or if no other node has its DKIM keys, the CA's key or an address in its IP pools. \
+            or if no other node has the seal key, the CA's key or an address in its IP pools. \
             --force-dead removes a permanently lost node, and lists the data that is lost with it.
             """)
     @OptionGroup var options: ChangeOptions
@@ -256,7 +256,12 @@ struct ClusterPromoteCommand: CLICommand {
 
 struct ClusterDemoteCommand: CLICommand {
     static let configuration = CommandConfiguration(
-        commandName: ClusterVerb.demote.rawValue, abstract: "Demote a voter to a worker.")
+        commandName: ClusterVerb.demote.rawValue, abstract: "Demote a voter to a worker.",
+        discussion: """
+            The command fails if too few available voters would remain for a quorum. However, a \
+            voter that has failed within the last few seconds may still count as available, so do \
+            not use this command during an outage.
+            """)
     @OptionGroup var options: ChangeOptions
     @Argument(help: "The node's name.") var node: String
 

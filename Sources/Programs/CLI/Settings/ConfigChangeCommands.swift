@@ -58,7 +58,8 @@ struct ConfigRollbackCommand: CLICommand {
         discussion: """
             The version's files and secrets are restored too. A certificate or secret file that \
             was renewed since keeps its newer content, unless you add --force, or the rollback \
-            undoes only that renewal. Users, keys and domains do not change.
+            undoes only that renewal. Users and the keys of DKIM key files do not change. \
+            Accounts, API keys, domains and webhooks change only if the settings declare them.
             """)
     @Argument(help: "A version from `config history`.")
     var version: UInt64

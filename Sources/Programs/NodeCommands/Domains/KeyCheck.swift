@@ -101,7 +101,7 @@ struct KeyCheck {
         let user = isNode ? nil : RelayUser(settings)
         let unread = user?.faults(of: all.files, settings.dkim.keys) ?? []
         var warnings = (all.faults + unread + all.files.flatMap(\.warnings)).map {
-            SettingsFault(what: $0, remedy: "see Docs/Guides/DKIM.md")
+            SettingsFault(what: $0, remedy: "see Docs/Guides/Files.md#dkim-keys")
         }
         if !own.isEmpty, !all.keys.contains(where: { $0.key.name.domain == own }) {
             warnings.append(

@@ -10,7 +10,7 @@
 // of the largest owner. A checkpoint stores only the number of these drops and the time of the last
 // one. The rest of this state is rebuilt from the messages' rows.
 //
-// See       Docs/Guides/Listeners.md (the postmaster); HeldReportTests.
+// See       Docs/Guides/Incoming.md#the-postmaster; HeldReportTests.
 
 package import Primitives
 package import QueueModel
