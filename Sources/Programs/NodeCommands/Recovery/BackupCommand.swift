@@ -29,10 +29,10 @@ struct BackupSave: RecoveryCommand {
         commandName: "save", abstract: "Back up all queued mail while the cluster is running.",
         discussion: """
             The backup contains the data that the cluster stores, with the secrets encrypted. It \
-            contains neither the seal key nor the nodes' own files. Exit code 10 means that the \
-            backup was written, but lacks some message bodies or other data. --offline does not \
-            modify the node's disk. If that disk is damaged, the command saves the intact data and \
-            lists the rest.
+            contains neither the seal key nor the settings and certificates of each machine. Exit \
+            code 10 means that the backup was written, but lacks some message bodies or other \
+            data. --offline does not modify the node's disk. If that disk is damaged, the command \
+            saves the intact data and lists the rest.
             """)
     @Argument(
         help: "The file to write. An earlier backup at this path is replaced.", completion: .file())
@@ -132,7 +132,7 @@ struct BackupRestore: RecoveryCommand {
         abstract: "Create a new cluster from a backup, on this stopped node.",
         discussion: """
             The node's queue must be empty. All restored mail is held until you run 'posthouse \
-            queue release'.
+            queue release --held-by recovery'.
             """)
     @Argument(help: "The backup file.", completion: .file()) var file: String
     @OptionGroup var options: NewClusterOptions

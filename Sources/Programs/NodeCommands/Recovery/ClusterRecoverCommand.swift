@@ -19,8 +19,8 @@ struct ClusterRecoverCommand: RecoveryCommand {
         discussion: """
             First try to restart the nodes with their old disks, because that loses no mail. \
             Otherwise, run this command on the surviving node with the newest log. --dry-run shows \
-            the log's term and index. All mail is held until you run 'posthouse queue release'. \
-            Nodes with the old disks cannot join the new cluster.
+            the log's term and index. All mail is held until you run 'posthouse queue release \
+            --held-by recovery'. Nodes with the old disks cannot join the new cluster.
             """)
     @Option(
         help: ArgumentHelp(
