@@ -28,7 +28,8 @@ package struct AccountsQuery: Document {
         visitor.visitIfPresent(
             "search", &self.search, "A part of the account's name, or of one of its domains.")
         visitor.visitIfPresent(
-            "state", &self.state, "`active` or `paused`; or `reported`, which may be either.")
+            "state", &self.state,
+            "`active`, `paused` or `disabled`; or `reported`, which may be any of these.")
         visitor.visitIfPresent(
             "sort", &self.sort,
             "`name`, the default. `queued`: the most messages first. `worst`: reported, then "

@@ -371,12 +371,7 @@ extension AccountDocument {
     fileprivate init(_ row: AccountRow, _ load: AccountLoad, queueLimit: AccountLoad) {
         self.init()
         (self.name, self.created) = (row.name, row.createdAt.rfc3339)
-        self.state =
-            switch row.life {
-            case .active: row.isDisabled ? "disabled" : row.pause == nil ? "active" : "paused"
-            case .dropping: "deleting"
-            case .deleted: "deleted"
-            }
+        self.state = row.shownState
         (self.queuedMessages, self.queuedBytes) = (load.messages, load.bytes)
         (self.isDeclared, self.hasFixedLimits) = (row.isDeclared, row.hasFixedLimits)
         self.options = row.options

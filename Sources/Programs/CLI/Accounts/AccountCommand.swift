@@ -179,7 +179,8 @@ struct AccountList: APICommand {
         commandName: "list", abstract: "List the accounts.")
     @OptionGroup var server: AdminOptions
     @Option(help: "Search for this text in account names and domains.") var search: String?
-    @Option(help: "Filter by state: active, paused, or reported (close to an automatic pause).")
+    @Option(
+        help: "Filter by state: active, paused, disabled, or reported (near an automatic pause).")
     var state: String?
     @Option(help: "The sort order: name, worst or queued.") var sort: String?
 

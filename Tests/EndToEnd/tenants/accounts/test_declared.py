@@ -110,6 +110,9 @@ def test_a_removal_ends_access_and_deletes_nothing(rig: DeclaringRig) -> None:
     rig.begins(rig.offer(OFFICE), "RCPT: 250")
     rig.exits(node.call("account create shop"), 65, "delete shop")
     node.command("account", "resume", "shop")
+    for state, names in (("disabled", ["shop"]), ("active", ["other"]), ("paused", [])):
+        listed = node.ask(f"account list --state {state}")["accounts"]
+        rig.equal(f"the {state} accounts", [one["name"] for one in listed], names)
     rig.check("a signature", rig.arrived(queued).values("DKIM-Signature"))
     rig.exits(rig.apply(shop), 0)
     rig.equal("the key once it is declared again", app.request("/v1/account").status, 200)
