@@ -1,178 +1,189 @@
-// search.js - the web worker that answers the theme's search box.
+// search.js - the search box of the site.
 //
-// The theme's own worker treats every word as a prefix. In "how to retry a message", the words "to"
-// and "a" then match hundreds of others, while "retry" misses "retries". This worker drops stop
-// words and compares stems. It exchanges the same messages with the theme as the original does.
+// People paste whole error messages, which contain their own addresses and host names. Zensical's
+// search and Pagefind require every word of a query, and therefore find nothing for such a text.
+// This search ranks the sections that contain any of the words, with the formula BM25.
 
 /**
- * @typedef {{location: string, title: string, text: string, boost?: number}} Section
- * @typedef {Section & {score: number, terms: Record<string, boolean>}} Result
+ * @typedef {Record<"url" | "page" | "title" | "keywords" | "text", string>} Texts
+ * @typedef {Texts & {weight: number}} Section
+ * @typedef {Section & Record<"pageStems" | "titleStems" | "stems", string[]>} Entry
  */
 
-const worker = /** @type {any} */ (self);
-worker.importScripts("lunr.js");
-const lunr = worker.lunr;
-
-const MESSAGE = { setup: 0, ready: 1, query: 2, result: 3 };
-const RESULTS_MAX = 100;
-const EXCERPT_WORDS = 40;
+const PAGES_MAX = 20;
+const EXCERPT_WORDS = 30;
 const LEADING_WORDS = 5;
-// Each of these words is indexed and searched as the manual's usual term.
-const SYNONYMS = new Map(Object.entries({
-  email: "mail", emails: "mail", ssl: "tls", cert: "certificate", certs: "certificate",
-  auth: "authentication", config: "configuration", hostname: "host name", username: "user name",
-  smarthost: "smart host", blocklist: "blacklist", allowlist: "whitelist", outbound: "outgoing",
-  inbound: "incoming", letsencrypt: "let's encrypt", k8s: "kubernetes", o365: "office 365",
-  office365: "office 365", oauth2: "oauth", ips: "ip", several: "multiple", max: "maximum",
-  message: "mail", messages: "mail", failover: "fallback", nameserver: "dns server",
-  healthcheck: "health check", ratelimit: "rate limit", gui: "ui", webui: "web ui", sent: "send",
-  lan: "local network", intranet: "local network", mailinglist: "mailing list",
-  mailinglists: "mailing list",
-}));
+const STOP_WORDS = new Set(`about after all an and any are as at be by can cannot do does for from
+  get has have how if in into is it its me my no not of on or our should so that the their then
+  there this to was we what when where which who why will with you your`.split(/\s+/));
 
-/** @type {Map<string, Section>} */
-const sections = new Map();
 /** @type {Map<string, string[]>} */
-const stemsByLocation = new Map();
+const synonyms = new Map();
 /** @type {Map<string, string>} */
 const knownStems = new Map();
-/** @type {any} */
-let index;
-
-/** @param {string} html */
-function withoutTags(html) {
-  return html.replace(/<\/?code>/g, "").replace(/<[^>]*>/g, " ").trim();
-}
+/** @type {Promise<Entry[]> | undefined} */
+let loading;
 
 /**
- * A name such as `relay.max_message` yields itself and its parts. A code such as 5.7.1 stays whole.
- * @param {string} text
- * @returns {string[]}
+ * Gives "retry", "retries" and "retried" the same stem.
+ * @param {string} word
  */
-function stems(text) {
-  const names = text.toLowerCase().replace(/&#?\w+;/g, " ").match(/\w+(\.\w+)*/g) ?? [];
-  return names
-    .flatMap((name) => /^[\d.]+$/.test(name)
-      ? [name] : [...new Set([name, ...name.split("."), ...name.split(/[._]/)])])
-    .flatMap((word) => (SYNONYMS.get(word) ?? word).split(/[ ']/))
-    .filter((word) => word.length > 1 && lunr.stopWordFilter(word))
-    .map(stemOf);
-}
-
-/** @param {string} word */
 function stemOf(word) {
-  const stem = knownStems.get(word) ?? String(lunr.stemmer(new lunr.Token(word)));
+  const stem = knownStems.get(word) ?? word
+    .replace(/(?<=.[^s])s$/, "").replace(/(?<=...)(ing|ed|ion)$/, "")
+    .replace(/(?<=..)e$/, "").replace(/(?<=..)y$/, "i").replace(/(?<=..)([a-z])\1$/, "$1");
   knownStems.set(word, stem);
   return stem;
 }
 
 /**
+ * A name such as `relay.max_message` yields itself and its parts. A code such as 5.7.1 stays whole.
+ * @param {string} text
+ */
+function stems(text) {
+  return (text.toLowerCase().match(/\w+(\.\w+)*/g) ?? [])
+    .flatMap((name) => /^([\d.]+|[a-z]+)$/.test(name)
+      ? name : [...new Set([name, ...name.split("."), ...name.split(/[._]/)])])
+    .filter((word) => word.length > 1 && !STOP_WORDS.has(word))
+    .map(stemOf)
+    .flatMap((stem) => synonyms.get(stem) ?? stem);
+}
+
+/** @returns {Promise<Entry[]>} */
+async function load() {
+  const data = await (await fetch(new URL("sections.json", import.meta.url))).json();
+  for (const word in data.synonyms) synonyms.set(stemOf(word), stems(data.synonyms[word]));
+  return data.all.map((/** @type {Section} */ section) => {
+    const titleStems = stems(`${section.title} ${section.keywords}`);
+    const pageStems = stems(section.page);
+    return { ...section, pageStems, titleStems, stems: [...titleStems, ...stems(section.text)] };
+  });
+}
+
+/**
+ * Returns the stems of a query. An unfinished last word stands for the first stem that it begins.
+ * @param {string} query
+ * @param {Entry[]} entries
+ */
+function wantedStems(query, entries) {
+  const wanted = [...new Set(stems(query))];
+  const last = wanted.pop();
+  if (!last) return [];
+  if (entries.some((entry) => entry.stems.includes(last))) return [...wanted, last];
+  const all = [...entries.map((entry) => entry.titleStems), ...entries.map((entry) => entry.stems)];
+  return [...wanted, all.flat().find((stem) => stem.startsWith(last)) ?? last];
+}
+
+/**
  * Returns the share of the query's neighbouring words that are also close together in the text.
- * @param {string[]} query
+ * @param {string[]} wanted
  * @param {string[]} text
  */
-function closeness(query, text) {
-  const close = query.slice(1).filter((second, first) => text.some((stem, at) =>
-    stem === query[first] && text.slice(Math.max(0, at - 2), at + 3).includes(second)));
-  return close.length / Math.max(1, query.length - 1);
-}
-
-/** @param {string} location */
-function sectionAt(location) {
-  return /** @type {Section} */ (sections.get(location));
-}
-
-/** @param {Section} section */
-function pageOf(section) {
-  return sectionAt(section.location.split("#")[0]);
-}
-
-/** @param {Section[]} all Each page precedes its sections. */
-function buildIndex(all) {
-  const builder = new lunr.Builder();
-  // A long table of errors must still be found by the text of one row.
-  builder.b(0.4);
-  builder.field("title", { boost: 0.9 });
-  builder.field("page", { boost: 0.3 });
-  builder.field("text");
-  for (const section of all) {
-    sections.set(section.location, section);
-    const title = stems(withoutTags(section.title));
-    const text = stems(withoutTags(section.text));
-    const page = stems(withoutTags(pageOf(section).title));
-    stemsByLocation.set(section.location, [...title, ...text]);
-    builder.add({ id: section.location, title, page, text });
-  }
-  return builder.build();
+function closeness(wanted, text) {
+  const close = wanted.slice(1).filter((second, first) => text.some((stem, at) =>
+    stem === wanted[first] && text.slice(Math.max(0, at - 2), at + 3).includes(second)));
+  return close.length / Math.max(1, wanted.length - 1);
 }
 
 /**
- * Returns the passage that has the most of the given stems, with each match marked.
- * @param {string} html
- * @param {string[]} found
+ * Returns the best section of each page, the best page first.
+ * @param {string} query
+ * @param {string[]} wanted
+ * @param {Entry[]} entries
  */
-function excerpt(html, found) {
-  const words = withoutTags(html).split(/\s+/);
-  const matches = words.map((word) => stems(word).filter((stem) => found.includes(stem)));
-  const counts = words.map((_, at) => new Set(matches.slice(at, at + EXCERPT_WORDS).flat()).size);
-  const best = counts.indexOf(Math.max(...counts));
-  const firstMatch = matches.findIndex((match, at) => at >= best && match.length);
-  const start = best ? Math.max(best, firstMatch - LEADING_WORDS) : 0;
-  const marked = words.map((word, at) => matches[at].length ? `<mark>${word}</mark>` : word);
-  return (start ? "… " : "") + marked.slice(start, start + EXCERPT_WORDS).join(" ");
-}
-
-/**
- * @param {string} text
- * @returns {Result[]}
- */
-function rank(text) {
-  const wanted = [...new Set(stems(text))];
-  if (!wanted.length) return [];
-  const hits = index.query((/** @type {any} */ query) => {
-    for (const stem of wanted) {
-      const isUnfinished = stem === wanted.at(-1) && !index.invertedIndex[stem];
-      query.term(isUnfinished ? `${stem}*` : stem);
-    }
-  });
-  const name = text.trim().toLowerCase().replace(/^posthouse /, "");
-  return hits.map((/** @type {any} */ hit) => {
-    const section = sectionAt(hit.ref);
-    const found = Object.keys(hit.matchData.metadata);
-    const share = Math.min(1, found.length / wanted.length);
+function rank(query, wanted, entries) {
+  const averageLength = entries.reduce((sum, one) => sum + one.stems.length, 0) / entries.length;
+  const rarities = wanted.map((stem) =>
+    Math.log(entries.length / (0.5 + entries.filter((one) => one.stems.includes(stem)).length)));
+  const matching = entries.filter((entry) => wanted.some((stem) => entry.stems.includes(stem)));
+  const scored = matching.map((entry) => {
+    // Length counts less than is usual, so that a long table of errors is found by one row.
+    const damping = 1.2 * (0.6 + 0.4 * entry.stems.length / averageLength);
+    const points = wanted.map((stem, at) => {
+      const count = entry.stems.filter((other) => other === stem).length;
+      return rarities[at] * (2.2 * count / (count + damping)
+        + (entry.titleStems.includes(stem) ? 0.9 : 0) + (entry.pageStems.includes(stem) ? 0.3 : 0));
+    });
+    const share = points.filter(Boolean).length / wanted.length;
     // Whoever types the full name of a setting, a problem or a subcommand wants its entry.
-    const title = withoutTags(section.title).toLowerCase().replace(/^posthouse /, "");
-    const boost = (section.boost ?? 1) * (title === name && wanted.length > 1 ? 4 : 1);
-    const terms = Object.fromEntries(found.map((stem) => [stem, true]));
-    const bonus = closeness(wanted, stemsByLocation.get(hit.ref) ?? []);
-    return { ...section, terms, score: hit.score * boost * Math.sqrt(share) * (1 + bonus) };
-  });
+    const names = [entry.title, entry.title.replace(/^(posthouse |\w+\.)/, "")];
+    const isNamed = wanted.length > 1 && names.some((name) => name.toLowerCase() === query);
+    const score = points.reduce((sum, one) => sum + one, 0) * entry.weight * Math.sqrt(share)
+      * (1 + closeness(wanted, entry.stems)) * (isNamed ? 4 : 1);
+    return { entry, score, file: entry.url.split("#")[0] };
+  }).sort((a, b) => b.score - a.score);
+  const files = scored.map(({ file }) => file);
+  return scored.filter(({ file }, at) => files.indexOf(file) === at).map(({ entry }) => entry);
 }
 
 /**
- * The theme expects one list for each page, which includes the page itself.
- * @param {string} text
+ * @param {string} tag
+ * @param {(string | Node)[]} children
  */
-function search(text) {
-  /** @type {Map<Section, Result[]>} */
-  const pages = new Map();
-  for (const result of rank(text).sort((a, b) => b.score - a.score).slice(0, RESULTS_MAX)) {
-    const shown = { ...result, text: `<p>${excerpt(result.text, Object.keys(result.terms))}</p>` };
-    pages.set(pageOf(result), [...pages.get(pageOf(result)) ?? [], shown]);
-  }
-  return [...pages].map(([page, results]) => {
-    const top = { ...page, text: "", terms: {} };
-    const own = results.find((result) => result.location === page.location) ?? top;
-    // The theme folds away the sections that score less than their page, here all but the best.
-    return [...results.filter((result) => result !== own), { ...own, score: results[0].score }];
-  });
+function element(tag, ...children) {
+  const result = document.createElement(tag);
+  result.append(...children);
+  return result;
 }
 
-worker.onmessage = (/** @type {MessageEvent} */ { data: message }) => {
-  if (message.type === MESSAGE.setup) {
-    index = buildIndex(message.data.docs);
-    worker.postMessage({ type: MESSAGE.ready });
-  } else if (message.type === MESSAGE.query) {
-    worker.postMessage({ type: MESSAGE.result, data: { items: search(message.data) } });
-  }
+/**
+ * Returns a link to the section, with the passage that has the most of the wanted stems.
+ * @param {Entry} entry
+ * @param {string[]} wanted
+ */
+function result(entry, wanted) {
+  const words = entry.text.split(/(?<=\s)/);
+  const matches = words.map((word) => stems(word).filter((stem) => wanted.includes(stem)));
+  const counts = matches.map((match, at) =>
+    match.length && new Set(matches.slice(at, at + EXCERPT_WORDS - LEADING_WORDS).flat()).size);
+  const start = Math.max(0, counts.indexOf(Math.max(...counts)) - LEADING_WORDS);
+  const excerpt = words.slice(start, start + EXCERPT_WORDS)
+    .map((word, at) => matches[start + at].length ? element("mark", word) : word);
+  const title = entry.url.includes("#") ? `${entry.page} › ${entry.title}` : entry.page;
+  const link = element("a", element("strong", title), start ? "… " : "", ...excerpt);
+  link.setAttribute("href", new URL(entry.url, import.meta.url).href);
+  return link;
+}
+
+const button = element("button", "Search");
+const input = Object.assign(document.createElement("input"), { ariaLabel: "Search the manual" });
+const results = element("nav");
+const dialog = document.createElement("dialog");
+button.className = "open-search";
+input.placeholder = "A task, a setting or an error message";
+dialog.append(element("header", input, element("button", "Close")), results);
+document.body.append(dialog);
+document.querySelector("header nav")?.append(button);
+
+async function search() {
+  const typed = input.value;
+  loading = loading ?? load();
+  const entries = await loading;
+  if (typed !== input.value) return;
+  const wanted = wantedStems(typed, entries);
+  const found = rank(typed.trim().toLowerCase(), wanted, entries).slice(0, PAGES_MAX);
+  results.replaceChildren(...found.map((entry) => result(entry, wanted)));
+  if (wanted.length && !found.length) results.append("No page matches.");
+}
+
+input.oninput = input.onfocus = () => search().catch(() => {
+  loading = undefined;
+  results.replaceChildren("The search could not load. It needs the site on a web server.");
+});
+button.onclick = () => dialog.showModal();
+dialog.onclick = (/** @type {Event} */ event) => event.target === input || dialog.close();
+dialog.onkeydown = (/** @type {KeyboardEvent} */ event) => {
+  const stops = [input, ...results.querySelectorAll("a")];
+  const at = stops.findIndex((stop) => stop === event.target);
+  event.stopPropagation(); // The theme has its own keys, such as N for the next page.
+  if (event.key === "ArrowDown") stops[at + 1]?.focus();
+  else if (event.key === "ArrowUp") stops[at - 1]?.focus();
+  else if (event.key === "Enter" && at === 0) stops[1]?.click();
+  else return;
+  event.preventDefault();
 };
+document.addEventListener("keydown", (event) => {
+  if (event.key !== "/") return;
+  event.preventDefault();
+  dialog.showModal();
+});
