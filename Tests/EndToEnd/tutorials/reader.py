@@ -14,6 +14,7 @@ Internet:
     <!-- dns: RECORD -->     a record that the reader already has
     <!-- installed: NAME -->  a machine on which the reader has installed the package
     <!-- then: COMMAND -->   a check of something that the reader looks at
+    <!-- arrived: N ADDRESS -->  the provider comes to have N messages for the address
     <!-- budget: N -->       the steps above need at most N commands, and copy only tokens to nodes
     <!-- sequel: MODULE -->  a test that goes on from where the page ends
 """
@@ -24,7 +25,7 @@ import re
 import sys
 import time
 
-from kit.system import PATIENCE_SECONDS
+from kit.system import PATIENCE_SECONDS, wait_for
 from tutorials.world import ADDRESSES, ROOT, World
 
 GUIDES = [ROOT / f"Docs/Guides/{name}.md" for name in ("TestMail", "DKIM", "SmartHosts")]
@@ -56,7 +57,11 @@ def check_budget(text, budget):
 
 
 def run_block(world, block, expected, notes):
-    """Fails unless the block succeeds, or is repeated and comes to show what is expected."""
+    """Fails unless the block succeeds, or is repeated and comes to show what is expected.
+
+    Returns the last output.
+    """
+    output = ""
     for name in machines(block):
         machine = world.machine(name)
         if block.startswith("# in the second terminal"):
@@ -66,7 +71,7 @@ def run_block(world, block, expected, notes):
         while True:
             is_ok, output = machine.run(
                 notes.get("instead", block).replace(" PASSWORD ", f" {world.password} "))
-            if (is_ok or "repeat" in notes) and is_shown(expected, output):
+            if (is_ok or "repeat" in notes and expected) and is_shown(expected, output):
                 break
             if time.monotonic() > deadline:
                 sys.exit(f"on {name}:\n{block}\nprinted:\n{output}\nexpected:\n{expected}\n"
@@ -77,6 +82,15 @@ def run_block(world, block, expected, notes):
             world.dns.publish("\n".join(re.findall(r"^\S+\. (?:TXT|A|PTR) .*", output, re.M)))
         if password := re.search(r"^  password +(\w+)$", output, re.M):
             world.password = password[1]
+    return output
+
+
+def wait_for_mail(world, count, address):
+    """A message that has arrived twice counts once."""
+    wait_for(f"{count} messages for {address}", lambda: int(count) == len(
+        {mail.values("Message-ID")[0] for mail in world.host.arrivals
+         if address in mail.recipients}))
+    world.host.expected.add(address)
 
 
 def follow(page, program, with_sequel=True):
@@ -93,6 +107,8 @@ def follow(page, program, with_sequel=True):
             run_block(world, value, "", {})
         elif note == "installed":
             run_block(world, f"# on {value}\ninstall-package", "", {})
+        elif note == "arrived":
+            wait_for_mail(world, *value.split())
         elif note == "budget":
             check_budget(page.read_text().partition("<!-- budget")[0], int(value))
         elif note == "sequel" and with_sequel:

@@ -1,4 +1,4 @@
-"""After the cluster's tutorial: all nodes are replaced one by one, while an application sends mail.
+"""After growth.py: all nodes are replaced one by one, while an application sends mail.
 
 The new machines get the package and a join token, and nothing else.
 """
@@ -13,6 +13,7 @@ import dkim
 
 from kit.node import AMBIENT_LABELS
 from kit.system import Failure, wait_for
+from tutorials.growth import DIRECT_PORT
 from tutorials.world import ADDRESSES, World
 
 # Each new node, and the old one that then leaves.
@@ -26,8 +27,8 @@ MESSAGES_MIN = 5
 class Application:
     """Signs in at the nodes in turn. It tries again after a temporary refusal, as clients do."""
 
-    def __init__(self, password: str, authority: str) -> None:
-        self.password, self.nodes = password, ["a", "b", "c", "d"]
+    def __init__(self, logins: list[tuple[str, str]], authority: str) -> None:
+        self.logins, self.nodes = logins, ["a", "b", "c", "d"]
         self.tls = ssl.create_default_context(cadata=authority)
         # Every node must show the one certificate, but is reached by its address.
         self.tls.check_hostname = False
@@ -48,7 +49,7 @@ class Application:
             number, nodes = next(self.numbers), self.nodes
             node, recipient = nodes[number % len(nodes)], f"m{number}@example.net"
             try:
-                self.send(node, recipient)
+                self.send(node, self.logins[number // len(nodes) % len(self.logins)], recipient)
             except (ssl.SSLCertVerificationError, smtplib.SMTPNotSupportedError) as error:
                 self.faults.append(f"{node}: {error!r}")
             except smtplib.SMTPResponseException as error:
@@ -64,10 +65,10 @@ class Application:
             self.faults.append(f"{node}: {error!r}")
         self.retries += 1
 
-    def send(self, node: str, recipient: str) -> None:
-        with smtplib.SMTP(ADDRESSES[node], 587, "client.example.com", timeout=60) as client:
+    def send(self, node: str, login: tuple[str, str], recipient: str) -> None:
+        with smtplib.SMTP(ADDRESSES[node], DIRECT_PORT, "client.example.com", timeout=60) as client:
             client.starttls(context=self.tls)
-            client.login("app", self.password)
+            client.login(*login)
             client.sendmail("app@example.com", [recipient],
                             f"From: app@example.com\r\nTo: {recipient}\r\n\r\nHello.\r\n")
             self.accepted[recipient] = node
@@ -114,11 +115,10 @@ def replace(world: World, application: Application, new: str, old: str) -> None:
 
 
 def run(world: World) -> None:
-    wait_for("the mail that waited while a node was dead",
-             lambda: {"ann@example.net", "bob@example.net"} <= world.host.mails.keys())
     # With a fast program, the application sends more than a user's default of 1,000 messages.
     must(world, "a", "posthouse config set relay.max_messages_per_user_per_hour 100000")
-    application = Application(world.password, world.ca.root)
+    _, key, secret = must(world, "a", "cat /root/secrets/website.token").split("_", 2)
+    application = Application([("app", world.password), (key, secret)], world.ca.root)
     application.wait_for_mail_through("d")
     for new, old in STEPS:
         replace(world, application, new, old)
@@ -141,6 +141,6 @@ def run(world: World) -> None:
     # The default file of users would not count.
     for name, user in (("g", "app"), ("g", "new"), ("desk", "app")):
         must(world, name, f"posthouse user add {user} <<<x 2>&1 | grep 'add --cluster'")
-    twice = sum(count > 1 for count in world.host.copies.values())
+    twice = sum(world.host.copies[recipient] > 1 for recipient in application.accepted)
     print(f"replacement: {len(application.accepted)} messages accepted, none lost or unsigned, "
           f"{twice} arrived twice, {application.retries} attempts were refused for the moment")

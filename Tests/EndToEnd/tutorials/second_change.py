@@ -22,7 +22,8 @@ SIGN_IN = "--tls --auth PLAIN --auth-user app --auth-password PASSWORD --from he
 MAIL = {
     "QuickStart": ("mail", "mail", "-s 127.0.0.1:2525 --from me@example.com", "ann@inbox.test"),
     "InternetMail": ("mail", "mail", f"-s mail.example.com:587 {SIGN_IN}", "you@example.net"),
-    "Cluster": ("a", "desk", f"-s 10.0.0.1:587 {SIGN_IN}", "you@example.net"),
+    "Cluster": ("a", "a", '-s smtp.example.com:587 --tls --auth PLAIN --auth-user "$id" '
+                '--auth-password "$secret" --from hello@example.com', "you@example.net"),
     "Gateway": ("mx1", "outside", "-s mx1.example.com --from you@example.net", "ann@example.com"),
 }
 OUTGOING = ("QuickStart", "InternetMail", "Cluster")
@@ -41,6 +42,8 @@ REDIRECTED = ("staging@example.com", "ann@mailbox.example")
 # An example may be refused only for these reasons.
 REFUSALS = ("no [[pool]] is named", "no [[listener]] has the address", "10.0.0.5",
             "example.com never uses this route")
+# The cluster's tutorial has only submission listeners.
+OWN_REFUSALS = {"Cluster": ("gets only incoming mail, and no listener gives it any",)}
 TABLES = {"domains": "shop.example OK", "users": "ann@example.com OK", "senders": "spam.example OK",
           "virtual": "info@example.com bob@example.com", "transport": "shop.example discard:"}
 DROP_IN = "posthouse.d/example.toml"
@@ -140,7 +143,8 @@ class Trial:
             own, stored = toml({"table": tables.pop("table")}), toml(tables)
         is_ok, output = self.apply(own, stored)
         print(output, flush=True)
-        assert is_ok or any(reason in output for reason in REFUSALS)
+        reasons = (*REFUSALS, *OWN_REFUSALS.get(self.page, ()))
+        assert is_ok or any(reason in output for reason in reasons)
         if not is_ok or not any(
                 part in text and self.page in pages for part, pages in MEANT_TO_STOP.items()):
             self.send(mark, text)

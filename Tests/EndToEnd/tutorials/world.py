@@ -14,9 +14,10 @@ from pathlib import Path
 import dkim
 
 from kit.acme_ca import AcmeCA
-from kit.certificates import PRIVATE_CA
+from kit.certificates import PRIVATE_CA, Certificate
 from kit.name_server import NameServer
-from kit.next_host import NextHost
+from kit.next_host import TLS, NextHost
+from kit.system import Listener
 
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parents[2]
@@ -29,6 +30,7 @@ ADDRESSES = {"mail": "203.0.113.25", "a": "10.0.0.1", "b": "10.0.0.2", "c": "10.
 # The second address of the load balancer.
 PUBLIC_ADDRESS = "203.0.113.80"
 INTERNET = "198.51.100.1"
+SMART_HOST_LOGIN = "relay@example.com:smart-secret"
 RECORDS = f"""
 gmail-smtp-in.l.google.com. A {INTERNET}
 example.net. MX 10 mx.example.net.
@@ -104,6 +106,14 @@ class Machine:
         return self.run("tail -n 30 /root/log")[1]
 
 
+class Provider(NextHost):
+    def offer_submission(self):
+        """Adds port 587, a certificate for all names in example.net, and AUTH."""
+        self.certificate, self.tls = Certificate("*.example.net", PRIVATE_CA), TLS.WORKS
+        self.extensions = (*self.extensions, "AUTH PLAIN")
+        self.submission = Listener(self.address, 587, self._serve)
+
+
 class World:
     def __init__(self, program):
         self.machines = {}
@@ -115,19 +125,22 @@ class World:
         self.disks.chmod(0o755)
         shutil.copy(program, SHARED / "bin/posthouse")
         shutil.copy(ROOT / "Deploy/deb/posthouse.toml", SHARED)
-        shutil.copytree(ROOT / "Deploy/rspamd", SHARED / "rspamd")
+        for name in ("haproxy", "rspamd"):
+            shutil.copytree(ROOT / "Deploy" / name, SHARED / "examples" / name)
         for name in STAND_INS:
             shutil.copy(HERE / "stand-ins", SHARED / "bin" / name)
         self.dns = NameServer(INTERNET, 53)
         self.dns.ttl_seconds = 1
         self.dns.publish(RECORDS)
-        self.host = NextHost(INTERNET, 25, name="mx.example.net", script=self.note_signature)
+        self.host = Provider(INTERNET, 25, name="mx.example.net", script=self.note_signature)
         self.host.replies["nobody@example.com"] = "550 5.1.1 No such user"
 
     def start_ca(self):
         """Pebble takes the place of Let's Encrypt. Call this before the first machine boots."""
         self.ca = AcmeCA(self.disks, self.dns, 80)
         (SHARED / "roots.pem").write_text(self.ca.root + PRIVATE_CA.chain.decode())
+        # Only machines that have these roots can verify the provider.
+        self.host.offer_submission()
         (SHARED / "test-ca.toml").write_text(
             f'[acme]\ndirectory = "{self.ca.settings["directory"]}"\n')
 
