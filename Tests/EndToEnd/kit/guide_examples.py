@@ -9,10 +9,8 @@ from kit.certificates import Certificate
 from kit.dkim_key import Key
 from kit.system import ROOT
 
-TOKEN = f"phk_PH{'A' * 18}_{'a' * 40}\n"
-DKIM_KEY = Key().pem.decode()
-FILES = {"blog.token": TOKEN, "shop-app.token": TOKEN,
-         "example.com.dkim": DKIM_KEY, "shop.example.pem": DKIM_KEY,
+FILES = {"blog.token": f"phk_PH{'A' * 18}_{'a' * 40}\n", "example.com.dkim": Key().pem.decode(),
+         "shop-app.token": f"phk_PH{'B' * 18}_{'b' * 40}\n", "shop.example.pem": Key().pem.decode(),
          "aliases": "sales: bob@example.com\n", "blocked-networks.txt": "192.0.2.99\n", "users": "",
          "postfix_domains": "lists.example.com OK\n",
          "postfix_lmtp": "staff@lists.example.com lmtp:[127.0.0.1]:8024\n"}
