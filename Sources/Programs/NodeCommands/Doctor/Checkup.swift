@@ -237,7 +237,7 @@ package final class Checkup: DoctorChecks {
                 document.domains.append(name)
             }
             if page.domains.isEmpty {
-                document.checks = [Self.withoutDomain(settings)]
+                document.checks = [try await self.withoutDomain(settings)]
             } else if page.next != nil || document.domains.count < page.domains.count {
                 let text = "only the first \(document.domains.count) domains are checked"
                 document.checks.append(Check(.warning, "dkim", text, remedy: remedy))
@@ -253,7 +253,13 @@ package final class Checkup: DoctorChecks {
         return document
     }
 
-    private static func withoutDomain(_ settings: Settings) -> Check {
+    private func withoutDomain(_ settings: Settings) async throws -> Check {
+        guard try await self.domains.verifiedDomainsOfAccounts().isEmpty else {
+            return Check(
+                .warning, "dkim",
+                "only accounts have sending domains, so other mail, such as bounces, is not signed",
+                remedy: "if you send such mail to other servers, run posthouse domain add DOMAIN")
+        }
         let isDirect = settings.generalRoute?.isDirect != false
         return Check(
             isDirect ? .error : .warning, "dkim",

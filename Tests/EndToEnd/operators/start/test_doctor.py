@@ -49,6 +49,16 @@ def test_records_and_seal_key(rig: Rig):
     assert any("port 25" in one["remedy"] for one in findings(node, 10))
 
 
+def test_only_accounts_have_domains(rig: Rig):
+    node = rig.relay
+    del node.settings["route"]
+    rig.start()
+    node.command("account", "create", "shop")
+    node.command("domain", "add", "shop.test", "--account", "shop", "--verified")
+    [found] = [one for one in findings(node, 0) if one["check"] == "dkim"]
+    assert found["level"] == "warning" and "only accounts" in found["text"]
+
+
 def test_faults_of_other_nodes(rig: Rig):
     rig.cluster()
     a, b, c = rig.relays
