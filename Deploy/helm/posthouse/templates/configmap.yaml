@@ -1,3 +1,4 @@
+{{- include "posthouse.checkUpgrade" . -}}
 apiVersion: v1
 kind: ConfigMap
 metadata:
