@@ -29,10 +29,10 @@ struct BackupSave: RecoveryCommand {
         commandName: "save", abstract: "Back up all queued mail while the cluster is running.",
         discussion: """
             The backup contains the data that the cluster stores, with the secrets encrypted. It \
-            contains neither the seal key nor the nodes' own files. Exit code 10 means that the \
-            backup was written, but lacks some message bodies or other data. --offline does not \
-            modify the node's disk. If that disk is damaged, the command saves the intact data and \
-            lists the rest.
+            contains neither the seal key nor the settings and certificates of each machine. Exit \
+            code 10 means that the backup was written, but lacks some message bodies or other \
+            data. --offline does not modify the node's disk. If that disk is damaged, the command \
+            saves the intact data and lists the rest.
             """)
     @Argument(
         help: "The file to write. An earlier backup at this path is replaced.", completion: .file())
@@ -89,7 +89,7 @@ struct BackupSave: RecoveryCommand {
     }
 
     private func readDisk(_ write: AdminClient.Sink, _ terminal: Terminal) throws -> Salvage {
-        let local = try LocalNode(config: self.config ?? SetupFiles.defaultSettings, terminal)
+        let local = try LocalNode(config: self.config ?? terminal.settingsFile, terminal)
         return try local.salvage { salvage in
             var encoder = BackupEncoder()
             try salvage.read { if let bytes = encoder.add($0) { try write(bytes) } }
@@ -132,13 +132,13 @@ struct BackupRestore: RecoveryCommand {
         abstract: "Create a new cluster from a backup, on this stopped node.",
         discussion: """
             The node's queue must be empty. All restored mail is held until you run 'posthouse \
-            queue release'.
+            queue release --held-by recovery'.
             """)
     @Argument(help: "The backup file.", completion: .file()) var file: String
     @OptionGroup var options: NewClusterOptions
 
     func attempt(_ terminal: Terminal) throws {
-        let local = try LocalNode(config: self.options.config, terminal)
+        let local = try LocalNode(config: self.options.config ?? terminal.settingsFile, terminal)
         let backup = try BackupFile(self.file)
         let theirs = try BackupSummary(of: backup.read).header.origin
         let ours = local.settings.backupOrigin
