@@ -58,12 +58,33 @@ extension Reception {
     /// Takes each step of `reload` that can fail, and changes nothing.
     package func check(_ settings: Settings, admission: AdmissionRules) async throws {
         let plan = try self.plan(settings, admission)
-        // A port that one of our own listeners holds cannot be tried.
-        let held = plan.removed.map(\.settings.address.port)
         for (port, transport) in plan.ports where transport == nil {
             let place = port.settings.address
-            guard !held.contains(place.port), let address = IPAddress(place.host) else { continue }
-            try await Listener.probe(address, port: place.port, on: self.loops[0])
+            guard let address = IPAddress(place.host) else { continue }
+            let held = plan.removed.map(\.settings.address).filter { $0.port == place.port }
+                .compactMap { IPAddress($0.host) }.filter { $0.isV4 == address.isV4 }
+            if held.contains(where: { $0.isUnspecified || $0 == address }) { continue }
+            if address.isUnspecified, !held.isEmpty {
+                let others = (Interfaces.addresses ?? []).filter {
+                    $0.isV4 == address.isV4 && !held.contains($0)
+                }
+                try await self.checkIsFree(port: place.port, at: others)
+            } else {
+                try await Listener.probe(address, port: place.port, on: self.loops[0])
+            }
+        }
+    }
+
+    /// A wildcard address cannot be tried while one of our listeners has the port. However,
+    /// another program may have that port at one of the machine's other addresses.
+    private func checkIsFree(port: Int, at addresses: [IPAddress]) async throws {
+        for address in addresses {
+            do {
+                try await Listener.probe(address, port: port, on: self.loops[0])
+            } catch let failure as ListenFailure where failure.label.text != "listen_in_use" {
+                // Some addresses, such as link-local ones, can only be bound through the wildcard.
+                continue
+            }
         }
     }
 

@@ -69,6 +69,23 @@ def test_refusing(rig: SettingsRig) -> None:
             rig.goes_to(rig.host, c)
 
 
+def test_a_wider_listener_meets_another_program(rig: SettingsRig) -> None:
+    """The node has the port at one address, and another program has it at a second address."""
+    node, port = rig.relay, free_port()
+    narrow, wide = (route(rig.host) | {"listener": [{"address": f"{host}:{port}"}]}
+                    for host in ("127.0.0.2", "0.0.0.0"))
+    rig.start()
+    apply(node, narrow)
+    node.settings["listener"] = []
+    node.reload()
+    with socket.create_server((LOOPBACK, port)):
+        rig.refused(insist(node, APPLY, request(wide)), 422, f"{LOOPBACK}:{port} is in use")
+    rig.equal("the verdicts", verdicts(apply(node, wide)), {"a": "applied"})
+    node.port = port
+    rig.goes_to(rig.host, node)
+    rig.equal("the way back", verdicts(apply(node, narrow)), {"a": "applied"})
+
+
 def test_outdated(rig: SettingsRig) -> None:
     """A node without the newest version must not undo it."""
     rig.cluster()
