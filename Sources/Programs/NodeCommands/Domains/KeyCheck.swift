@@ -15,7 +15,7 @@ struct KeyCheck {
 
     /// - Parameters:
     ///   - domain: check only its keys and those of its parents.
-    ///   - known: what a node says of these domains.
+    ///   - known: what a node says of these domains, and possibly of others.
     ///   - isNode: this process is the relay, whose threads must keep their user.
     init(
         _ settings: Settings, for domain: String?, known: [DomainDocument], _ dns: DNSClient,
@@ -44,7 +44,7 @@ struct KeyCheck {
             self.findings.append(
                 Finding(.warning, "dkim", "\(dated.key.name) signs only beside an RSA key"))
         }
-        self.check(known, dns)
+        self.check(known.filter { domainAndParents?.contains($0.domain) != false }, dns)
         self.chooser.use(known, files: counting) { record, key in
             let state = DomainDocument.Record.State(rawValue: record.state)
             guard state != .next else { return nil }

@@ -49,6 +49,18 @@ def test_records_and_seal_key(rig: Rig):
     assert any("port 25" in one["remedy"] for one in findings(node, 10))
 
 
+def test_each_domain_is_judged_by_its_own_key(rig: Rig):
+    node, domains = rig.relay, ["shop.test", "longer-name.test"]
+    rig.dns.ttl_seconds = 0
+    rig.start()
+    for domain in domains:
+        added = json.loads(node.command("domain", "add", domain, "-o", "json"))
+        rig.dns.put(added["records"][0]["name"], "TXT", added["records"][0]["value"])
+    checks = json.loads(node.run("doctor", "-o", "json").stdout)["checks"]
+    assert {(one["level"], one["text"]) for one in checks if one["check"] == "alignment"} == {
+        ("ok", f"mail from {domain} is signed as {domain}") for domain in domains}
+
+
 def test_only_accounts_have_domains(rig: Rig):
     node = rig.relay
     del node.settings["route"]
