@@ -58,7 +58,11 @@ struct EventLine {
         ]
         parts += self.evidence
         let facts: [String] = parts.compactMap { $0 }
-        let answer: String = self.reply ?? self["reason"] ?? ""
+        var answer: String = self.reply ?? self["reason"] ?? ""
+        // Alone, the word "failed" would read as the result of sending the report.
+        if self.kind == .reportSent, let reason = self["reason"] {
+            answer = "it reports the mail as \(reason)"
+        }
         return [facts.joined(separator: ", "), answer].filter { !$0.isEmpty }.joined(
             separator: ": ")
     }

@@ -50,6 +50,8 @@ def test_way(rig: HistoryRig) -> None:
     rig.check("our own Message-ID", dropped["message_id"].startswith(f"<{busy}."), dropped)
     report = node.wait_for_event(id=node.wait_for_event(event="report_sent")["report_id"])
     rig.check("a report", report["is_report"] and report["from"] == "" and report["message_id"])
+    text = node.run("trace", "unknown@x.test").stdout
+    rig.check("the report's kind", f"{report['id']}: it reports the mail as failed" in text, text)
 
     text = node.run("trace", first).stdout
     rig.check("the next host's id", "queued as Q-later" in text and MESSAGE_ID in text, text)
