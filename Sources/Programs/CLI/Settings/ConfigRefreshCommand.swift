@@ -20,9 +20,10 @@ struct ConfigRefreshCommand: APICommand {
         abstract: "Update the cluster's copies of certificates and secrets from their files.",
         discussion: """
             Reads the files that you have previously stored from this machine. The command changes \
-            no setting, and does not ask for confirmation. The cluster's copy is not changed if \
-            the file is missing here, or if the cluster has already replaced that file with \
-            another. No new version is created if nothing has changed.
+            no setting, and does not ask for confirmation. The command skips a file that is \
+            missing here. It also skips a file whose content an earlier version of the settings \
+            had, because that may be an outdated copy; --force stores such a file. No new version \
+            is created if nothing has changed.
             """)
     @Argument(
         help: """
