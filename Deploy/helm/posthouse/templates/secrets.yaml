@@ -30,7 +30,7 @@ data:
   {{- $ca := genCA (printf "%s CA" $name) 3650 }}
   {{- $own := genSignedCert $name (list "127.0.0.1") $hosts 3650 $ca }}
   ca.crt: {{ b64enc $ca.Cert }}
-  tls.crt: {{ b64enc $own.Cert }}
+  tls.crt: {{ print $own.Cert $ca.Cert | b64enc }}
   tls.key: {{ b64enc $own.Key }}
   {{- end }}
 {{- end }}

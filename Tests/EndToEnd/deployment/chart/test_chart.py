@@ -120,7 +120,9 @@ def test_chart(rig: Rig) -> None:
         (rig.folder / "zone").write_text("eu-1a\n")
         rig.relay.path.write_text(text.replace("@POD@", "posthouse-2").replace(
             "/var/lib/posthouse", "").replace('= "/', f'= "{rig.folder}/'))
-        run(rig.folder, rig.program, "check", "config", "--config", str(rig.relay.path))
+        warnings = subprocess.run([rig.program, "check", "config", "--config", rig.relay.path],
+                                  capture_output=True, text=True, check=True).stderr
+        rig.check("a whole chain of certificates", "issuer" not in warnings, warnings)
 
 
 @needs_helm
