@@ -1,5 +1,6 @@
 // NodeClockTests.swift - nodes compare their wall clocks.
 
+import API
 import MailQueue
 import Networking
 import Primitives
