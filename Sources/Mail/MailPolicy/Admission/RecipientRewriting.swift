@@ -126,7 +126,7 @@ package struct RecipientRewriting: Sendable {
             if index == ownCount {
                 result.ownCount = queued.count
                 // Else an account could avoid a copy by naming its address, and suppressing that.
-                if envelope.facts.has(.customerIndex) { known = fromRules }
+                if envelope.facts.has(.account) { known = fromRules }
             }
             let isSimulator = simulates && SimulatedResult(address: recipient.address) != nil
             let targets = isSimulator ? nil : try self.targets(of: recipient.address)
