@@ -20,7 +20,7 @@ struct InitCommand: CLICommand {
     @OptionGroup var options: NewNodeOptions
 
     func perform(_ terminal: Terminal) throws(CommandFailure) {
-        let file = self.options.config ?? terminal.settingsFile
+        let file = try self.options.settingsFile(terminal)
         try Installation.change(file, terminal) { machine throws(CommandFailure) in
             let node = try NewNode(self.options, machine.settings, peer: nil)
             let service = RelayService(machine, terminal)

@@ -56,7 +56,7 @@ struct JoinCommand: CLICommand {
     }
 
     func perform(_ terminal: Terminal) throws(CommandFailure) {
-        let file = self.options.config ?? terminal.settingsFile
+        let file = try self.options.settingsFile(terminal)
         try Installation.change(file, terminal) { machine throws(CommandFailure) in
             let address = try NewNode.endpoint(self.address)
             let token = try JoinToken.read(self.tokenFile, terminal)

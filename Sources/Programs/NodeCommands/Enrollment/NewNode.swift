@@ -22,6 +22,16 @@ struct NewNodeOptions: ParsableArguments {
     var listen: String?
     @Option(help: "The host and port at which other nodes reach this node, if it is behind NAT.")
     var advertise: String?
+
+    /// A mistyped variable must not create a second node's files beside those of the real node.
+    func settingsFile(_ terminal: Terminal) throws(CommandFailure) -> String {
+        if let config { return config }
+        if let named = terminal.namedSettingsFile, !SetupFiles.exists(named) {
+            throw CommandFailure(
+                .noSuchThing, "$POSTHOUSE_CONFIG: cannot find \(named); --config would create it")
+        }
+        return terminal.settingsFile
+    }
 }
 
 struct NewNode {

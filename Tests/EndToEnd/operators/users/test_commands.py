@@ -138,6 +138,13 @@ def test_the_variable_names_the_settings_file(rig: Rig, line: str) -> None:
     shell.ends(line, 78, f"{named}:1")
 
 
+@pytest.mark.parametrize("line", [
+    "init --listen :", "join 127.0.0.1:1 --join-token-file /dev/null"])
+def test_a_mistyped_variable_creates_no_node(rig: Rig, line: str) -> None:
+    """If the command went on, its faulty option would keep it from this machine's folders."""
+    Shell(rig, POSTHOUSE_CONFIG=f"{rig.folder}/posthouse.tml").ends(line, 66, "cannot find")
+
+
 def test_login(rig: Rig) -> None:
     node, other = rig.relay, rig.add_relay("b")
     fingerprint = secure(rig, node)
