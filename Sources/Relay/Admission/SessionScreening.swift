@@ -69,7 +69,7 @@ extension AdmissionSession {
         let intake = self.service.intake
         guard let account = self.customer else {
             return intake.findSuppression(of: address, on: self.loop) { reply in
-                guard let reply, self.skipping?.isByAccount == true,
+                guard let reply, self.principal.account?.options.suppressed == .skip,
                     max(self.counted.recipients, self.tally.counted.count) < Envelope.skippedMax
                 else { return answer(reply) }
                 let isBounce = reply.enhanced == SuppressionCause.bounce.reply.enhanced

@@ -182,6 +182,21 @@ def test_bounces(rig: AccountRig) -> None:
     rig.equal("undone", shop.request(REMOVE, {"since_ms": 3_600_000}).json["changed"], 1)
 
 
+def test_an_own_account_skips_on_the_api_port(rig: AccountRig) -> None:
+    node = rig.relay
+    node.settings["suppression"]["enabled"] = True
+    rig.start()
+    node.command("account", "create", "shop", "--own")
+    shop, both = rig.application("shop"), ("real@far.test", "trap@far.test")
+    node.command("suppress", "add", "trap@far.test")
+    rig.refused(send(shop, *both), 400, "suppress")
+    node.command("account", "update", "shop", "--suppressed", "skip")
+    answer = send(shop, *both)
+    rig.equal("the answer", statuses(answer), ["accepted", "suppressed"])
+    rig.equal("the ends", [end.split()[0] for _, end in sorted(rig.ends(answer.id, 2).items())],
+              ["delivered", "suppressed"])
+
+
 @pytest.mark.parametrize("kind", ["--no-own", "--own"])
 def test_simulator(rig: AccountRig, kind: str) -> None:
     node = rig.relay
