@@ -220,7 +220,8 @@ extension Catalogue {
                     + "routed to this address stays in the queue."),
             Key(
                 "port", .integer(1...65_535), \.port,
-                "The port on which MX hosts are contacted. Change it only for tests."),
+                "The port on which MX hosts are contacted. Change it only for tests."
+            ).perNode,
         ]
     }
 

@@ -67,7 +67,7 @@ def scenery(rig: Rig, demo: Demo) -> None:
                   "bounced it later", "pressed \"spam\""):
         demo.window.shows(words, scrolled=True)
     rig.equal("the accounts", {a["name"]: a["state"] for a in demo.get("/v1/accounts")["accounts"]},
-              {"club": "paused", "gazette": "active", "shop": "active"})
+              {"app": "active", "club": "paused", "gazette": "active", "shop": "active"})
     rig.equal("the blocked address", [
         source["source"] for source in demo.get("/v1/why?domain=inboxly")["sources"]
         if source["state"] == "blocked"], ["127.0.0.22"])
@@ -144,7 +144,7 @@ def faults(rig: Rig, demo: Demo, prometheus: Prometheus) -> None:
     dead = window.shows(r"kill -9 of the leader, node (\w)", scrolled=True)[1]
     window.shows(rf"eu-1{dead}: {dead} DOWN")
     window.shows("all counted mail from before the kill has arrived", scrolled=True)
-    watch.shows(rf"(?s)DEGRADED.*^{dead} +eu-1{dead} +\w+ +unreachable[^\n]* - +-")
+    watch.shows(rf"(?s)DEGRADED.*^ +{dead} +eu-1{dead} +\w+ +unreachable[^\n]* - +-")
     wait_for("the alert", lambda: prometheus.ask(
         f'ALERTS{{alertname="PosthouseZoneDown", zone="eu-1{dead}"}}'))
 

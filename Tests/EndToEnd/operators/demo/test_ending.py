@@ -4,6 +4,7 @@ import os
 import re
 import signal
 
+from kit.http_client import request
 from kit.rig import Rig
 from kit.system import PATIENCE_SECONDS, Daemon, stat_fields, wait_for
 
@@ -44,6 +45,20 @@ class Demo(Daemon):
 
 def lives(pid: int) -> bool:
     return (stat_fields(pid) or "X")[0] not in "ZX"
+
+
+def test_each_node_keeps_its_own_way_out(rig: Rig) -> None:
+    """The key `s` closes one node's port to the providers, so the nodes must not share it."""
+    demo = Demo(rig, "--load", "10")
+    demo.nodes()
+    wait_for("load", lambda: any(re.search(r"accepted [1-9]", line) for line in demo.find()))
+    ports = set()
+    for admin in re.findall(r"(?m)^\w +\d+ +\S+ +http://(\S+)", demo.output.read_text()):
+        values = request(admin, "/v1/config/effective").json["values"]
+        ports |= {one["value"] for one in values if one["key"] == "delivery.port"}
+    rig.equal("different ports", len(ports), 3)
+    demo.process.terminate()
+    demo.delivers_all()
 
 
 def test_a_killed_leader_loses_nothing(rig: Rig) -> None:
