@@ -26,7 +26,8 @@ FORMS = (
     {"relay": {"allow": ["host"]}}, {"listener": [LISTENER | {"allow": ["host"]}]},
     {"listener": [LISTENER | {"tls": "starttls"}]}, {"provider": [{"name": "*", "rate": "9/s"}]},
     {"route": [ROUTE | {"via": "table:a"}]}, {"route": [ROUTE | {"via": "https://a.test/"}]},
-    {"route": [ROUTE | {"user": "a", "password": "b"}]}, {"api": {"listen": "0.0.0.0:0"}})
+    {"route": [ROUTE | {"user": "a", "password": "b"}]}, {"api": {"listen": "0.0.0.0:0"}},
+    {"account": [BASES["account"] | {"complaints": ""}]})
 
 
 def single_keys() -> Iterator[str]:

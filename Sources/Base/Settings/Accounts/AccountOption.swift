@@ -219,8 +219,13 @@ extension AccountOption.Form {
     static func optionalChoice<Choice: AccountChoice>(unset: Choice?) -> Self
     where Value == Choice? {
         let all = [unset] + Choice.allCases.filter { $0 != unset }
+        var kind = Kind<Choice?>.optional(.choice)
+        // If a missing field stands for one of the words, an empty value has no meaning.
+        if unset != nil {
+            kind.parse = { node throws(ValueFault) in try Kind<Choice>.choice.parse(node) }
+        }
         return Self(
-            kind: .optional(.choice), shape: .text,
+            kind: kind, shape: .text,
             json: { $0.map { .text($0.rawValue) } ?? .null },
             store: { $1[number: $2] = $0 == unset ? nil : all.firstIndex(of: $0) },
             load: { all.dropFirst($0[number: $1] ?? 0).first })

@@ -197,8 +197,9 @@ extension AccountOption {
         Self(
             "complaints", .optionalChoice(unset: .bulk), \.complaints, tag: 32, .platformOrOperator,
             "With \"all\", a complaint about non-bulk mail also stops mail to that recipient that "
-                + "is not marked as transactional. If empty, a customer has \"all\", and your own "
-                + "accounts have \"bulk\"."),
+                + "is not marked as transactional. By default, a customer has \"all\", and your "
+                + "own accounts have \"bulk\"."
+        ).shown(as: "\"all\""),
     ]
 
     private static let keeping: [Self] = [
