@@ -433,7 +433,11 @@ def test_takeover(rig: OAuthRig) -> None:
     with rig.held_answer() as reached:
         rig.relay.reload()
         wait_for("the request", reached.is_set)
-        rig.relay.kill()
+        # The reload gives the route to all nodes, so any of them may renew the token.
+        sockets = run(rig.folder, "ss", "-Htnp", "state", "established",
+                      f"dport = :{provider.port}")
+        [renewing] = (node for node in rig.relays if f"pid={node.daemon.process.pid}," in sockets)
+        renewing.kill()
     began = time.monotonic()
     for node in rig.running:
         node.reload()

@@ -135,7 +135,7 @@ def examples(known: dict[str, list[str]]) -> dict[str, Table]:
         "limitMail": action | {"rate": "600/h", "for_ms": 60_000},
         "addDomain": {"domain": "new.test"},
         "createKey": {"name": "example", "role": "read"},
-        "applyConfig": {"text": "[relay]\nmax_errors = 30\n"}, "exportConfig": {},
+        "applyConfig": {"text": "[relay]\nmax_received = 50\n"}, "exportConfig": {},
         "rollBackConfig": {"version": 1, "dry_run": True}, "adoptConfig": {"dry_run": True},
         # The pause is for a provider that gets no mail here.
         **{f"{verb}Source": {"source": known["body.node"][0], "provider": "google"}
