@@ -38,6 +38,8 @@ CANNOT_RUN = {
 CONTEXT = {
     'sign = "once"': '[[route]]\ndomains = ["*"]\nvia = "smtp://smtp.provider.example"\n',
     "# all but that domain": '[[access]]\ndo = "refuse"\n',
+    # The test's hosts have no public addresses, which an account's webhook would need.
+    'name = "shop-events"': '[account_webhooks]\nallow = ["192.0.2.0/24"]\n',
 }
 TABLES = {"domains": "shop.example OK", "users": "ann@example.com OK", "senders": "spam.example OK",
           "virtual": "info@example.com bob@example.com", "transport": "shop.example discard:"}
@@ -160,6 +162,10 @@ def send_as_operator(rig: ExampleRig) -> None:
                 client.submit(MESSAGE, to, sender=f"app@{domain}")
     if "notify" in rig.relay.settings:
         rig.relay.run("check", "notify")
+    # An account's webhook gets no event of the operator's mail.
+    for hook in rig.relay.ask("webhook list")["webhooks"]:
+        if hook["account"]:
+            rig.relay.run("webhook", "test", hook["id"])
 
 
 def try_wrong_certificates(rig: ExampleRig, stages: list[list[RemoteHost]]) -> None:
@@ -177,7 +183,8 @@ def try_wrong_certificates(rig: ExampleRig, stages: list[list[RemoteHost]]) -> N
 
 def try_second_customer(rig: ExampleRig, example: Table) -> None:
     node, mark = rig.relay, "from-the-second-customer"
-    Application(node, "shop").vouch_for("shop.example")
+    if not any(table["name"] == "shop.example" for table in example.get("domain", [])):
+        Application(node, "shop").vouch_for("shop.example")
     node.command("domain", "add", "example.com", "--verified")
     second = Application(node, "second")
     second.vouch_for("second.example")
