@@ -257,7 +257,7 @@ def test_cluster(rig: Rig) -> None:
     for text, words in {"a: b@example.test\nb: a@example.test\n": "names:1: aliases loop",
                         "*: b@example.test\n": "names:1: the line is no alias; write it like *@",
                         "@a.test b@a.test\n": "names:1: the line is no alias; write it like *@",
-                        f"a: :include:{applied}\n": "names:1: a file that the cluster"}.items():
+                        f"a: :include:{applied}\n": "names:1: a file that a command"}.items():
         names.write_text(text)
         ended = leader.run("config", "apply", str(applied), "--yes")
         rig.check(f"78 with {words}", ended.returncode == 78 and words in ended.stderr, ended)
