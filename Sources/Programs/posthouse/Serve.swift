@@ -172,7 +172,8 @@ struct Serve: AsyncParsableCommand {
 
     static func serve(_ start: StartSettings, sink: LogSink) async -> ExitStatus {
         Scheduling.preferBatches()
-        let loops = MultiThreadedEventLoopGroup(numberOfThreads: Self.loopCount(start.settings))
+        let loops = MultiThreadedEventLoopGroup(
+            numberOfThreads: Self.loopCount(start.settings), metricsDelegate: LoopTurns())
         let signals = await UnixSignalsSequence(trapping: .sigterm, .sigint, .sighup)
         sink.start()
         let (later, source) = AsyncStream<UnixSignal>.makeStream()

@@ -231,7 +231,10 @@ final class Server: Sendable {
     ) throws(StartFailure) -> RunningNode {
         // All mail passes through the node's loop. With cores to spare, it does nothing else.
         let hasSpareCores = Array(loops.makeIterator()).count >= 3
-        let own = hasSpareCores ? MultiThreadedEventLoopGroup(numberOfThreads: 1).next() : nil
+        let own =
+            hasSpareCores
+            ? MultiThreadedEventLoopGroup(numberOfThreads: 1, metricsDelegate: LoopTurns()).next()
+            : nil
         let memory = MemoryLimit(configured: settings.node.memoryBytes)
         let options = StorageOptions.growing(upTo: memory.scaled(StorageOptions().segmentBytes))
         do {

@@ -13,7 +13,7 @@ import QueueModel
 import Replication
 
 extension Node {
-    /// Composing and storing this many reports takes less time than the pause between two slices.
+    /// Composing and storing this many reports takes a few milliseconds.
     private static let reportsPerSlice = 16
 
     func handOut(_ report: ReportID) {

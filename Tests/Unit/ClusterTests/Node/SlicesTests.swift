@@ -2,6 +2,8 @@
 
 import NIOCore
 import NIOEmbedded
+import NIOPosix
+import Networking
 import Synchronization
 import Testing
 
@@ -26,5 +28,30 @@ import Testing
             #expect(done.withLock { $0 } == expected)
             loop.advanceTime(by: .milliseconds(1))
         }
+    }
+
+    @Test(.timeLimit(.minutes(1)))
+    func `the loop polls between two slices, even if a task outlasts the pause`() async throws {
+        let group = MultiThreadedEventLoopGroup(numberOfThreads: 1, metricsDelegate: LoopTurns())
+        let loop = group.next()
+        // The first turn has no number.
+        while try await loop.submit({ LoopTurns.current }).get() == nil {
+            try Task.checkCancellation()
+        }
+        let slices = Slices(on: loop)
+        let turns = (0..<5).map { _ in loop.makePromise(of: UInt64?.self) }
+        for turn in turns {
+            slices.add {
+                turn.succeed(LoopTurns.current)
+                loop.execute {
+                    let end = NIODeadline.now() + .milliseconds(3)
+                    while NIODeadline.now() < end {}
+                }
+            }
+        }
+        var seen: Set<UInt64?> = []
+        for turn in turns { seen.insert(try await turn.futureResult.get()) }
+        #expect(seen.count == turns.count)
+        try await group.shutdownGracefully()
     }
 }
