@@ -7,6 +7,7 @@ its disk, which a real cluster does not.
 
 import math
 import shutil
+import signal
 import statistics
 import subprocess
 import sys
@@ -215,8 +216,8 @@ def leader_deaths(bench, count):
     bench.end(cluster)
 
 
-def node_deaths(bench, count):
-    """Node killed in an attempt: how long until another node attempts that mail."""
+def node_deaths(bench, count, how="killed"):
+    """Node killed or frozen in an attempt: how long until another node attempts that mail."""
     sink = SlowSink()
     bench.running.append(sink)
     cluster = bench.cluster(sink.port)
@@ -227,11 +228,14 @@ def node_deaths(bench, count):
         send_one(node.port, address)
         sink.wait(address, 1, 30)
         begin = time.monotonic()
-        node.process.kill()
-        again = sink.wait(address, 2, 120)
-        bench.note("node killed: its mail attempted by another", "seconds", again - begin)
+        node.process.send_signal(signal.SIGSTOP if how == "frozen" else signal.SIGKILL)
+        try:
+            again = sink.wait(address, 2, 120)
+        finally:
+            node.process.kill()
+        bench.note(f"node {how}: its mail attempted by another", "seconds", again - begin)
         revive(cluster, node)
-        print(f"  node killed: {number + 1} of {count}", file=sys.stderr)
+        print(f"  node {how}: {number + 1} of {count}", file=sys.stderr)
     bench.end(cluster)
     bench.end(sink)
 
@@ -352,7 +356,7 @@ WORK = (
 SYSTEMS = ("cluster", "posthouse", "postfix")
 DEATHS = (
     "leader killed: first 250 at a survivor", "leader killed: both survivors take mail",
-    "node killed: its mail attempted by another",
+    "node killed: its mail attempted by another", "node frozen: its mail attempted by another",
 )
 
 
@@ -371,6 +375,8 @@ def run(bench):
         leader_deaths(bench, bench.options.kills)
     if only in DEATHS[2]:
         node_deaths(bench, bench.options.kills)
+    if only in DEATHS[3]:
+        node_deaths(bench, bench.options.kills, "frozen")
     for name, measure in ((QUEUE, large_queue), (TRAFFIC, peer_traffic), (LAG, follower_lag),
                           (SCALE, scale)):
         if only in name:
