@@ -121,19 +121,20 @@ extension FaultStory {
         try node.start()
     }
 
+    /// One node's file gives the filter to all nodes, so each machine runs a copy of it.
     private func killFilter(_ place: Int) throws {
-        let space = try self.network.nodes[place]
+        let spaces = try self.network.nodes
         let usual = self.fleet.nodes[place].settings.extra
-        var filter = try NodeServices.filter(in: space)
-        defer { filter.stop() }
+        var filters = try spaces.map(NodeServices.filter)
+        defer { for filter in filters { filter.stop() } }
         let address = "inet:127.0.0.1:\(NodeServices.filterPort)"
         try self.restart(place) {
             $0.extra += "\n[[filter]]\nname = \"own\"\naddress = \"\(address)\"\n"
         }
         try self.expectMail("armed")
-        filter.stop()
+        filters[place].stop()
         try self.endure(place)
-        filter = try NodeServices.filter(in: space)
+        filters[place] = try NodeServices.filter(in: spaces[place])
         try self.fleet.waitUntilHealthy(seconds: Self.patience)
         try self.fleet.waitUntilReady()
         self.endWatch()
