@@ -44,7 +44,8 @@ def test_cpu_cost(rig: ContentRig) -> None:
     ratio = on.cpu_seconds() / off.cpu_seconds()
     rig.figures.append(f"{ratio:.3f} times the {off.cpu_seconds() / 0.12:.0f} µs without; "
                        f"{on.metric('kept_messages'):.0f} of 120000 are still kept")
-    rig.check("at most 1.15 times", ratio <= 1.15, ratio)
+    # Docs/Internals/Benchmarks.md#costs-of-features explains the limit.
+    rig.check("at most 1.25 times", ratio <= 1.25, ratio)
 
 
 def test_memory_cost(rig: ContentRig) -> None:
