@@ -128,8 +128,10 @@ extension FaultStory {
         var filters = try spaces.map(NodeServices.filter)
         defer { for filter in filters { filter.stop() } }
         let address = "inet:127.0.0.1:\(NodeServices.filterPort)"
+        // A starting node does not submit an edit that another node has made and undone.
+        let name = "own\(self.records.count)"
         try self.restart(place) {
-            $0.extra += "\n[[filter]]\nname = \"own\"\naddress = \"\(address)\"\n"
+            $0.extra += "\n[[filter]]\nname = \"\(name)\"\naddress = \"\(address)\"\n"
         }
         try self.expectMail("armed")
         filters[place].stop()
