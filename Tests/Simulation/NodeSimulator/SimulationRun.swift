@@ -10,6 +10,7 @@ import MailQueue
 import Primitives
 import QueueModel
 import Replication
+import SMTP
 import Storage
 
 package struct SimulationRun {
@@ -20,8 +21,9 @@ package struct SimulationRun {
     package var cutSync: Int?
     /// Nil: one node by itself.
     private let certificates: ClusterCertificates?
-    /// For each step of the recovery after the faults.
-    private static let rest = Duration.seconds(300)
+    /// For each step of the recovery after the faults. A connection that has lost its greeting
+    /// just before the faults end may first use up its whole time-out.
+    private static let rest = ClientTimeouts().greeting + .seconds(60)
     private static let lookEvery = Duration.milliseconds(100)
     private static let cutTime = Duration.seconds(12)
 
@@ -118,6 +120,8 @@ package struct SimulationRun {
         if self.options.drill != nil, scenario.nodes < 3 {
             (scenario.nodes, scenario.founders) = (3, 3)
         }
+        // With a single connection, mail would wait its turn behind every probe that hangs.
+        if case .sickness = self.drill { scenario.connections = max(scenario.connections, 3) }
         scenario.hasErasures = self.options.hasErasures
         return scenario
     }
@@ -191,6 +195,7 @@ package struct SimulationRun {
         let time = truth.queue.time
         for node in truth.nodes { node.onLoop { $0.checkpointSoon() } }
         self.wait(truth, 13, "expired rows stay") { !truth.hasRows(expiredBy: time) }
+        self.wait(truth, 13, "the retentions are not the members'") { truth.hasAllRetentions }
         tableUsers.readAll()
         self.wait(truth, 13, "tables cannot be read") { tableUsers.unread == 0 }
     }

@@ -79,12 +79,13 @@ final class RetentionRecorder {
             isFinalized: context.machine.queue.level >= FeatureLevel.sharedRetention)
         guard inputs != self.inputs else { return }
         self.inputs = inputs
-        let rows = context.machine.queue.records.tables.rows(MemberRetention.self, at: .zero).all()
+        let table = context.machine.queue.records.tables.rows(MemberRetention.self, at: .zero)
+        let rows = table.all()
         var own = self.applied
         own.version = inputs.version
         own.inherit(from: rows + self.recorded.asArray)
         if inputs.isCurrent { self.recorded = own }
-        self.unwritten = inputs.isCurrent ? self.changes(to: rows, own, inputs) : TableBatch()
+        self.unwritten = inputs.isCurrent ? self.changes(to: table, own, inputs) : TableBatch()
 
         let others = Set(inputs.members).subtracting([own.node])
         let known = rows.filter { others.contains($0.node) }
@@ -99,16 +100,20 @@ final class RetentionRecorder {
         context.shareHostnames(self.hostnames)
     }
 
-    /// Stores this node's row, and deletes the rows of former members.
-    private func changes(to rows: [MemberRetention], _ own: MemberRetention, _ inputs: Inputs)
-        -> TableBatch
-    {
+    /// Stores this node's row, and deletes the rows of former members. A node with a new disk may
+    /// be a member again before the deletion is committed, and what it has stored by then stays.
+    private func changes(
+        to table: ResidentRows<MemberRetention>, _ own: MemberRetention, _ inputs: Inputs
+    ) -> TableBatch {
+        let rows = table.all()
         var batch = TableBatch()
         // A single node needs no row until it has a limit to remember.
         if self.context.mesh == nil, rows.isEmpty, own.stated.isEmpty { return batch }
         if !rows.contains(own) { batch.put(own) }
         for row in rows where !inputs.members.contains(row.node) && row.node != own.node {
-            batch.delete(MemberRetention.self, row.key)
+            batch.delete(
+                MemberRetention.self, row.key, if: .unchanged(table.versioned(row.key)), else: .skip
+            )
         }
         return batch
     }

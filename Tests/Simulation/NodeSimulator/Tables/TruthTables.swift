@@ -19,6 +19,9 @@ struct TableTruth {
     var model = TableModel()
     /// Any other batch is the product's own. Never iterated.
     var proposed: Set<TableBatch> = []
+    /// The rows of `MemberRetention` that were stored while their node was no member. Never
+    /// iterated.
+    var formerRetentions: Set<RowVersion> = []
 }
 
 extension Truth {
@@ -29,6 +32,21 @@ extension Truth {
         if case .change(let batch) = action, !self.erasures.removals.contains(batch) {
             self.check(batch, result, in: entry)
         }
+        let members = self.queue.roster.members.map(\.node)
+        for row in self.retentions.all() where !members.contains(row.node) {
+            guard let found = self.retentions.versioned(row.key) else { continue }
+            self.tables.formerRetentions.insert(found.version)
+        }
+    }
+
+    private var retentions: ResidentRows<MemberRetention> {
+        self.queue.records.tables.rows(MemberRetention.self, at: .zero)
+    }
+
+    /// A single node needs no row.
+    var hasAllRetentions: Bool {
+        let members = self.queue.roster.members.map(\.node)
+        return members.count < 2 || self.retentions.all().map(\.node).sorted() == members.sorted()
     }
 
     private func check(_ batch: TableBatch, _ result: CommandResult, in entry: EntryStamp) {
@@ -47,8 +65,7 @@ extension Truth {
     }
 
     /// The leader removes only what has expired or may be evicted, and the retention settings of
-    /// nodes that are no members or have no limits of their own any more. ZoneDrill checks the
-    /// zones.
+    /// former members. ZoneDrill checks the zones.
     private func checkSweep(_ batch: TableBatch, at now: QueueTime) {
         for change in batch.changes where change.value == nil && change.table != MemberZone.table.id
         {
@@ -60,9 +77,8 @@ extension Truth {
                 continue
             }
             if let retention = row.row as? MemberRetention {
-                let isMember = self.queue.roster.members.contains { $0.node == retention.node }
-                let isShared = self.queue.level >= FeatureLevel.sharedRetention
-                self.check(13, !isMember || isShared, "a member loses \(retention)")
+                let isFormer = row.version.map(self.tables.formerRetentions.contains) == true
+                self.check(13, isFormer, "a member loses \(retention)")
                 continue
             }
             self.count(.rowsEvicted)
