@@ -10,6 +10,7 @@ import Synchronization
 import Testing
 
 @testable import NodeAPI
+@testable import Throttle
 
 /// Takes every record at once, as a single node's log would.
 final class NotingThrottle: ThrottleSource {
@@ -205,6 +206,32 @@ struct ThrottledDeliveryTests {
             #expect(self.throttle.sharedRecords.isEmpty != hasStepped)
             self.throttle.skip(.seconds(301))
         }
+        try await bench.stop()
+        try await server.stop()
+    }
+
+    @Test(arguments: [
+        (Judgement.Action.fewerMessages, "d.example"), (.fewerConnections, "@d.example|"),
+        (.slower, "@d.example|"),
+    ])
+    func `connections change their share only if the provider has lowered a shared limit`(
+        action: Judgement.Action, share: String
+    ) async throws {
+        let server = try await ScriptedServer.start(ScriptedServer.Behaviour())
+        let bench = try DeliveryBench(port: server.port, throttle: self.throttle)
+        let provider = Provider(
+            name: "d.example", isNamed: false, connections: .init(start: 20, most: 20))
+        let key = ThrottleKey(provider: provider.name, source: "")
+        let judgement = Judgement(
+            replyClass: .rateLimited, scope: .source, rule: "limit", action: action)
+        var refusal = ThrottleTuner.Refusal(Reply(421, nil, "enough"), judgement, begunAt: .zero)
+        (refusal.messages, refusal.rate) = (7, 360_000)
+        let tuner = ThrottleTuner(provider, key, nil, now: self.throttle.now)
+        self.throttle.propose(try #require(tuner.reacting(to: refusal)))
+        bench.leaseSource.rules.withLock { $0.share = 1000 }
+        bench.take(Self.mail(1, to: "d.example"))
+        #expect(try await bench.outcome().verdicts[0].verdict.kind == .delivered)
+        #expect(bench.leaseSource.rules.withLock { Array($0.taken.keys) } == [share])
         try await bench.stop()
         try await server.stop()
     }

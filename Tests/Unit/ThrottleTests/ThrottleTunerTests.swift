@@ -216,6 +216,23 @@ struct ThrottleTunerTests {
         #expect(provider.tuner.messagesPerConnection(stated: nil, isEarned: false) == 7)
     }
 
+    @Test func `the nodes share one connection until a stopped provider accepts mail`() {
+        var provider = TunedProvider()
+        provider.provider = Provider(
+            name: "big", isNamed: false, connections: .init(start: 8, most: 8))
+        let judgement = Judgement(
+            replyClass: .reputationBlock, scope: .source, rule: "test", action: .pause(nil))
+        var refusal = ThrottleTuner.Refusal(Reply(421, nil, "no"), judgement, begunAt: provider.now)
+        refusal.pause = Pause(
+            Charge(Finding(.blocked, [:]), reason: nil, at: provider.now), lowersLimits: false)
+        refusal.stop = provider.now + .seconds(60)
+        provider.set(provider.tuner.reacting(to: refusal))
+        provider.wait(60)
+        #expect(provider.tuner.usesOwnShares && provider.tuner.connections == 1)
+        provider.set(provider.tuner.afterSuccess(begunAt: provider.now))
+        #expect(!provider.tuner.usesOwnShares && provider.tuner.connections == 8)
+    }
+
     @Test func `messages per connection grow again although other refusals go on`() {
         var provider = TunedProvider()
         provider.refuse(.fewerMessages)

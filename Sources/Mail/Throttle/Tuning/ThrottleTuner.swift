@@ -118,6 +118,13 @@ package struct ThrottleTuner: Sendable {
         return Settings.Rate(count: Int(learnt), per: .seconds(3600))
     }
 
+    /// Whether the nodes divide this provider's limits instead of the general limit. Connections
+    /// that are open when this changes do not count against the new shares of other nodes.
+    package var usesOwnShares: Bool {
+        self.provider.isNamed || self.rate != nil || self.state.isProbing
+            || self.state.connections.value != 0
+    }
+
     /// The operator's, which must never be exceeded.
     package var statedRate: Settings.Rate? {
         self.provider.rate?.ceiling

@@ -104,9 +104,7 @@ final class Egress {
             self.stoppedUntil =
                 self.tuner.stop.map { now + .milliseconds(($0 - time).inMilliseconds + 1) }
                 ?? min(self.stoppedUntil, now)
-            if provider.isNamed || provider.rate != nil || self.tuner.isKnown {
-                self.quota = ThrottleShare.connections(self.key)
-            }
+            if self.tuner.usesOwnShares { self.quota = ThrottleShare.connections(self.key) }
             let rate = self.tuner.rate
             let parts =
                 rate == nil ? 0 : self.owner.leaseSource.share(of: ThrottleShare.rate(self.key))

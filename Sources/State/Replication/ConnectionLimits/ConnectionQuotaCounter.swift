@@ -23,10 +23,8 @@ package struct ConnectionQuotaCounter: Sendable {
 
     package func share(of destination: String) -> UInt32 { self.table.share(of: destination) }
 
-    /// All open connections. A `ThrottleShare` counts some of them again.
-    package var total: Int {
-        self.open.reduce(0) { $0 + (ThrottleShare.isOwn($1.key) ? 0 : Int($1.value)) }
-    }
+    /// All open connections.
+    package var total: Int { Int(self.open.values.reduce(0, +)) }
 
     /// Acquires a connection slot, if the share has one left.
     package mutating func acquire(_ destination: String) -> Bool {

@@ -161,6 +161,12 @@ struct ShareTests {
         #expect(Int(counter.share(of: "x.test")) == kept)
     }
 
+    @Test func `connections to a named provider count towards the limit of the node`() {
+        var counter = ConnectionQuotaCounter()
+        counter.restore(["@google|": 2, "x.test": 1])
+        #expect(counter.total == 3)
+    }
+
     @Test func `a table goes again until the node says that it holds`() {
         var allocator = self.settled(limit: 21)
         allocator.plan(limit: 21, self.leases([(self.a, 100)]), now: self.start)
