@@ -56,7 +56,7 @@ def test_a_cluster_is_rebuilt_from_its_file(rig: DeclaredRig, count: int) -> Non
     for run in ("first", "rebuilt"):
         with rig.case(f"the {run} cluster"):
             rig.start()
-            rig.check("all rows", "still storing" not in rig.apply(settings))
+            wait_for("all rows", lambda: "still storing" not in rig.apply(settings))
             send_as_all(rig.relays[2])
         if run == "first":
             stop_all(rig.relays)
