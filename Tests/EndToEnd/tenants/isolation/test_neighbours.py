@@ -124,12 +124,13 @@ ACTIONS: list[Callable[[Neighbour], None]] = [
     (1, 4), *(pytest.param(seed, 100, marks=pytest.mark.long) for seed in (2, 3, 4))])
 def test_the_victim_is_not_harmed(rig: IsolationRig, seed: int, rounds: int) -> None:
     node = rig.relay
-    node.settings["node"]["memory"] = "80MiB"
+    # The budget is 17 MiB. In the least budget, a minute's statistics could take the victim's room.
+    node.settings["node"]["memory"] = "104MiB"
     node.settings["history"] = {"keep_content": "7d"}
     drop = rig.folder / "drop"
     drop.mkdir()
     node.settings["relay"]["drop_folder"] = str(drop)
-    rig.shrink_disk(node, 128)
+    rig.shrink_disk(node, 384)
     port = node.add_submission()
     rig.start()
     bank, neighbour = rig.customer("bank"), Neighbour(rig, seed, port)
