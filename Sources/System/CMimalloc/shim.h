@@ -7,6 +7,8 @@
 // Nor may this read a clock: it runs within malloc, which libfaketime calls under its clock's lock.
 static inline void posthouse_collect(bool force, unsigned long long heartbeat, void *periods) {
     static _Thread_local unsigned last_period;
+    // mimalloc stores the function before its argument, and another thread may allocate in between.
+    if (periods == NULL) return;
     const unsigned period = __atomic_load_n((unsigned *)periods, __ATOMIC_RELAXED);
     if (period == last_period) return;
     last_period = period;
