@@ -122,6 +122,11 @@ package struct SimulationRun {
         }
         // With a single connection, mail would wait its turn behind every probe that hangs.
         if case .sickness = self.drill { scenario.connections = max(scenario.connections, 3) }
+        // See "Not covered" in Docs/Internals/Delivery.md#outliers.
+        if case .outage = self.drill {
+            scenario.connectionsPerDestination = max(
+                scenario.connectionsPerDestination, scenario.nodes)
+        }
         scenario.hasErasures = self.options.hasErasures
         return scenario
     }
