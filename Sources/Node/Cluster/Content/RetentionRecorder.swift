@@ -100,8 +100,7 @@ final class RetentionRecorder {
         context.shareHostnames(self.hostnames)
     }
 
-    /// Stores this node's row, and deletes the rows of former members. A node with a new disk may
-    /// be a member again before the deletion is committed, and what it has stored by then stays.
+    /// Stores this node's row, and deletes the rows of former members.
     private func changes(
         to table: ResidentRows<MemberRetention>, _ own: MemberRetention, _ inputs: Inputs
     ) -> TableBatch {
@@ -110,10 +109,19 @@ final class RetentionRecorder {
         // A single node needs no row until it has a limit to remember.
         if self.context.mesh == nil, rows.isEmpty, own.stated.isEmpty { return batch }
         if !rows.contains(own) { batch.put(own) }
-        for row in rows where !inputs.members.contains(row.node) && row.node != own.node {
-            batch.delete(
-                MemberRetention.self, row.key, if: .unchanged(table.versioned(row.key)), else: .skip
-            )
+        batch.append(Self.deletions(in: table, except: inputs.members + [own.node]))
+        return batch
+    }
+
+    /// A node with a new disk may be a member again before the batch is committed. What it has
+    /// stored by then stays.
+    static func deletions(in table: ResidentRows<MemberRetention>, except nodes: [NodeName])
+        -> TableBatch
+    {
+        var batch = TableBatch()
+        for row in table.all() where !nodes.contains(row.node) {
+            let found = table.versioned(row.key)
+            batch.delete(MemberRetention.self, row.key, if: .unchanged(found), else: .skip)
         }
         return batch
     }

@@ -80,6 +80,24 @@ import Testing
         #expect(ContentPolicies(lower, isCertain: true).bytesMax == 20 << 30)
     }
 
+    @Test func `a late deletion spares the row that a node has stored since`() {
+        var tables = TableSet([MemberRetention.self], secret: .known)
+        var index: UInt64 = 0
+        func apply(_ batch: TableBatch) {
+            index += 1
+            let entry = EntryStamp(index: index, time: .zero)
+            _ = tables.apply(batch, level: FeatureLevel.newest, in: entry)
+        }
+        for node: NodeName in ["a", "b", "c"] {
+            apply(TableBatch(put: MemberRetention(node: node)))
+        }
+        let late = RetentionRecorder.deletions(
+            in: tables.rows(MemberRetention.self, at: .zero), except: ["a"])
+        apply(TableBatch(put: MemberRetention(Settings(), of: "b")))
+        apply(late)
+        #expect(tables.rows(MemberRetention.self, at: .zero).all().map(\.node) == ["a", "b"])
+    }
+
     @Test func `the times in a row of 0_6_0 are taken over, whatever its version`() throws {
         let stated = self.ofPreviousRelease(try self.row(version: 0, usual: 5))
         let inherited = self.ofPreviousRelease(try self.row(version: 0, after: [stated]))
