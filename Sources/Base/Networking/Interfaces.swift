@@ -25,13 +25,14 @@ package enum Interfaces {
         defer { close(probe) }
         // Connecting a datagram socket chooses the route, and sends nothing.
         let isRouted = Self.anyHost.withSockAddr { connect(probe, $0, socklen_t($1)) == 0 }
-        var local = sockaddr_in()
+        // A sockaddr_in is read by position, since its members may belong to a C module of NIO's.
+        var words: [UInt32] = [0, 0, 0, 0]
         var size = socklen_t(MemoryLayout<sockaddr_in>.size)
-        let isNamed = withUnsafeMutablePointer(to: &local) {
-            $0.withMemoryRebound(to: sockaddr.self, capacity: 1) { getsockname(probe, $0, &size) }
+        let isNamed = words.withUnsafeMutableBytes { bytes in
+            bytes.withMemoryRebound(to: sockaddr.self) { getsockname(probe, $0.baseAddress, &size) }
                 == 0
         }
-        return isRouted && isNamed ? IPAddress(v4: UInt32(bigEndian: local.sin_addr.s_addr)) : nil
+        return isRouted && isNamed ? IPAddress(v4: UInt32(bigEndian: words[1])) : nil
     }
 
     /// This is the address of a.root-servers.net.
