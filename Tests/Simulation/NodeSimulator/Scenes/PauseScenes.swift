@@ -36,7 +36,8 @@ extension Stage {
         recipients += self.send(24)
         self.wait(self.world.draw(.seconds(1), .seconds(20)))
         self.truth.nodes.first(where: \.leads)?.kill()
-        self.waitForArrival(of: recipients, within: .seconds(60))
+        // The refused message waits for its first retry: a minute, and up to a tenth more.
+        self.waitForArrival(of: recipients, within: .seconds(70))
         guard let first = self.steps(.verdict).first?.time else { return }
         let probes = self.steps(.mail, after: refusedAt).filter { $0.time < first }
         let connections = self.steps(.greeting, after: refusedAt).count { $0.time < first }
