@@ -25,7 +25,7 @@ extension Stage {
     /// The pause holds on all nodes and outlives the leader. One probe follows it.
     func playBlocked() {
         self.script = { stage, _ in stage == .mail ? .init(reply: Self.listed) : nil }
-        var recipients = self.send()
+        let refused = self.send()
         self.wait(for: "refusal", within: .seconds(5)) { !self.steps(.mail).isEmpty }
         let refusedAt = self.now
         self.wait(.seconds(1))
@@ -33,11 +33,12 @@ extension Stage {
             stage == .recipient && self.steps(.verdict).isEmpty
                 ? .usual(at: stage, after: .seconds(2)) : nil
         }
-        recipients += self.send(24)
+        let paused = self.send(24)
         self.wait(self.world.draw(.seconds(1), .seconds(20)))
         self.truth.nodes.first(where: \.leads)?.kill()
+        self.waitForArrival(of: paused, within: .seconds(60))
         // The refused message waits for its first retry: a minute, and up to a tenth more.
-        self.waitForArrival(of: recipients, within: .seconds(70))
+        self.waitForArrival(of: refused, within: refusedAt + .seconds(70) - self.now)
         guard let first = self.steps(.verdict).first?.time else { return }
         let probes = self.steps(.mail, after: refusedAt).filter { $0.time < first }
         let connections = self.steps(.greeting, after: refusedAt).count { $0.time < first }
