@@ -2,7 +2,9 @@
 
 package enum Version {
     /// Semantic version of this source.
-    package static let text = "0.7.0"
+    package static let text = "0.8.0"
+    /// The only other release that works beside this one.
+    package static let previous = "0.7.0"
     /// Whether the code that handles mail was compiled with optimization.
     package static let isOptimized: Bool = !_isDebugAssertConfiguration()
     /// The log and `doctor` show this warning unless `isOptimized`.

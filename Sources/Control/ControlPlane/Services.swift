@@ -103,7 +103,7 @@ package final class Services: Sendable {
         self.providers = ProviderService(node, settings, accounts: accounts, statistics: statistics)
         self.status = StatusService(
             node, settings, providers: self.providers, statistics: statistics)
-        self.membership = MembershipService(node, declarations: self.declarations)
+        self.membership = MembershipService(node)
         self.config = ConfigService(node, declarations: self.declarations)
         self.recovery = RecoveryService(
             node, settings, queue: self.queue, formerEnds: self.history.formerEnds)

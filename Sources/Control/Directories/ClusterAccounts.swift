@@ -85,7 +85,7 @@ package final class ClusterAccounts: AccountDirectory {
         }
     }
 
-    /// Before an upgrade is finalized, only the settings have the options of an `[[account]]`.
+    /// Until the row of an `[[account]]` is stored, only the settings have its options.
     package func options(of name: String) -> AccountOptions? {
         self.row(name)?.options
             ?? self.declared.withLock { declared in

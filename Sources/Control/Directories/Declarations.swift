@@ -8,8 +8,6 @@
 // Any node may do this work, and may repeat it. Each batch holds only while its version of the
 // settings is the newest, so a slow node cannot undo version 9 with the plan of version 8.
 //
-// Below `FeatureLevel.declarations`, no row is written, because release 0.6.0 would misread it.
-//
 // See       DeclarationPlan; Docs/Internals/Access.md#declarations.
 
 import API
@@ -41,8 +39,8 @@ package final class Declarations: Sendable {
     ]
 
     private struct Fingerprint: Equatable {
-        /// The versions of the settings, and the feature level.
-        let settings: [UInt64]
+        /// The versions of the settings.
+        let settings: UInt64
         let rows: [UInt64]
     }
 
@@ -146,7 +144,7 @@ package final class Declarations: Sendable {
         await self.node.peek { queue, _ in
             let digest = queue.records.tables.digest
             return Fingerprint(
-                settings: [digest(SettingsVersion.table), UInt64(queue.level)],
+                settings: digest(SettingsVersion.table),
                 rows: Self.tables.map(digest))
         }
     }
@@ -187,14 +185,13 @@ package final class Declarations: Sendable {
     private func match(_ kind: any DeclaredRows, _ settings: Settings, version: UInt64)
         async throws -> [String]?
     {
-        let mayWrite = await self.node.peekLevel() >= FeatureLevel.declarations
         var (attempts, left) = (0, Int.max)
         var failure: any Error = NodeError.conflict("other changes of the rows keep coming first")
         // A change may be only the first step for its row, so the kind is planned again.
         while attempts < Self.attemptsMax {
             var plan = DeclarationPlan()
             try await kind.plan(settings, into: &plan)
-            guard mayWrite, !plan.changes.isEmpty else { return plan.conflicts }
+            guard !plan.changes.isEmpty else { return plan.conflicts }
             attempts = plan.changes.count < left ? 1 : attempts + 1
             left = plan.changes.count
             for changes in plan.changes.slices(of: Self.changesPerBatch) {

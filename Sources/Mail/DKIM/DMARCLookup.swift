@@ -9,6 +9,7 @@
 // Takes     the TXT records at `names`. A lookup that has failed counts as the worst answer.
 // Standard  RFC 7489 §3.1, §3.2, §6.6.3; RFC 9989 §4.10.
 
+import Primitives
 package import QueueModel
 
 /// Domains are in lower case and A-labels.
@@ -40,9 +41,8 @@ package struct DMARCLookup: Sendable {
 
     /// The names to look up for these domains: the author's, and those that may align with it.
     package static func names(for domains: [String]) -> [String] {
-        var seen: Set<String> = []
         return domains.flatMap { Self.path(from: $0, .treeWalk) + Self.path(from: $0, .suffixList) }
-            .filter { seen.insert($0).inserted }.map(DMARCRecord.name(of:))
+            .withoutDuplicates.map(DMARCRecord.name(of:))
     }
 
     /// False if the domains share at most their top-level domain, so that no lookup is needed.

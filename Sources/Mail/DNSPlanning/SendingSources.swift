@@ -74,14 +74,12 @@ package struct SendingSources {
             }
         }
         self.checkSharedNames(assuming, domain)
-        var seen: Set<String> = []
-        self.all = self.all.filter { seen.insert("\($0.address) \($0.helo)").inserted }
+        self.all = self.all.withoutDuplicates { "\($0.address) \($0.helo)" }
         self.own = Set(self.all.map(\.address) + nodes.flatMap(\.local))
     }
 
     package var addresses: [IPAddress] {
-        var seen: Set<IPAddress> = []
-        return self.all.map(\.address).filter { seen.insert($0).inserted }
+        return self.all.map(\.address).withoutDuplicates
     }
 
     /// - Returns: whether the node's addresses are assumed from its name.

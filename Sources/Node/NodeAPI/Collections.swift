@@ -2,14 +2,6 @@
 
 import Primitives
 
-extension Sequence where Element: Hashable {
-    /// Keeps the first of equal elements, and their order.
-    package var withoutDuplicates: [Element] {
-        var seen: Set<Element> = []
-        return self.filter { seen.insert($0).inserted }
-    }
-}
-
 extension Dictionary where Key: Comparable {
     package var sortedByKey: [Element] { self.sorted { $0.key < $1.key } }
 }
@@ -21,14 +13,6 @@ extension Collection {
 extension Array {
     package func slices(of size: Int) -> [[Element]] {
         stride(from: 0, to: self.count, by: size).map { Array(self[$0...].prefix(size)) }
-    }
-}
-
-extension Array {
-    /// Keeps the first of the elements that have the same key, and their order.
-    package func withoutDuplicates<Key: Hashable>(by key: (Element) -> Key) -> [Element] {
-        var seen: Set<Key> = []
-        return self.filter { seen.insert(key($0)).inserted }
     }
 }
 

@@ -64,8 +64,7 @@ final class NodeProcesses: Sendable {
         let pid = try self.spawn(self.nodes[place])
         self.pids.withLock { $0[place] = pid }
         self.reapers.submit { _ in
-            var status: Int32 = 0
-            while waitpid(pid, &status, 0) < 0 && errno == EINTR {}
+            let status = ChildProcess.wait(for: pid)
             self.pids.withLock { $0[place] = nil }
             let number = status & 0x7F
             let text = number == 0 ? "exit code \((status >> 8) & 0xFF)" : "signal \(number)"
@@ -74,46 +73,17 @@ final class NodeProcesses: Sendable {
     }
 
     private func spawn(_ node: DemoNode) throws(CommandFailure) -> pid_t {
-        var actions = posix_spawn_file_actions_t()
-        posix_spawn_file_actions_init(&actions)
-        defer { posix_spawn_file_actions_destroy(&actions) }
-        posix_spawn_file_actions_adddup2(&actions, self.lifeline.read, STDIN_FILENO)
-        let flags = O_WRONLY | O_CREAT | O_APPEND
-        posix_spawn_file_actions_addopen(&actions, STDERR_FILENO, node.logPath, flags, 0o600)
-        posix_spawn_file_actions_adddup2(&actions, STDERR_FILENO, STDOUT_FILENO)
-        // NIO's sockets survive exec. A node would keep open a port that the demo has closed.
-        for file in DemoFolder.names(in: "/proc/self/fd").compactMap({ Int32($0) })
-        where file > STDERR_FILENO {
-            posix_spawn_file_actions_addclose(&actions, file)
-        }
-        var attributes = posix_spawnattr_t()
-        posix_spawnattr_init(&attributes)
-        defer { posix_spawnattr_destroy(&attributes) }
-        var none = sigset_t()
-        sigemptyset(&none)
-        posix_spawnattr_setsigmask(&attributes, &none)
-        var all = sigset_t()
-        sigfillset(&all)
-        posix_spawnattr_setsigdefault(&attributes, &all)
-        // A separate process group: Ctrl-C reaches only the demo, which stops the nodes gracefully.
-        posix_spawnattr_setpgroup(&attributes, 0)
-        posix_spawnattr_setflags(
-            &attributes,
-            Int16(POSIX_SPAWN_SETSIGMASK) | Int16(POSIX_SPAWN_SETSIGDEF)
-                | Int16(POSIX_SPAWN_SETPGROUP))
-        let words = [
+        var child = ChildProcess([
             self.program, "serve", "--config", node.settingsPath, "--until-input-ends",
-        ]
-        let argv: [UnsafeMutablePointer<CChar>?] = words.map { strdup($0) } + [nil]
-        defer { for word in argv { free(word) } }
-        var pid: pid_t = 0
-        let code = posix_spawn(&pid, self.program, &actions, &attributes, argv, environ)
-        guard code == 0 else {
-            throw CommandFailure(
-                .internalFault, "cannot start node \(node.name): \(String(cString: strerror(code)))"
-            )
-        }
-        return pid
+        ])
+        child.input = self.lifeline.read
+        child.log = (node.logPath, O_APPEND)
+        // NIO's sockets survive exec. A node would keep open a port that the demo has closed.
+        child.closedFiles = DemoFolder.names(in: "/proc/self/fd").compactMap { Int32($0) }
+            .filter { $0 > STDERR_FILENO }
+        // Ctrl-C must reach only the demo, which stops the nodes gracefully.
+        child.isDetached = true
+        return try child.start("node \(node.name)")
     }
 
     /// - Parameter places: nil: all nodes.

@@ -201,8 +201,10 @@ package final class DeliveryService: LeaseConsumer {
 
     package func sharesChanged() {
         self.judge.refresh()
-        let level = self.throttle?.sessionLevel ?? 0
-        if self.addresses.withLock({ $0.handover.level != level }) { _ = self.checkAddresses() }
+        let hasSession = self.throttle?.hasSession ?? false
+        if self.addresses.withLock({ $0.handover.hasSession }) != hasSession {
+            _ = self.checkAddresses()
+        }
         for loop in self.loops { loop.loop.execute { loop.sharesChanged() } }
     }
 

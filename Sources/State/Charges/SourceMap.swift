@@ -56,7 +56,7 @@ package struct SourceMap: Sendable {
             self.delivers = delivers
         }
 
-        /// From `FeatureLevel.publicAddresses` on, this address has limits of its own.
+        /// This address has limits of its own.
         package var publicAddress: String? {
             guard self.list.pools.isEmpty else { return nil }
             return self.stated.compactMap { IPAddress($0) }.publicAddress?.description

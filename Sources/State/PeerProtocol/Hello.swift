@@ -160,7 +160,7 @@ package struct Hello: Hashable, Sendable {
         case version(ClosedRange<UInt16>)
         /// The peer's level, and the level that this cluster's log requires.
         case featureLevel(UInt32, least: UInt32)
-        /// The peer's level or its inventory shows a release before `PreviousRelease`.
+        /// The peer's level shows a release before `Version.previous`.
         case oldRelease
         case otherCluster(ClusterID)
         /// The peer's cluster was recovered from ours, and replaces it.
@@ -177,8 +177,8 @@ package struct Hello: Hashable, Sendable {
                 "you read feature level \(theirs), the cluster writes \(least): start the release "
                     + "of the other nodes, on the same data directory"
             case .oldRelease:
-                "your release is older than \(PreviousRelease.text), and cannot work beside "
-                    + "\(Version.text): upgrade all nodes to \(PreviousRelease.text) first"
+                "your release is older than \(Version.previous), and cannot work beside "
+                    + "\(Version.text): upgrade all nodes to \(Version.previous) first"
             case .otherCluster(let id): "you belong to another cluster (\(Base32.text(id.raw)))"
             case .successor: "your cluster has replaced mine, so I stop"
             case .ourName: "you bear this node's own name"

@@ -19,9 +19,6 @@ package struct NodeInventory: Equatable, Sendable {
     package let helo: String
     /// `delivery.source`.
     package let sources: [String]
-    /// The names of the `[[webhook]]` tables. Only release 0.6.0 reads them, and it would warn of
-    /// every name that is missing.
-    package let webhooks: [String]
     /// The id of the cluster's seal key if the node has it on its disk, else 0.
     package var sealKey: UInt64 = 0
     /// Stands for the version of the cluster's settings and for what is adopted; 0 without either.
@@ -32,11 +29,7 @@ package struct NodeInventory: Equatable, Sendable {
     /// The version of the node's program.
     package var version = Version.text
 
-    package var isOfOldRelease: Bool { PreviousRelease.isNewer(than: self.version) }
-
-    package init(
-        hasAuthority: Bool, delivers: Bool, helo: String, sources: [String], webhooks: [String]
-    ) {
+    package init(hasAuthority: Bool, delivers: Bool, helo: String, sources: [String]) {
         func kept(_ texts: [String]) -> [String] {
             Array(texts.filter { $0.utf8.count <= Self.textBytesMax }.prefix(Self.itemsMax))
         }
@@ -44,17 +37,16 @@ package struct NodeInventory: Equatable, Sendable {
         self.delivers = delivers
         self.helo = kept([helo]).first ?? ""
         self.sources = kept(sources)
-        self.webhooks = kept(webhooks)
     }
 
     func put(_ out: inout ByteBuffer) {
         out.putBool(self.hasAuthority)
         out.putBool(self.delivers)
         out.putString(self.helo)
-        for list in [self.sources, self.webhooks] {
-            out.putVarint(list.count)
-            for text in list { out.putString(text) }
-        }
+        out.putVarint(self.sources.count)
+        for text in self.sources { out.putString(text) }
+        // The frame has a second list, which no node uses.
+        out.putVarint(0)
         out.putU64(self.sealKey)
         out.putU64(self.basis)
         // The flag has the form of a list of notices, each with three texts.
@@ -71,11 +63,10 @@ package struct NodeInventory: Equatable, Sendable {
         self.delivers = try fields.bool()
         self.helo = try fields.string(atMost: Self.textBytesMax)
         self.sources = try Self.list(&fields)
-        self.webhooks = try Self.list(&fields)
+        _ = try Self.list(&fields)
         self.sealKey = try fields.u64()
         self.basis = try fields.u64()
         for _ in 0..<(try fields.count(atMost: Self.noticesMax)) {
-            // Only an old release sends other notices, and its version follows them.
             var texts: [String] = []
             for _ in 0..<3 { texts.append(try fields.string(atMost: Self.noticeBytesMax)) }
             if try fields.bool(), texts == Self.gateNotice { self.withholdsMail = true }

@@ -111,7 +111,7 @@ package struct PeerStatus: Equatable, Sendable {
     package var state: StateDigest
     /// The sender's wall clock at sending; from 1970 to `wallMax`.
     package var wall: WallTime
-    /// Release 0.6.0 sends a hash of its settings here, and does not compare the value 0.
+    /// No node uses this field of the frame.
     var unusedHash: UInt64 = 0
 
     package init(

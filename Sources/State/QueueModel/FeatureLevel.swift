@@ -18,28 +18,12 @@
 package enum FeatureLevel {
     /// The first release. Its encoding has not changed since.
     package static let released: UInt8 = 2
-    /// The highest that this program reads and writes.
-    package static let newest: UInt8 = 7
+    /// The highest that this program reads and writes. Its features are declared below, and
+    /// Legacy/ReplayedFeatures.swift has those of the earlier levels.
+    package static let newest: UInt8 = 8
     /// The lowest at which a node opens a session, and so handles mail. A cluster below it raises
     /// itself to it. Only `apply`, the codecs and the checkpoints know lower levels.
-    package static let oldestServed: UInt8 = 6
-
-    // MARK: Features above `oldestServed`. Legacy/ReplayedFeatures.swift has the earlier ones.
-
-    /// A hold of queued mail records its `HoldCause`.
-    package static let holdCauses: UInt8 = 7
-    /// A sender's `expires_in` does not end an archive copy.
-    package static let lastingCopies: UInt8 = 7
-    /// No member has limits of its own for kept content.
-    package static let sharedRetention: UInt8 = 7
-    /// The settings can declare rows. The operator's own accounts and webhooks are rows too.
-    package static let declarations: UInt8 = 7
-    /// A node that is only silent keeps its leases, and frees them when it returns.
-    package static let keptLeases: UInt8 = 7
-    /// Without pools, each node's public address has its own limits at each provider.
-    package static let publicAddresses: UInt8 = 7
-    /// A retry or a release of much mail ends each suspension only once.
-    package static let keptSuspensions: UInt8 = 7
+    package static let oldestServed: UInt8 = 7
 }
 
 extension Command {

@@ -235,8 +235,7 @@ package struct PeerFuzz {
         case .inventory:
             return .inventory(
                 NodeInventory(
-                    hasAuthority: true, delivers: false, helo: "a.example", sources: ["::1"],
-                    webhooks: ["one", "two"]))
+                    hasAuthority: true, delivers: false, helo: "a.example", sources: ["::1"]))
         case .providerUse where self.dice.chance(permille: 500):
             return .providerUse(.question(request: self.number(), provider: "google"))
         case .providerUse:

@@ -70,7 +70,7 @@ struct QueueCommandTests {
     }
 
     @Test func `a node before the oldest supported release is named, and a read is refused`() {
-        for (release, status) in [("0.5.9", Int32(69)), ("0.6.0", 0), ("0.10.0", 0)] {
+        for (release, status) in [("0.6.9", Int32(69)), ("0.7.0", 0), ("0.10.0", 0)] {
             let node = FakeNode { _ in .init(status: 200, body: "{}", release: release) }
             defer { node.stop() }
             let read = run("queue", "show", "1-2", "--server", node.url)
@@ -78,7 +78,7 @@ struct QueueCommandTests {
             let change = run("queue", "retry", "--all", "--yes", "--server", node.url)
             for outcome in [read, change] {
                 let said = outcome.messages.joined()
-                #expect(said.contains("needs a node of 0.6.0 or later") == (status != 0))
+                #expect(said.contains("needs a node of 0.7.0 or later") == (status != 0))
             }
         }
     }
@@ -95,10 +95,10 @@ struct QueueCommandTests {
 
     @Test func `an endpoint that another release lacks is not a missing message`() {
         let body = #"{"error":"no_such_path","reason":"no such path"}"#
-        let node = FakeNode { _ in .init(status: 404, body: body, release: "0.6.0") }
+        let node = FakeNode { _ in .init(status: 404, body: body, release: "0.7.0") }
         defer { node.stop() }
         let outcome = run("queue", "show", "1-2", "--server", node.url)
-        #expect(outcome.status == 69 && outcome.messages.joined().contains("release 0.6.0"))
+        #expect(outcome.status == 69 && outcome.messages.joined().contains("release 0.7.0"))
     }
 
     @Test(arguments: ["retry", "hold", "release", "bounce", "drop"])

@@ -70,13 +70,12 @@ struct NodeAddressTests {
         #expect(self.throttle.records.map(\.key.source) == [""])
     }
 
-    @Test func `limits and pauses move to the address when the level is raised`() throws {
+    @Test func `limits and pauses move to the address when it becomes known`() throws {
         try self.learnRate()
         self.throttle.propose(
             Charge(pausing: "10.0.0.5", provider: nil, at: self.throttle.now).record)
-        self.throttle.state.withLock { $0.level = FeatureLevel.oldestServed }
         var handover = AddressHandover()
-        var pools = Self.pools(source: ["10.0.0.5"], stated: [Self.address])
+        var pools = Self.pools(source: ["10.0.0.5"])
         let paused = {
             self.throttle.charges.all(at: self.throttle.now).map { $0.attributes[.source] }
         }
@@ -84,7 +83,7 @@ struct NodeAddressTests {
         #expect(pools.node.sources == ["10.0.0.5"] && !pools.node.hasOwnLimits)
         #expect(paused() == ["10.0.0.5"])
 
-        self.throttle.state.withLock { $0.level = FeatureLevel.publicAddresses }
+        pools = Self.pools(source: ["10.0.0.5"], stated: [Self.address])
         self.advance(&handover, &pools)
         #expect(pools.node.sources == [Self.address] && !pools.node.hasOwnLimits)
         #expect(paused() == ["node a"])

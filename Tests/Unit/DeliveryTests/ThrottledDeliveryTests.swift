@@ -24,7 +24,7 @@ final class NotingThrottle: ThrottleSource {
     }
     let owners: [String: Int] = [:]
     var sharedRecords: [ThrottleRecord] { self.records.filter(\.key.source.isEmpty) }
-    var sessionLevel: UInt8 { self.state.withLock { $0.level } }
+    let hasSession = true
     struct State {
         var records: [ThrottleRecord] = [] {
             didSet {
@@ -34,7 +34,6 @@ final class NotingThrottle: ThrottleSource {
         }
         var byProvider: [String: [ThrottleRecord]] = [:]
         var filed: [ProviderAssignment] = []
-        var level = FeatureLevel.newest
         var skipped = Duration.seconds(1000)
         var changed: @Sendable () -> Void = {}
     }

@@ -16,7 +16,7 @@ import Testing
 @testable import QueueModel
 
 @Suite("Frozen feature levels") struct FrozenLevelTests {
-    @Test(arguments: [UInt8(4), 5, 6])
+    @Test(arguments: [UInt8(4), 5, 6, 7])
     func `the log of a release gives its states, byte for byte`(level: UInt8) throws {
         let file = Repository.url("Tests/Unit/MailQueueTests/Frozen/\(level).bin")
         if ProcessInfo.processInfo.environment["POSTHOUSE_FREEZE"] == "\(level)" {

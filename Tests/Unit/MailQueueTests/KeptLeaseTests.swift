@@ -21,7 +21,7 @@ struct KeptLeaseTests {
 
     private func expire(level: UInt8 = FeatureLevel.newest) {
         let command = Command(.expireSession(self.a, keeping: SessionTiming.silence))
-        self.rig.apply(command.written(at: level))
+        self.rig.apply(command.logged(at: level))
     }
 
     private func holder(of message: QueueID, after time: Duration) -> SessionID? {
@@ -50,9 +50,9 @@ struct KeptLeaseTests {
         #expect(self.rig.queue.totals.takeoverDuplicates == 1)
     }
 
-    @Test func `the level of the last release has no extra time`() {
+    @Test func `an entry of level 6 has no extra time`() {
         let message = self.rig.enqueue(self.a)
-        self.expire(level: FeatureLevel.oldestServed)
+        self.expire(level: FeatureLevel.keptLeases - 1)
         #expect(self.holder(of: message, after: self.holdDown) == self.b)
     }
 

@@ -183,9 +183,6 @@ struct OperatorTests {
         retry.keepsSuspensions = true
         #expect(rig.send(a, .admin(retry)) == .changed(deliveries: 1, inFlight: 0))
         #expect(rig.dispatch().isEmpty)
-        let older = Command(.admin(retry)).written(at: FeatureLevel.oldestServed)
-        retry.keepsSuspensions = false
-        #expect(older.action == .admin(retry))
     }
 
     @Test func `bounce ends with one report a message, drop without a word`() {

@@ -46,14 +46,6 @@ struct HelloTests {
         #expect(Hello.featureLevelLeast == UInt32(FeatureLevel.oldestServed))
     }
 
-    @Test(arguments: [("0.5.0", true), ("0.6.0", false), ("0.10.0", false), ("1.0.0", false)])
-    func `the inventory tells releases of one level apart`(version: String, isOld: Bool) {
-        var inventory = NodeInventory(
-            hasAuthority: false, delivers: true, helo: "a.example", sources: [], webhooks: [])
-        inventory.version = version
-        #expect(inventory.isOfOldRelease == isOld)
-    }
-
     @Test func `who may not speak is told why`() {
         let us = self.hello(node: "a", incarnation: 1)
         #expect(us.refusal(of: self.hello(), memory: PeerMemory()) == nil)

@@ -56,8 +56,7 @@ struct PeerCodecTests {
         .inventory(
             {
                 var inventory = NodeInventory(
-                    hasAuthority: true, delivers: false, helo: "a.example", sources: ["::1"],
-                    webhooks: ["one", "two"])
+                    hasAuthority: true, delivers: false, helo: "a.example", sources: ["::1"])
                 inventory.sealKey = 7
                 inventory.withholdsMail = true
                 return inventory

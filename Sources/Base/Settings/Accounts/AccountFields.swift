@@ -21,9 +21,6 @@ package struct AccountFields: Sendable {
 
     package init() {}
 
-    /// Whether release 0.6.0 would drop one of the fields that were set.
-    package var hasLaterFields: Bool { !self.laterTags.isEmpty || !self.lists.isEmpty }
-
     package func has(_ tag: UInt8) -> Bool { self.facts.has(Tag(rawValue: tag)) }
 
     package subscript(number tag: UInt8) -> Int? {

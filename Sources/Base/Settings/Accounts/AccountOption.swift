@@ -54,13 +54,10 @@ package struct AccountOption: Sendable {
         try self.keys[0].read(RawNode(json), &options)
     }
 
-    /// Release 0.6.0 has no such key in `[[account]]`.
-    var isNewKey: Self { self.changingKey { $0.since(.v7) } }
-
     func shown(as example: String) -> Self { self.changingKey { $0.shown(as: example) } }
 
     func alsoWritten(as name: String) -> Self {
-        var (option, key) = (self, self.keys[0].since(.v6))
+        var (option, key) = (self, self.keys[0])
         key.name = name
         key.text = "Another name for \(self.name)."
         option.keys.append(key)

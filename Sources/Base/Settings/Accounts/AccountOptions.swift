@@ -108,7 +108,7 @@ extension AccountOption {
             "True marks one of your own accounts, which uses your DKIM keys and your bounce list. "
                 + "A customer's account sends only from its verified domains. If empty, an account "
                 + "is your own if it is created with users, networks, local_users or from."
-        ).isNewKey,
+        ),
         Self(
             "users", .list(.list(of: .plain("user", like: "\"jo\""), name: "list of users")),
             \.users, tag: 61, .admin, "Matches clients that authenticate as one of these users."),
@@ -134,12 +134,12 @@ extension AccountOption {
         Self(
             "platform", .name(isAlwaysStored: false), \.platform, tag: 36, .admin,
             "The platform that the account belongs to."
-        ).isNewKey,
+        ),
         Self(
             "senders", .addresses, \.senders, tag: 44, .platformOrAdmin,
             "The addresses at its platform's domains from which the account may send, such as "
                 + "\"shop@example.com\" or \"*@shop.example.com\"."
-        ).isNewKey,
+        ),
     ]
 
     private static let limits: [Self] = [
@@ -162,12 +162,12 @@ extension AccountOption {
             "max_queued_messages", .count, \.messagesMax, tag: 9, .platformOrOperator,
             "The account's quota of queued messages. If empty, a customer has a tenth of "
                 + "relay.max_queued_messages, or 100,000, and your own accounts have no quota."
-        ).isNewKey,
+        ),
         Self(
             "max_queued_bytes", .size, \.bytesMax, tag: 10, .platformOrOperator,
             "The quota for the size of the account's queued mail. If empty, a customer has a "
                 + "tenth of relay.max_queued_bytes, and your own accounts have no quota."
-        ).isNewKey,
+        ),
     ]
 
     private static let reports: [Self] = [
@@ -176,7 +176,7 @@ extension AccountOption {
             .operator,
             "If false, addresses that do not exist are not added to a customer's suppression "
                 + "list. Your own accounts follow [suppression] instead."
-        ).isNewKey,
+        ),
         Self(
             "replace_sender", .flag(usually: true), \.replacesSender, tag: 24, .operator,
             "If false, the account's mail keeps its envelope sender even if [feedback] is "
@@ -215,10 +215,10 @@ extension AccountOption {
             "keep_content_bytes", .size, \.keepContentBytes, tag: 35, .admin,
             "The maximum size of the account's retained content. If empty, only "
                 + "history.content_size applies."
-        ).isNewKey.alsoWritten(as: "content_size"),
+        ).alsoWritten(as: "content_size"),
         Self(
             "personal_data", .flag(usually: false), \.handlesPersonalData, tag: 50, .admin,
             "Whether a customer's manage keys may show and erase addresses in its own data."
-        ).isNewKey,
+        ),
     ]
 }

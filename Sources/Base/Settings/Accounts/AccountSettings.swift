@@ -36,7 +36,7 @@ extension Catalogue {
                 "keep_suppressions", .optional(.flag), \.keepsSuppressions,
                 "Required if a deleted customer of this name has left its suppression list. True "
                     + "takes the list over, and false deletes it."
-            ).since(.v7)
+            )
         ],
         synonyms: ["domains": "from", "allow": "networks"])
 }

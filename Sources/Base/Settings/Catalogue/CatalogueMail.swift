@@ -249,7 +249,7 @@ extension Catalogue {
                 "late_after", .duration("1s", to: "60d"), \.lateAfter,
                 "Transactional mail that has waited this long counts as late. The problem "
                     + "`mail_late` reports it."
-            ).since(.v7),
+            ),
             Key(
                 "connections_per_destination", .integerOrAuto(1...10_000),
                 \.statedConnections,

@@ -6,8 +6,8 @@
 package protocol SettingsTable: Hashable, Sendable { init() }
 
 /// The release that introduced a setting, by its minor version. No node of a cluster is older than
-/// 0.6.0, so `v6` includes all earlier releases.
-package enum Release: Int, Sendable { case v6 = 6, v7 }
+/// 0.7.0, so `v7` includes all earlier releases.
+package enum Release: Int, Sendable { case v7 = 7, v8 }
 
 /// A key, or a form of its value, that the releases before `since` reject.
 package struct SettingsFeature: Hashable, Sendable {
@@ -60,7 +60,7 @@ struct Key<Table: SettingsTable>: Sendable {
     /// The example file has `example` even if there is a default.
     var showsExample = false
     var effect = Effect.reload
-    var release = Release.v6
+    var release = Release.v7
     var laterForms: [(SettingsFeature, isUsed: @Sendable (Table, Settings) -> Bool)] = []
     var owner: KeyOwner
     var content: KeyContent
@@ -187,7 +187,7 @@ struct Section<Table: SettingsTable>: Sendable {
     var name: String
     var storage: Storage<Table>
     var isArray: Bool { self.storage.isArray }
-    var since = Release.v6
+    var since = Release.v7
     /// The keys that tell the tables apart. Without them, all keys do.
     var identity: [String] = []
     /// The keys that select mail, if the tables are rules of which the first match applies.
@@ -221,7 +221,7 @@ struct Section<Table: SettingsTable>: Sendable {
         for key in self.keys {
             if stated.contains(key.name) {
                 found.append(
-                    .init(name: key.name, since: key.release == .v6 ? self.since : key.release))
+                    .init(name: key.name, since: key.release == .v7 ? self.since : key.release))
             }
             for (form, isUsed) in key.laterForms where tables.contains(where: { isUsed($0, node) })
             {
@@ -246,7 +246,6 @@ package struct SectionText: Sendable {
         package var content: KeyContent
         /// Whether a file of posthouse.d adds to this list instead of replacing it.
         package var isAdditive: Bool
-        package var release: Release
         /// Checks a value, and returns it as TOML in its standard spelling.
         package var spell: @Sendable (RawNode) throws(ValueFault) -> String
 
@@ -258,7 +257,6 @@ package struct SectionText: Sendable {
             )
             (self.owner, self.content) = (key.owner, key.content)
             self.showsExample = key.showsExample
-            self.release = key.release
             self.isAdditive = key.add != nil
             self.spell = { node throws(ValueFault) in
                 var table = Table()

@@ -1,5 +1,7 @@
 // LookupSettings.swift - `[[table]]`, and the checks of all settings that name a lookup table.
 
+import Primitives
+
 extension Settings {
     /// A file from which a table is loaded whenever the file changes.
     package struct WatchedTable: SettingsTable {
@@ -32,8 +34,7 @@ extension Settings {
             all.append(
                 TableReference(table: table, use: .routes, readsValues: route.viaTable != nil))
         }
-        var seen: Set<TableReference> = []
-        return all.filter { seen.insert($0).inserted }
+        return all.withoutDuplicates
     }
 }
 
@@ -74,7 +75,7 @@ extension Catalogue {
         "recipient_tables_except", .domains(allowAll: false), \.recipientTablesExcept,
         "Relay domains to which `recipient_tables` does not apply, such as the domain of a help "
             + "desk. The routes of these domains decide which recipients exist."
-    ).adding(to: \.recipientTablesExcept).since(.v7)
+    ).adding(to: \.recipientTablesExcept)
 
     /// The cluster does not store this section, or a request could read any file of a node.
     static let watchedTable = Section<Settings.WatchedTable>(

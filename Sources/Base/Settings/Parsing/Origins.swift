@@ -11,11 +11,6 @@ package struct Origins: Hashable, Sendable {
 
     /// The names of the files of which the applied version has parts, such as "posthouse.toml".
     package var storedFiles: [String] = []
-    /// No shared setting comes from a file, so release 0.6.0 finds them all in the version.
-    package var areAllOfCommands = false
-
-    /// Those of the cluster's settings; see `EmptyCondition`.
-    package var emptyConditions: [SettingsFault] = []
 
     init() {}
 

@@ -166,8 +166,7 @@ package enum SettingsParser {
         let faults = reading.faults + empty.map(\.fault) + check.faults
         guard faults.isEmpty else { throw SettingsFaults(path: path, faults: faults) }
         settings.origins = Origins(reading.places)
-        settings.origins.emptyConditions = reading.emptyConditions.map(\.faultOfVersion)
-        settings.warnings += settings.origins.emptyConditions
+        settings.warnings += reading.emptyConditions.map(\.faultOfVersion)
         settings.warnings += check.warnings + documents.flatMap(\.warningsOfLiteralText)
         settings.warnings = Warnings.of(settings, path: path, places: reading.places, files: files)
         return settings

@@ -21,7 +21,7 @@ extension Settings {
 
 extension Catalogue {
     static let domain = Section<Settings.Domain>(
-        name: "domain", storage: .many(\.domains), since: .v7, identity: ["name", "account"],
+        name: "domain", storage: .many(\.domains), identity: ["name", "account"],
         check: { $0.senderDomains(&$1) },
         text: "A sender domain with its DKIM key; see Docs/Guides/SenderDomains.md. Removing the "
             + "table deletes no key.",

@@ -129,7 +129,7 @@ extension Catalogue {
         func list(_ name: String, like example: String) -> Kind<[String]> {
             .list(of: .plain(name, like: "\"\(example)\""), name: "list of \(name)s")
         }
-        let keys: [Key<Settings.Webhook>] = [
+        return [
             Key(
                 "account", .throttleName(), \.account,
                 "The account whose events are sent. Without it, the events of all mail are sent."
@@ -147,7 +147,6 @@ extension Catalogue {
                 "domains", list("domain", like: "shop.example"), \.domains,
                 "Selects mail whose envelope sender is in or below one of these domains."),
         ]
-        return keys.map { $0.since(.v7) }
     }
 
     private static var webhookKeys: [Key<Settings.Webhook>] {

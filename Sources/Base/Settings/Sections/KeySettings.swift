@@ -24,7 +24,7 @@ extension Settings {
 
 extension Catalogue {
     static let apiKey = Section<Settings.APIKey>(
-        name: "key", storage: .many(\.apiKeys), since: .v7, identity: ["name", "account"],
+        name: "key", storage: .many(\.apiKeys), identity: ["name", "account"],
         check: { $0.apiKeys(&$1) },
         text: "An API key whose token comes from a file; see Docs/Guides/APIKeys.md. Removing "
             + "the table disables the key.",

@@ -34,9 +34,8 @@ extension Settings.Pool {
 
     /// The addresses that providers see, each once.
     package var publicAddresses: [String] {
-        var seen: Set<String> = []
         return self.proxies.isEmpty
-            ? self.addresses : self.proxied.map(\.address).filter { seen.insert($0).inserted }
+            ? self.addresses : self.proxied.map(\.address).withoutDuplicates
     }
 }
 

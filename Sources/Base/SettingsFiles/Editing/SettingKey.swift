@@ -4,6 +4,7 @@
 //           there is one route; `route[2].via`, by position; `route["*"].via` or `route[*].via`, by
 //           the table's first value, which is how a difference names the table.
 
+import Primitives
 import Settings
 
 package struct SettingKey {
@@ -233,8 +234,7 @@ package struct SettingKey {
             let identity = { (index: Int) in
                 [all[index][depth].selector ?? "", all[index][depth].name]
             }
-            var seen: Set<[String]> = []
-            let tables = chosen.map(identity).filter { seen.insert($0).inserted }
+            let tables = chosen.map(identity).withoutDuplicates
             let index = try Self.choose(table.part, of: table.section, among: tables.map { $0[0] })
             chosen = chosen.filter { identity($0) == tables[index] }
         }

@@ -22,7 +22,7 @@ extension SettingsBundle {
         "cluster.renewal", "cluster.dot_guard",
     ]
 
-    static func wasDecidedByLeader(_ setting: String) -> Bool {
+    fileprivate static func wasDecidedByLeader(_ setting: String) -> Bool {
         Self.settingsOfLeader.contains(where: setting.hasPrefix)
     }
 
@@ -86,26 +86,6 @@ extension Submission {
         let shared = try present.users()
         return Set(own.names + shared.names).sorted().filter {
             own.hash(of: $0) != shared.hash(of: $0) || own.stream(of: $0) != shared.stream(of: $0)
-        }
-    }
-
-    /// Describes the machine's keys that applied only because they are in override.toml.
-    package func lostOverrides(over present: SettingsBundle) throws(SettingsFaults)
-        -> [SettingsFault]
-    {
-        let open = try OpenParts(present, mainFile: self.files.path)
-        let keys = MachineKeys(self.files, over: open, adopted: present.adoptedHashes)
-        let lost = self.files.machine.forced.subtracting(keys.settings.map(\.name))
-        let stored = try present.writtenSettings()
-        let reading = Reading(self.files.documents, mainFile: self.files.path, isLayer: true)
-        return WrittenSetting.all(of: reading).filter { own in
-            let other = stored.first { $0.name == own.name }?.meaningHash(present.content)
-            return lost.contains(own.name) && other != own.meaningHash(self.files.access.content)
-        }.map {
-            $0.place.fault(
-                "this release would ignore \($0.name) in override.toml, because the value is an "
-                    + "adopted one or the first listener, and would use the cluster's instead",
-                "store this value with posthouse config edit, change it, or remove the lines")
         }
     }
 }

@@ -32,7 +32,8 @@ package struct SettingsDifference: Hashable, Sendable {
         let old = old ?? SettingsBundle()
         self.compare(Side(commandsOf: old), Side(commandsOf: new))
         let (before, after) = (old.parts ?? FileParts(), new.parts ?? FileParts())
-        for name in (after.names + before.names).distinct where before[name] != after[name] {
+        for name in (after.names + before.names).withoutDuplicates where before[name] != after[name]
+        {
             let first = self.changes.count
             let same = before[name].settings(unchangedIn: after[name])
             self.compare(Side(before[name], without: same), Side(after[name], without: same))

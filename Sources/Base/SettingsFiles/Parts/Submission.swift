@@ -167,7 +167,7 @@ package struct Submission: Sendable {
     /// The settings in which the files differ from the version, each with its file and line.
     package func differences(from bundle: SettingsBundle) throws(SettingsFaults) -> [String] {
         let parts = bundle.parts ?? FileParts()
-        let names = (self.inputs.names + parts.names).distinct.filter {
+        let names = (self.inputs.names + parts.names).withoutDuplicates.filter {
             parts[$0] != self.inputs[$0] && !FileParts.joinCopies.contains($0)
         }
         guard !names.isEmpty else { return [] }
@@ -195,8 +195,7 @@ package struct Submission: Sendable {
             let places =
                 unused.map { ($0.setting, "\(file):\($0.line)") }
                 + lacking.map { ($0.setting, "missing in \(file)") }
-            var seen: Set<String> = []
-            return places.filter { seen.insert($0.0).inserted }.map { "\($0) (\($1))" }
+            return places.withoutDuplicates(by: \.0).map { "\($0) (\($1))" }
         }
     }
 
@@ -215,7 +214,7 @@ package struct Submission: Sendable {
             notes += try bundle.narrowingNotes(
                 from: before, to: self.inputs[name].entries, mainFile: self.files.path)
         }
-        return notes.distinct
+        return notes.withoutDuplicates
     }
 }
 

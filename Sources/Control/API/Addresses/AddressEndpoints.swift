@@ -272,8 +272,6 @@ package struct ErasureDocument: Document {
             "The result for each address; empty while the search goes on in the background.")
         visitor.visit(
             "reply_to_left", &replyToLeft, "Messages that stay until `confirm_reply_to` is given.")
-        var needsFinalize = false
-        visitor.visit("needs_finalize", &needsFinalize, "Always false.")
         visitor.visit(
             "still_queued", &self.stillQueued,
             "Mail that stays for other recipients or for a report, or that has arrived during the "

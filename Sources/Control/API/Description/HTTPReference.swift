@@ -2,6 +2,8 @@
 //
 // See       Docs/Reference/HTTP.md, which `posthouse docs http` writes.
 
+import Primitives
+
 package struct HTTPReference {
     private var text = ""
     /// Those that the text has mentioned so far.
@@ -18,7 +20,7 @@ package struct HTTPReference {
         page.addPermissions()
         page.text += "\n## Conventions\n\n\(Self.conventions)\n"
         page.addErrors(endpoints.flatMap(\.errors) + [.noSuchPath, .wrongMethod, .internalError])
-        for topic in endpoints.map(\.topic).withoutRepeats {
+        for topic in endpoints.map(\.topic).withoutDuplicates {
             page.text += "\n## \(topic)\n"
             let members = endpoints.filter { $0.topic == topic }
             for endpoint in members {
@@ -58,7 +60,8 @@ package struct HTTPReference {
 
     private mutating func addErrors(_ all: [ErrorCode]) {
         self.text += Self.errors
-        for code in all.withoutRepeats.sorted(by: { ($0.status, $0.name) < ($1.status, $1.name) }) {
+        for code in all.withoutDuplicates.sorted(by: { ($0.status, $0.name) < ($1.status, $1.name) }
+        ) {
             self.text += "| \(code.status) | `\(code.name)` | \(code.meaning) |\n"
         }
         self.text += Self.overload

@@ -22,7 +22,7 @@ package struct OpenAPI {
         var writer = Self()
         writer.isAPIPort = isAPIPort
         let endpoints = endpoints.filter { $0.permission != .page }
-        let paths = endpoints.map(\.path).withoutRepeats.map { path in
+        let paths = endpoints.map(\.path).withoutDuplicates.map { path in
             let operations = endpoints.filter { $0.path == path }.map {
                 JSON.Member(name: $0.method.rawValue.lowercased(), value: writer.operation($0))
             }
@@ -35,7 +35,7 @@ package struct OpenAPI {
                 "description": Self.prose(HTTPReference.conventions),
             ],
             "servers": url.map { .list([["url": .text($0)]]) } ?? .null,
-            "tags": .list(endpoints.map(\.topic).withoutRepeats.map { ["name": .text($0)] }),
+            "tags": .list(endpoints.map(\.topic).withoutDuplicates.map { ["name": .text($0)] }),
             "paths": .object(paths),
             "components": [
                 "securitySchemes": ["token": ["type": "http", "scheme": "bearer"]],
@@ -101,8 +101,8 @@ package struct OpenAPI {
         var possible = endpoint.errors
         if endpoint.takesAccountField { possible.append(.noSuchAccount) }
         if self.isOnlyForPlatforms(endpoint) { possible.append(.noSuchPath) }
-        let errors = possible.map { self.isAPIPort ? $0.onAPIPort : $0 }.withoutRepeats
-        for status in errors.map(\.status).withoutRepeats.sorted() {
+        let errors = possible.map { self.isAPIPort ? $0.onAPIPort : $0 }.withoutDuplicates
+        for status in errors.map(\.status).withoutDuplicates.sorted() {
             let codes = errors.filter { $0.status == status }
             let lines = codes.map { "- `\($0.name)`: \($0.meaning)" }
             let retry: JSON = ["Retry-After": ["required": true, "schema": ["type": "integer"]]]

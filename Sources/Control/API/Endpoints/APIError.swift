@@ -50,7 +50,7 @@ package struct ErrorDocument: Document {
 }
 
 /// The constant in `ErrorDocument.error`. A file may add its own, beside its endpoints.
-package struct ErrorCode: Equatable, Sendable {
+package struct ErrorCode: Hashable, Sendable {
     package let name: String
     package let status: Int
     /// Markdown, for the manual.

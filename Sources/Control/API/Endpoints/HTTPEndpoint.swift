@@ -125,7 +125,7 @@ package struct HTTPEndpoint<
             summary: summary, details: details, parameters: Parameters.schema.members,
             query: Query.schema.members, headers: headers, request: Request.forms,
             requestMayBeLeftOut: Request.mayBeLeftOut,
-            answer: Answer.forms, statuses: statuses, errors: all.withoutRepeats,
+            answer: Answer.forms, statuses: statuses, errors: all.withoutDuplicates,
             source: (file, line), takes: Parameters.accepts)
     }
 
@@ -149,12 +149,5 @@ package struct HTTPEndpoint<
             let code = self.declaration.errors.first { $0.status == 404 }
             throw APIError(code ?? .noSuchPath, error.reason)
         }
-    }
-}
-
-extension Array where Element: Equatable {
-    /// Keeps the first of equal elements.
-    var withoutRepeats: [Element] {
-        self.reduce(into: []) { if !$0.contains($1) { $0.append($1) } }
     }
 }

@@ -24,7 +24,7 @@ package struct JoinRequest: Document {
     package var replaces = false
     /// Only asks whether the request would be granted.
     package var isDryRun = false
-    /// The program reads the files' parts of the cluster's settings, which release 0.6.0 does not.
+    /// `posthouse join` sets this from release 0.7.0 on. A token is not spent without it.
     package var readsParts = false
     /// Among nodes without a cluster, the node with the highest stake founds the cluster.
     package var stake = 0
@@ -71,10 +71,8 @@ package struct JoinAnswer: Document {
     /// Both are PEM.
     package var authority = ""
     package var certificate = ""
-    /// The names of the files of which the cluster has parts. Release 0.6.0 sends none.
+    /// The names of the files of which the cluster has parts.
     package var storedFiles: [String]?
-    /// Only release 0.6.0 reads this: it must take no settings from the answer.
-    package var keepsSettings = true
     /// For a `tokenID`: SHA-256 of the node's certificate, and the proof for it. Both in base 64.
     package var fingerprint = ""
     package var proof = ""
@@ -101,7 +99,6 @@ package struct JoinAnswer: Document {
         visitor.visit("authority", &self.authority)
         visitor.visit("certificate", &self.certificate)
         visitor.visitIfPresent("stored_files", &self.storedFiles)
-        visitor.visit("keeps_settings", &self.keepsSettings)
         visitor.visit("fingerprint", &self.fingerprint)
         visitor.visit("proof", &self.proof)
         visitor.visit("issuer", &self.issuer)

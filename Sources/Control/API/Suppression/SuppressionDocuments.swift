@@ -47,10 +47,6 @@ package struct SuppressionsDocument: Document {
         visitor.visit(
             "enabled", &self.isEnabled,
             "False if the operator's list is off. Entries that have a `list` apply all the same.")
-        // The `suppress import` of release 0.6.0 leaves out what these members do not promise.
-        var keepsAll = true
-        visitor.visit("keeps_imports", &keepsAll, "Always true.")
-        visitor.visit("keeps_narrow_complaints", &keepsAll, "Always true.")
         visitor.visitIfPresent(
             "inherits", &self.inherits,
             "On an export's last page: bulk mail also obeys a former account's entries, which "

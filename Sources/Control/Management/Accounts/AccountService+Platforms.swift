@@ -84,9 +84,6 @@ extension AccountService {
             try account.allow(senders.compactMap(\.asText))
             try await self.checkDomains(ofSendersOf: account)
         }
-        if account.hasLaterFields, await self.node.peekLevel() < FeatureLevel.declarations {
-            throw NodeError.notFinalized
-        }
     }
 
     private func apply(

@@ -99,7 +99,7 @@ package final class AccountService: Sendable {
             found = self.accounts.unstored.first { $0.name == name }
         }
         guard let row = found, row.isReached(by: platform) else {
-            throw await self.absence(of: name, for: platform)
+            throw self.absence(of: name, for: platform)
         }
         return await self.documents(of: [row])[0]
     }
@@ -114,12 +114,9 @@ package final class AccountService: Sendable {
         return try await self.stored(name)
     }
 
-    func absence(of name: String, for platform: String? = nil) async -> any Error {
+    func absence(of name: String, for platform: String? = nil) -> APIError {
         guard platform == nil, self.accounts.declaration(of: name) != nil else {
             return APIError(.noSuchAccount, "no account is named \(name.prefix(100))")
-        }
-        guard await self.node.peekLevel() >= FeatureLevel.declarations else {
-            return NodeError.notFinalized
         }
         return APIError(.conflict, "the declared account \(name) is not stored yet; try again")
     }
@@ -318,7 +315,7 @@ package final class AccountService: Sendable {
         for _ in 0..<Self.attemptsMax {
             guard let found = try await self.current(account: name), found.row.life == .active,
                 found.row.isReached(by: platform)
-            else { throw await self.absence(of: name, for: platform) }
+            else { throw self.absence(of: name, for: platform) }
             var (account, batch) = (found.row, TableBatch())
             var limits: Platform?
             if let platform {

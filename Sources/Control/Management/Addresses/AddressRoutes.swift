@@ -238,8 +238,7 @@ extension AddressMessage {
         all += byReplyTo.map { Self($0, as: "reply_to") }
         all += resends.map { Self($0, as: "resend") }
         all += reports.map { Self($0, as: "report") }
-        var seen: Set<String> = []
-        return Array(all.filter { seen.insert($0.id).inserted }.prefix(AddressDocument.itemsMax))
+        return Array(all.withoutDuplicates(by: \.id).prefix(AddressDocument.itemsMax))
     }
 
     private init(_ mail: PersonalMail, as relation: String) {

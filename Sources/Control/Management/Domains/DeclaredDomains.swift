@@ -27,7 +27,6 @@ package struct DeclaredDomains: DeclaredRows {
 
     package func plan(_ settings: Settings, into plan: inout DeclarationPlan) async throws {
         let node = self.service.node
-        if !settings.domains.isEmpty { try await node.requireDeclarations(of: "[[domain]]") }
         let rows = await self.service.stored().domains
         let owners = DeclaredOwners(node, settings)
         let dataKeys = Set(node.seal.keyringRow?.generations.map(\.dataKey) ?? [])

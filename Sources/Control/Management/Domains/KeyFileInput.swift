@@ -40,9 +40,8 @@ actor KeyFileInput {
         let stored: StoredKeys
         /// What the nodes have announced while they ran release 0.6.0.
         let lists: [KeyList]
-        /// These numbers change with the rows, the seal key and the feature level.
+        /// These numbers change with the rows and the seal key.
         let digests: [UInt64]
-        let isFinalized: Bool
     }
 
     private let node: NodeAccess
@@ -165,8 +164,7 @@ actor KeyFileInput {
             let digests = tables.map { queue.records.tables.digest(of: $0) }
             return ClusterKeys(
                 stored: StoredKeys(queue.records.tables), lists: queue.roster.keyLists,
-                digests: digests + [UInt64(queue.level)],
-                isFinalized: queue.level > FeatureLevel.oldestServed)
+                digests: digests)
         }
     }
 
@@ -339,23 +337,17 @@ actor KeyFileInput {
         return entry
     }
 
-    /// Nodes of release 0.6.0 choose among the keys that this node has announced before its
-    /// upgrade. They sign from the rows, and would wait for this node if such a key were removed.
-    /// A key that is not stored yet stays in the list, so that its mail waits on all nodes.
+    /// Removes the stored keys from the list that this node has announced in release 0.6.0. A key
+    /// that is not stored yet stays in the list, so that its mail waits on all nodes.
     private func shortenAnnouncedList(_ cluster: ClusterKeys) async throws {
         let name = await self.node.state().name
         guard let list = cluster.lists.first(where: { $0.node == name }) else { return }
         let announced = DatedKey.announced(in: list)
         let present = Set(self.files.keys(keeping: announced).map(\.key))
-        let kept = announced.filter { dated in
-            switch dated.key.origin(in: cluster.stored) {
-            case .unsubmitted: present.contains(dated.key)
-            case .file: !cluster.isFinalized
-            case .removed, .adopted: false
-            }
+        let kept = announced.filter {
+            $0.key.origin(in: cluster.stored) == .unsubmitted && present.contains($0.key)
         }
         let unread = Set(kept.map(\.key)).subtracting(self.files.keys.map(\.key))
-            .filter { $0.origin(in: cluster.stored) == .unsubmitted }
         self.log(
             .error, "a DKIM key file from before the upgrade is not found; its mail waits",
             unread.map { "\($0.name) is expected at \(self.pattern.text)" }.sorted())

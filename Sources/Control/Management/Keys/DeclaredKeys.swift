@@ -29,7 +29,6 @@ package struct DeclaredKeys: DeclaredRows {
     package init(_ node: NodeAccess) { self.node = node }
 
     package func plan(_ settings: Settings, into plan: inout DeclarationPlan) async throws {
-        if !settings.apiKeys.isEmpty { try await self.node.requireDeclarations(of: "[[key]]") }
         let rows = await self.node.peek { $0.records.tables.rows(APIKey.self, at: $1) }
         let caller = plan.author.flatMap { rows[RowKey($0.keyID)] }
         if let caller, let former = plan.author?.formerSettings {

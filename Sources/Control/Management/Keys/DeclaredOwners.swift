@@ -45,14 +45,3 @@ struct DeclaredOwners: Sendable {
         return batch
     }
 }
-
-extension NodeAccess {
-    /// The guard of the settings' features sees only what commands store, and not a node's files.
-    func requireDeclarations(of table: String) async throws(APIError) {
-        guard await self.peekLevel() < FeatureLevel.declarations else { return }
-        throw APIError(
-            .badSettings,
-            "release 0.6.0 would reject \(table), and the upgrade is not finalized; run "
-                + "`posthouse cluster finalize` first. Nothing was stored.")
-    }
-}

@@ -77,9 +77,6 @@ extension KeyService {
     private func room(_ call: Call, in account: String) async throws -> [String] {
         try await self.node.awaitCurrentState()
         guard self.accounts.row(account) != nil else {
-            if self.accounts.knows(account) {
-                try await self.node.requireDeclarations(of: "a key of an [[account]]")
-            }
             throw APIError(
                 .noSuchAccount,
                 "the cluster keeps no account \(account.debugDescription); see "

@@ -156,11 +156,11 @@ final class Issuer: JoinResponder {
         let (found, first) = try await self.find(node) { $0.secretHash == hash }
         _ = try Self.spending(found, request, first)
         guard first.isReady else { throw NodeError.noQuorum }
-        guard request.readsParts || first.settings.origins.areAllOfCommands else {
+        guard request.readsParts else {
             throw JoinRefusal(
                 .request,
-                "this release cannot get the settings that the cluster has from files; install "
-                    + "release \(Version.text) on this machine, and repeat this command")
+                "this machine's release is too old for the cluster; install release "
+                    + "\(Version.text), and repeat this command")
         }
         // A cluster that has just been founded may not have stored its authority or the token.
         _ = await self.keepUp(node)

@@ -9,6 +9,7 @@ import MailPolicy
 import MailQueue
 import Networking
 import NodeAPI
+import Primitives
 import QueueModel
 import Settings
 import Throttle

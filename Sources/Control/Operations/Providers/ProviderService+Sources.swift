@@ -148,7 +148,7 @@ extension SourceStates {
         if let member = throttle.sourceMap.members.first(where: { $0.name == name }),
             let own = member.sources.first
         {
-            if throttle.usesPublicAddresses, member.publicAddress != nil { return source }
+            if member.publicAddress != nil { return source }
             hint = "node \(name) has addresses of its own, such as \(own); specify one of them"
         } else if self.sources.contains(where: { $0.hasPrefix("node ") }) {
             hint += "; a node without a known address is paused by its name"

@@ -27,7 +27,6 @@ struct ThrottleSnapshot: Sendable {
     var lists: [SourceList] = []
     /// The nodes of `lists` that have no pool, with their `MailQueue.publicAddresses`.
     var unpooled: [(node: NodeName, address: String?)] = []
-    var usesPublicAddresses = false
     var sourceMap = SourceMap()
     /// If this is set, pauses that cover only other next hosts are left out.
     var route: String?
@@ -171,7 +170,7 @@ struct ThrottleSnapshot: Sendable {
 
     /// One for each address that several nodes share, and one for the nodes without an address.
     private func sharedAddressNotes() -> [StatusReason] {
-        guard self.usesPublicAddresses, self.settings.isDirect else { return [] }
+        guard self.settings.isDirect else { return [] }
         let groups = Dictionary(grouping: self.unpooled) { $0.address ?? "" }
         return groups.sortedByKey.filter { $0.value.count > 1 }.map { address, nodes in
             let cause = address.isEmpty ? "have no known public address" : "share \(address)"
@@ -416,7 +415,6 @@ extension ThrottleSnapshot {
     init(_ settings: ThrottleSettings, _ queue: MailQueue, at now: QueueTime) {
         self.init(
             settings: settings, table: queue.throttle, now: now, wall: SystemClock.wallTime(),
-            usesPublicAddresses: queue.level >= FeatureLevel.publicAddresses,
             sourceMap: queue.outliers.sourceMap(in: queue.roster))
         let addresses = queue.publicAddresses
         for session in queue.roster.sessionViews

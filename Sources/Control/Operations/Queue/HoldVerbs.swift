@@ -26,22 +26,15 @@ extension QueueService {
         _ action: QueueAction, on filter: QueueFilter, dryRun: Bool, progress: WorkProgress?
     ) async throws(NodeError) -> ActionDocument {
         let result = try await self.act(action, on: filter, dryRun: dryRun, progress: progress)
-        let isRecorded = await self.node.peekLevel() >= FeatureLevel.holdCauses
-        guard !dryRun, result.isStopped == nil, filter.isConfined || !isRecorded,
-            let cause = try await self.firstCause(in: filter)
+        guard !dryRun, result.isStopped == nil, filter.isConfined,
+            try await self.hasCause(in: filter)
         else { return result }
-        if filter.isConfined {
-            throw .conflict(
-                "the operator holds some of this mail, and may release it without asking you; the "
-                    + "rest is held. To stop that mail, drop it")
-        }
         throw .conflict(
-            "the mail is held, but some of it would leave with `queue release --held-by "
-                + "\(cause.text)`, because the upgrade is not finalized. Next: drop that mail, or "
-                + "add --for 30d to `posthouse queue hold`, or finalize and hold it again")
+            "the operator holds some of this mail, and may release it without asking you; the "
+                + "rest is held. To stop that mail, drop it")
     }
 
-    private func firstCause(in given: QueueFilter) async throws(NodeError) -> HoldCause? {
+    private func hasCause(in given: QueueFilter) async throws(NodeError) -> Bool {
         var filter = given
         // An account's view has no causes.
         filter.isConfined = false
@@ -50,9 +43,9 @@ extension QueueService {
             let slice = try await self.list(filter, limit: .max, from: cursor)
             cursor = slice.next
             let causes = slice.messages.flatMap(\.deliveries).compactMap(\.heldBy)
-            if let cause = causes.first(where: { $0 != .archive }) { return cause }
+            if causes.contains(where: { $0 != .archive }) { return true }
         }
-        return nil
+        return false
     }
 
     func release(
@@ -81,15 +74,10 @@ extension QueueService {
     }
 
     private func noteOnHeld() async -> ReasonDocument? {
-        let (count, level) = await self.node.peek { queue, _ in
-            (queue.core.counts.held, queue.level)
-        }
+        let count = await self.node.peek { queue, _ in queue.core.counts.held }
         guard count > 0 else { return nil }
         let stay = count == 1 ? "1 other delivery stays" : "\(count) other deliveries stay"
-        let earlier =
-            level < FeatureLevel.holdCauses
-            ? "; until the upgrade is finalized, so does mail that was queued before a rule" : ""
         return ReasonDocument(
-            "held", "\(stay) on hold\(earlier)", "review them: posthouse queue list --state held")
+            "held", "\(stay) on hold", "review them: posthouse queue list --state held")
     }
 }

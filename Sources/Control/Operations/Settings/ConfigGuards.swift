@@ -151,8 +151,8 @@ extension Release {
     /// From this feature level on, no node can run an earlier release.
     fileprivate var level: UInt8 {
         switch self {
-        case .v6: 6
         case .v7: 7
+        case .v8: 8
         }
     }
 }

@@ -1,16 +1,18 @@
 // ConfigParts.swift - finds the files' parts that belong into the next version.
 //
-// During an upgrade, a node of 0.6.0 can store a version. That version has no parts, and must not
-// turn off the files of the upgraded nodes. It takes the parts of the last version that has some.
+// A version that release 0.6.0 has stored has no parts, even if it follows one that has some. It
+// must not turn off the nodes' files, so it takes the parts of the last version that has some.
 //
 // See       Conversion.swift; Docs/Internals/Secrets.md#upgrade.
 
 import API
 import Cluster
+import Directories
 import Networking
 import QueueModel
 import Settings
 import SettingsFiles
+import Tables
 
 /// An upgraded node differs from other nodes, so it must neither submit its files nor handle mail.
 struct UpgradeRefusal: APIErrorConvertible {
@@ -58,6 +60,27 @@ extension ConfigService {
         return try await BlockingWork.run { () -> Result<SettingsBundle, any Error> in
             Result { try submission.checked(over: present, version: nil).bundle }
         }.get()
+    }
+
+    /// Throws if a node with the data of 0.6.0 differs from the nodes that were upgraded before it.
+    private func refuseDifferences(of submission: Submission, from present: SettingsBundle)
+        async throws
+    {
+        guard present.parts != nil, submission.basis == .upgradedNode else { return }
+        // An adopted user counts from no file, so the files may differ in it.
+        let adopted = try await self.node.lastKnownRows(AdoptedObject.self)
+        let differing = try await BlockingWork.run { () -> Result<[String], any Error> in
+            Result {
+                let haveOtherUsers = try submission.differingUsers(from: present).contains {
+                    adopted[AdoptedObject.key(.user, ClusterUsers.canonical($0))] == nil
+                }
+                return try submission.upgradeDifferences(from: present)
+                    + (haveOtherUsers ? ["relay.users"] : [])
+            }
+        }.get()
+        guard differing.isEmpty else {
+            throw UpgradeRefusal(differing: differing, path: submission.files.path)
+        }
     }
 
     /// A cluster without shared settings needs no version. After an upgrade it stores an empty one,

@@ -3,6 +3,7 @@
 import API
 import Cluster
 import NodeAPI
+import Primitives
 import Replication
 
 extension ClusterStatus {

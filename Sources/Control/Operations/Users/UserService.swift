@@ -240,8 +240,8 @@ package final class UserService: Sendable {
         }
     }
 
-    /// The users file wins over the cluster's users. A node of 0.6.0 may have a file of its own, so
-    /// all nodes are asked.
+    /// The users file wins over the cluster's users. This node may not have loaded the newest file
+    /// yet, so all nodes are asked.
     ///
     /// - Returns: the nodes that have not answered.
     private func refuseIfInFile(_ name: String) async throws(APIError) -> [NodeName] {

@@ -102,23 +102,6 @@ final class DeclaredWebhooks: Sendable {
         hook.skipped = entry.settings.skip.filter { !row.skipped.contains($0) } + row.skipped
         return hook
     }
-
-    /// Returns the rows that cannot be stored at the cluster's level, each at its saved position,
-    /// and the declarations that have no position yet.
-    func unstored(in queue: MailQueue) -> (rows: [AccountWebhook], unstarted: [Entry]) {
-        var result: (rows: [AccountWebhook], unstarted: [Entry]) = ([], [])
-        guard queue.level < FeatureLevel.declarations else { return result }
-        for entry in self.entries where entry.settings.account.isEmpty {
-            var row = entry.newRow
-            guard let position = queue.records.position(ofWebhook: row.positionName) else {
-                result.unstarted.append(entry)
-                continue
-            }
-            row.replay(after: position)
-            result.rows.append(self.resolved(row))
-        }
-        return result
-    }
 }
 
 extension AccountWebhook {

@@ -25,22 +25,9 @@ extension WebhookService {
     func webhook(_ id: String, of account: String?) async throws -> AccountWebhook {
         let rows = try await self.node.lastKnownRows(AccountWebhook.self)
         let prefix = account.map { RowKey($0) } ?? RowKey()
-        let all = try await self.unstored(of: account) + rows.all(prefix: prefix)
+        let all = rows.all(prefix: prefix)
         guard let hook = all.first(where: { $0.id == id }) else { throw Self.noSuchWebhook }
         return self.declared.resolved(hook)
-    }
-
-    /// Returns the operator's webhooks that have no row until the upgrade is finalized.
-    func unstored(of account: String?) async throws -> [AccountWebhook] {
-        guard account == nil else { return [] }
-        return try await self.node.readLastKnown { [declared] queue, _ in
-            declared.unstored(in: queue).rows
-        }
-    }
-
-    func requireLevel(forOwner name: String) async throws {
-        guard name.isEmpty, await self.node.peekLevel() < FeatureLevel.declarations else { return }
-        throw NodeError.notFinalized
     }
 
     /// - Parameter fill: sets what the request has asked for.
@@ -50,7 +37,6 @@ extension WebhookService {
     ) async throws -> AccountWebhook {
         guard self.node.history != nil else { throw HistoryFailure.off }
         try await self.node.readBarrier()
-        try await self.requireLevel(forOwner: name)
         for _ in 0..<Self.webhookRacesMax {
             var batch = try await self.batch(forRowsOf: name)
             let rows = try await self.node.readRows(AccountWebhook.self)
@@ -102,7 +88,6 @@ extension WebhookService {
         _ hook: AccountWebhook, audit: AuditRow,
         edit: (AccountWebhook) async throws -> AccountWebhook?
     ) async throws -> AccountWebhook {
-        try await self.requireLevel(forOwner: hook.account)
         for _ in 0..<Self.webhookRacesMax {
             guard let found = try await self.node.tables.row(AccountWebhook.self, hook.key),
                 found.row.id == hook.id

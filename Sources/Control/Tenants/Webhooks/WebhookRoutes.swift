@@ -233,12 +233,10 @@ extension WebhookService {
         let page = try await self.node.tables.page(
             AccountWebhook.self, prefix: account.map { RowKey($0) } ?? RowKey(), after: after,
             limit: limit)
-        let unstored = try await self.unstored(of: account).filter { $0.key > after ?? RowKey() }
-        let found = unstored.sorted { $0.key < $1.key } + page.rows.map(\.row)
-        let hooks = Array(found.prefix(limit))
+        let hooks = page.rows.map(\.row)
         var answer = WebhooksDocument()
         answer.webhooks = try await self.documents(of: hooks, for: call)
-        if page.next != nil || found.count > limit {
+        if page.next != nil {
             answer.next = hooks.last.map { "\($0.account):\($0.slot)" }
         }
         return answer

@@ -1,8 +1,5 @@
 // WebhookStore.swift - finds the webhooks, reads their shared pass, and saves their positions.
 //
-// Below `FeatureLevel.declarations`, a `[[webhook]]` has no row. The store then builds the row in
-// memory, and saves its position as a `WebhookPosition`, where release 0.6.0 looks for it.
-//
 // Order     1 A page of the history is read. 2 The table of webhooks is read, so it is at least as
 //           new. 3 The page is handed out. So the watermark never passes an unknown webhook.
 // See       WebhookWatermarkWriter; Docs/Internals/History.md#webhooks.
@@ -37,13 +34,6 @@ struct WebhookUpdate: Sendable {
 struct WebhookStore {
     private static let pageEvents = 2000
     private static let connectionsPerLaneMax = 128
-    private static let commitTimeout = Duration.seconds(2)
-
-    struct Changes: Sendable {
-        let batches: [WebhookWatermarkWriter.Batch]
-        /// Those of the webhooks that have no row.
-        let positions: [WebhookPosition]
-    }
 
     /// What the node has applied, at one instant.
     private struct View: Sendable {
@@ -52,21 +42,14 @@ struct WebhookStore {
         var digest: UInt64
         var saved: WebhookWatermarkWriter.Saved
         var declared: DeclaredWebhooks
-        var unstored: [AccountWebhook]
-        /// These have neither a row nor a position yet.
-        var unstarted: [DeclaredWebhooks.Entry]
 
-        var isEmpty: Bool {
-            self.hooks.first(1).isEmpty && self.unstored.isEmpty && self.saved.isEmpty
-        }
+        var isEmpty: Bool { self.hooks.first(1).isEmpty && self.saved.isEmpty }
 
-        subscript(key: RowKey) -> AccountWebhook? {
-            self.hooks[key].map(self.declared.resolved) ?? self.unstored.first { $0.key == key }
-        }
+        subscript(key: RowKey) -> AccountWebhook? { self.hooks[key].map(self.declared.resolved) }
 
         /// The keys of the webhooks that may have been added, changed or removed.
         func changedKeys(since old: View) -> [RowKey] {
-            var keys = Set(self.unstored.map(\.key)).symmetricDifference(old.unstored.map(\.key))
+            var keys: Set<RowKey> = []
             if self.digest != old.digest {
                 keys.formUnion(self.hooks.changedKeys(since: old.hooks))
             }
@@ -96,29 +79,13 @@ struct WebhookStore {
     /// Returns nil unless this node leads.
     private func view() async -> View? {
         let declared = self.service.declared
-        let view = await self.node.inspect { queue, state -> View? in
+        return await self.node.inspect { queue, state -> View? in
             guard state.webhookTerm != nil else { return nil }
-            let unstored = declared.unstored(in: queue)
             return View(
                 state: state, hooks: queue.records.tables.rows(AccountWebhook.self, at: state.now),
                 digest: queue.records.tables.digest(of: AccountWebhook.table),
                 saved: WebhookWatermarkWriter.Saved(queue.records.tables, at: state.now),
-                declared: declared, unstored: unstored.rows, unstarted: unstored.unstarted)
-        }
-        for entry in view?.unstarted ?? [] {
-            guard let start = await self.service.firstPosition(of: entry) else { break }
-            await self.commit([WebhookPosition(name: entry.settings.name, position: start)])
-        }
-        return view
-    }
-
-    private func commit(_ positions: [WebhookPosition]) async {
-        var batch = TableBatch()
-        for position in positions { batch.move(position) }
-        do {
-            _ = try await self.node.propose(.change(batch), timeout: Self.commitTimeout)
-        } catch {
-            return  // the next commit covers it
+                declared: declared)
         }
     }
 
@@ -137,9 +104,6 @@ struct WebhookStore {
         for hook in hooks {
             let row = view.saved.rows[hook.key]
             engine.use(hook, at: hook.position(row, watermark: watermark), saved: row)
-        }
-        for hook in view.unstored {
-            engine.use(hook, at: hook.start, saved: view.saved.rows[hook.key])
         }
         return engine
     }
@@ -178,7 +142,7 @@ struct WebhookStore {
 
     /// Updates the metrics and the status, and returns what is due to be saved.
     mutating func changes(of engine: inout WebhookEngine, idleInterval: Duration, isLast: Bool)
-        -> Changes?
+        -> [WebhookWatermarkWriter.Batch]?
     {
         guard let view = self.lastView else { return nil }
         let batches = self.writer.batches(
@@ -186,21 +150,14 @@ struct WebhookStore {
             isLast: isLast)
         self.failing.record(self.writer.failing.count)
         self.service.status.show(engine.operatorsStreams)
-        guard !batches.isEmpty else { return nil }
-        let positions = view.unstored.compactMap { hook in
-            engine.stream(hook.key).map {
-                WebhookPosition(name: hook.positionName, position: $0.position(head: engine.head))
-            }
-        }
-        return Changes(batches: batches, positions: positions)
+        return batches.nilIfEmpty
     }
 
     /// If this fails, later changes make up for it.
-    mutating func save(_ changes: Changes) async {
+    mutating func save(_ batches: [WebhookWatermarkWriter.Batch]) async {
         guard let saved = self.lastView?.saved else { return }
-        if !changes.positions.isEmpty { await self.commit(changes.positions) }
         self.writer.stored(
-            await WebhookWatermarkWriter.store(changes.batches, over: saved, self.node))
+            await WebhookWatermarkWriter.store(batches, over: saved, self.node))
     }
 
     /// Returns false if this node may no longer save.

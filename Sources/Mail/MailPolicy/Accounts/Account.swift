@@ -57,8 +57,8 @@ package final class Account: Sendable {
         self.facts = Self.facts(of: id, options)
     }
 
-    /// The queue reads an account's limits from its row. An own account has no row before an
-    /// upgrade is finalized, so its messages carry the limits too.
+    /// The queue reads an account's limits from its row. An own account can send before its row is
+    /// stored, so its messages carry the limits too.
     private static func facts(of id: AccountID, _ options: AccountOptions) -> Facts<MessageFact> {
         var facts = Facts<MessageFact>()
         facts.account = id

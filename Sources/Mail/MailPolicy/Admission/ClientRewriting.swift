@@ -33,8 +33,7 @@ struct ClientRewriting: Sendable {
         self.others = Choice(settings.rewrites.filter(\.clients.isEmpty), settings, local)
         self.unchanged = AddressRewriting(local: local)
         var known: [[Settings.Rewrite]: Choice] = [:]
-        var seen: Set<AddressRange> = []
-        let ranges = settings.rewrites.flatMap(\.clients).filter { seen.insert($0).inserted }
+        let ranges = settings.rewrites.flatMap(\.clients).withoutDuplicates
         for range in ranges.sorted(by: { $0.prefix > $1.prefix }) {
             let tables = settings.rewrites.filter { table in
                 table.clients.isEmpty

@@ -1,6 +1,6 @@
 // CarriedOptions.swift - the options that a message of one of the operator's own accounts carries.
 //
-// `apply` cannot read the settings, and such an account has no row before an upgrade is finalized.
+// `apply` cannot read the settings, and such an account can send before its row is stored.
 
 package import Primitives
 

@@ -23,7 +23,6 @@ extension MemberRetention {
     init(_ settings: Settings, of node: NodeName) {
         self.init(node: node)
         self.hostname = settings.node.hostname
-        // Release 0.6.0 takes the largest of the members' values only if their source is `file`.
         func add(_ setting: Setting, _ amount: Int?, _ unit: Value.Unit, preset: Int? = nil) {
             guard let amount else { return }
             let isPreset = amount == preset && settings.origins[setting.name] == nil
@@ -58,7 +57,7 @@ extension MemberRetention {
         let stated = self.stated
         let latest = rows.map(\.version).max()
         var last: [Setting: Int] = [:]
-        for row in rows where row.version == latest || row.isOfPreviousRelease {
+        for row in rows where row.version == latest || row.hasOwnLimits {
             last.merge(row.stated, uniquingKeysWith: max)
             last.merge(row.inherited, uniquingKeysWith: max)
         }
@@ -71,7 +70,7 @@ extension MemberRetention {
     // MARK: Rows of release 0.6.0, in which each node could have limits of its own.
 
     /// That release also lists settings that do not concern kept content.
-    var isOfPreviousRelease: Bool { self.values[Setting("history.keep")] != nil }
+    var hasOwnLimits: Bool { self.values[Setting("history.keep")] != nil }
 
     /// Whether the settings of both rows have the same limits for kept content.
     func hasSameLimits(as other: Self) -> Bool { self.contentLimits == other.contentLimits }

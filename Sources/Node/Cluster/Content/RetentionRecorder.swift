@@ -29,7 +29,6 @@ final class RetentionRecorder {
         var version: UInt64
         /// The node has caught up, runs with the newest version, and may handle mail.
         var isCurrent: Bool
-        var isFinalized: Bool
     }
 
     private let context: NodeContext
@@ -75,8 +74,7 @@ final class RetentionRecorder {
             table: context.machine.queue.records.tables.digest(of: MemberRetention.table),
             version: context.kept.appliedNumber,
             isCurrent: context.phase == .ready && context.kept.isCurrent && !context.kept.isPending
-                && !context.withholdsMail,
-            isFinalized: context.machine.queue.level >= FeatureLevel.sharedRetention)
+                && !context.withholdsMail)
         guard inputs != self.inputs else { return }
         self.inputs = inputs
         let table = context.machine.queue.records.tables.rows(MemberRetention.self, at: .zero)
@@ -89,10 +87,8 @@ final class RetentionRecorder {
 
         let others = Set(inputs.members).subtracting([own.node])
         let known = rows.filter { others.contains($0.node) }
-        // A member that still runs release 0.6.0 may have wider limits in its own files.
-        let mayDiffer =
-            known.contains { $0.isOfPreviousRelease && !$0.hasSameLimits(as: own) }
-            || known.count < others.count && !inputs.isFinalized
+        // A member that has not started since it ran release 0.6.0 may have wider limits.
+        let mayDiffer = known.contains { $0.hasOwnLimits && !$0.hasSameLimits(as: own) }
         let policies = ContentPolicies(own, isCertain: inputs.isCurrent && !mayDiffer)
         self.policies = policies
         context.shared.contentPolicies.withLock { $0 = policies }

@@ -22,7 +22,7 @@ final class NodeInventories {
         var own = NodeInventory(
             hasAuthority: self.context.mesh?.enrollment?.isIssuer == true,
             delivers: self.context.options.delivers, helo: settings.helo,
-            sources: settings.sources, webhooks: settings.webhooks)
+            sources: settings.sources)
         own.sealKey = self.context.sealKey
         own.withholdsMail = self.context.withholdsMail
         own.basis = self.context.kept.basis

@@ -25,7 +25,6 @@ struct ClusterSettingsFile {
     /// What `NodeInventory` says of the settings.
     let helo: String
     let sources: [String]
-    let webhooks: [String]
     let providers: ProviderDirectory
     /// See `Spreading.connections`.
     let providerConnections: [String: Int]
@@ -46,7 +45,6 @@ struct ClusterSettingsFile {
         self.brake = BrakePolicy(settings.brake)
         self.helo = settings.delivery.helo.isEmpty ? settings.node.hostname : settings.delivery.helo
         self.sources = settings.delivery.source
-        self.webhooks = settings.webhooks.map(\.name)
         let providers = ProviderDirectory(settings)
         self.providers = providers
         self.nodeConnections = settings.delivery.connections

@@ -102,8 +102,6 @@ extension Node: PeerEvents {
         case .fetchedEvents(let request, let blocks):
             self.history.fetched(request, blocks, from: node)
         case .signIn(let note): self.receive(note)
-        case .inventory(let inventory) where inventory.isOfOldRelease:
-            self.mesh?.refuseOldRelease(node)
         case .inventory(let inventory):
             self.receive(inventory, of: node)
             self.context.shareHostnames(self.retention.hostnames)

@@ -44,7 +44,6 @@ extension PeerMesh {
         guard let record else {
             return .refuse(LinkRefusal(.tooMany, "too many peers are known here"))
         }
-        if record.oldProcess == hello.process { return .refuse(LinkRefusal(.oldRelease)) }
         for kind in PeerLinkKind.allCases {
             guard let other = record.links[kind]?.hello else { continue }
             if other.incarnation != hello.incarnation {

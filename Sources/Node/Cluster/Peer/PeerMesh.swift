@@ -289,14 +289,6 @@ package final class PeerMesh {
         }
     }
 
-    /// Ends the links to a peer whose inventory shows an old release, and refuses further links of
-    /// that process.
-    func refuseOldRelease(_ node: NodeName) {
-        guard let record = self.records[node] else { return }
-        record.oldProcess = record.links.control?.hello?.process
-        for kind in PeerLinkKind.allCases { record.links[kind]?.refuse(LinkRefusal(.oldRelease)) }
-    }
-
     /// A member's disk has acknowledged the log up to `index` in `term`: it will never have less.
     ///
     /// - Parameter commit: known to be committed here.

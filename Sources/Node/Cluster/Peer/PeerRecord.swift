@@ -54,8 +54,6 @@ final class PeerRecord {
     var wasLinked = false
     /// At this time, the peer's machine has shown that the peer's process is gone.
     var endedAt: Instant?
-    /// The `Hello.process` whose inventory has shown an old release.
-    var oldProcess: UInt64?
     /// A member that was removed.
     var isForgotten = false
     /// Whether links with it are to be made.

@@ -175,14 +175,6 @@ extension NodeAccess {
         return answers
     }
 
-    /// The newest feature level that each other member supports, or nil if it has not connected.
-    package func peerLevels() async -> [NodeName: UInt8?] {
-        await self.onLoop { node in
-            Dictionary(
-                uniqueKeysWithValues: node.otherNames.map { ($0, node.directory[$0]?.level) })
-        }
-    }
-
     private func answer(
         of peer: NodeName, _ topic: PeerTopic, _ bytes: [UInt8], _ timeout: Duration,
         isSecret: Bool = false

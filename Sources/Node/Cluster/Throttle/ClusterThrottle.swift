@@ -32,7 +32,7 @@ package final class ClusterThrottle: ThrottleSource {
         self.node.throttle.board.withLock { $0.table }.records.filter(\.key.source.isEmpty)
     }
 
-    package var sessionLevel: UInt8 { self.node.throttle.board.withLock { $0.sessionLevel } }
+    package var hasSession: Bool { self.node.throttle.board.withLock { $0.hasSession } }
 
     package var charges: ChargeBook { self.node.throttle.board.withLock { $0.table.charges } }
 

@@ -20,7 +20,7 @@ final class NodeThrottle: @unchecked Sendable {
         var nodes = 1
         var owners: [String: Int] = [:]
         var sourceMap = SourceMap()
-        var sessionLevel: UInt8 = 0
+        var hasSession = false
         /// Queue time, and when it was that.
         var time = QueueTime.zero
         var readAt = Instant.zero
@@ -80,7 +80,7 @@ final class NodeThrottle: @unchecked Sendable {
             return Board(
                 table: machine.queue.throttle, nodes: max(1, roster.openSessions.count),
                 owners: owners, sourceMap: machine.queue.outliers.sourceMap(in: roster),
-                sessionLevel: machine.session == .none ? 0 : machine.queue.level,
+                hasSession: machine.session != .none,
                 time: machine.queueTime(at: now), readAt: now)
         }
         self.board.withLock { $0 = board }

@@ -16,8 +16,8 @@ package protocol ThrottleSource: AnyObject, Sendable {
     func records(of provider: String) -> [ThrottleRecord]
     /// The records whose limits several addresses share, sorted by provider.
     var sharedRecords: [ThrottleRecord] { get }
-    /// The cluster's feature level, or zero while this process has no session.
-    var sessionLevel: UInt8 { get }
+    /// Whether this process has a session in the cluster.
+    var hasSession: Bool { get }
     var charges: ChargeBook { get }
     var sourceMap: SourceMap { get }
     func propose(_ record: ThrottleRecord)

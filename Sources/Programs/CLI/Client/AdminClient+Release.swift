@@ -3,7 +3,7 @@
 // A node that lacks an endpoint answers with 404. Taken at its word, that would mean that a message
 // or an account does not exist. So a failure names both releases if they differ, and an endpoint
 // that the other release lacks has an exit code of its own. The answers of a node before
-// `oldestRelease` lack members that commands rely on, so commands refuse such a node.
+// `Version.previous` may lack members that commands rely on, so commands refuse such a node.
 //
 // Takes     the field `Posthouse-Version`. A proxy may remove it, and nodes before 0.5.0 do not
 //           send it, so the release is then read from the node's OpenAPI description.
@@ -15,7 +15,6 @@ import Primitives
 
 extension AdminClient {
     private static let descriptionBytesMax = 16 << 20
-    private static let oldestRelease = "0.6.0"
 
     func addingRelease(to given: CommandFailure, _ answer: HTTPClient.Response) -> CommandFailure {
         guard let release = self.release(in: answer), release != Version.text else { return given }
@@ -47,11 +46,12 @@ extension AdminClient {
         if let refusal = release.flatMap(Self.refusal) { throw refusal }
     }
 
-    /// Whether the node answers, and runs a release before 0.`minor`.
-    package func runsRelease(before minor: Int) -> Bool {
+    /// Whether the node answers, and runs a release before the given one.
+    package func runsRelease(before release: String) -> Bool {
         // A node that does not answer has no mail that an upgrade could stop.
         guard let answer = try? self.liveness() else { return false }
-        return Self.numbers(in: answer.release ?? "0.0").lexicographicallyPrecedes([0, minor])
+        return Self.numbers(in: answer.release ?? "0.0")
+            .lexicographicallyPrecedes(Self.numbers(in: release))
     }
 
     private func liveness() throws(CommandFailure) -> HTTPClient.Response {
@@ -63,11 +63,11 @@ extension AdminClient {
     }
 
     private static func refusal(of release: String) -> CommandFailure? {
-        let oldest = Self.numbers(in: Self.oldestRelease)
+        let oldest = Self.numbers(in: Version.previous)
         guard Self.numbers(in: release).lexicographicallyPrecedes(oldest) else { return nil }
         return CommandFailure(
             .noNodeReachable,
-            "\(Self.sentence(about: release)), which needs a node of \(Self.oldestRelease) or "
+            "\(Self.sentence(about: release)), which needs a node of \(Version.previous) or "
                 + "later; upgrade the node, or use the node's own program")
     }
 

@@ -85,20 +85,12 @@ struct ConfigEditCommand: CLICommand {
 
     /// The shell reads the editor's name, which may have options, as in `code --wait`.
     private static func run(_ editor: String, on path: String) throws(CommandFailure) {
-        let words = ["sh", "-c", "\(editor) \"$1\"", "sh", path]
-        let arguments: [UnsafeMutablePointer<CChar>?] = words.map { strdup($0) } + [nil]
-        defer { for word in arguments { free(word) } }
-        var process: pid_t = 0
-        let code = posix_spawn(&process, "/bin/sh", nil, nil, arguments, environ)
-        guard code == 0 else { throw .system("cannot start \(editor)", code) }
+        let child = try ChildProcess(["/bin/sh", "-c", "\(editor) \"$1\"", "sh", path]).start(
+            editor)
         // Ctrl-C belongs to the editor while it runs.
         let handler = signal(SIGINT, SIG_IGN)
         defer { signal(SIGINT, handler) }
-        var status: Int32 = 0
-        while waitpid(process, &status, 0) < 0 {
-            guard errno == EINTR else { throw .system("cannot wait for \(editor)") }
-        }
-        guard status == 0 else {
+        guard ChildProcess.wait(for: child) == 0 else {
             throw CommandFailure(
                 .inputOutput,
                 "the editor \(editor) has failed, so nothing was stored; choose one with $EDITOR")

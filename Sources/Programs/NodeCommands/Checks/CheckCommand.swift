@@ -54,15 +54,14 @@ struct CheckConfigCommand: CLICommand {
         let check = ConfigCheck(node.settings, now: terminal.wallTime)
         let certificates = check.certificates
         node.settings.lookups.attach(RemoteTables(config: file))
-        let upgrade = UpgradeCheck(node, running: AdminClient.running(file))
+        let running = AdminClient.running(file)
         let faults =
             access.faults + certificates.faults + self.closingFaults(of: node.combined, in: file)
-            + upgrade.faults
+            + UpgradeCheck.faults(running: running)
         for fault in faults { terminal.tell(fault.text(in: file)) }
         if !faults.isEmpty { throw CommandFailure(.configuration) }
         // Without a node, there is no status that would show the waiting mail.
-        let hasNode = AdminClient.running(file) != nil
-        let unverified = hasNode ? [] : VerificationCheck.faults(node.settings)
+        let unverified = running == nil ? VerificationCheck.faults(node.settings) : []
         for warning in access.warnings + check.warnings + certificates.warnings + unverified {
             terminal.tell(warning.text(in: file, note: "warning: "))
         }

@@ -7,6 +7,7 @@ import NIOCore
 import NIOPosix
 import Networking
 import NodeAPI
+import Primitives
 import Settings
 import Tenants
 

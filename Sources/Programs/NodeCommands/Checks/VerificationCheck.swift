@@ -1,8 +1,8 @@
 // VerificationCheck.swift - finds routes whose mail waits because a host lacks the required TLS.
 //
-// Release 0.6.0 accepts any certificate on some routes that do not state `tls`, and plain text at
-// their fallbacks. This check makes a handshake with those hosts. A host that cannot be reached is
-// no fault.
+// A route can require TLS without stating `tls`: through its credential, a `tls_override`, or as a
+// fallback of a route that does. This check makes a handshake with those hosts. A host that cannot
+// be reached is no fault.
 //
 // Never     sends a credential: the trial uses a copy of the host that has none.
 
@@ -83,29 +83,6 @@ enum VerificationCheck {
         return suspects.compactMap { suspect in
             failures[suspect.host].flatMap { suspect.fault(after: $0) }
         }
-    }
-
-    /// Adds the routes that would post a login without TLS, for which other checks only warn.
-    static func faultsOfUpgrade(_ settings: Settings) -> [SettingsFault] {
-        let plain = settings.routes.compactMap { route in
-            route.faultOfPlainLogin.map {
-                SettingsFault(what: "route at \(route.place): \($0.what)", remedy: $0.remedy)
-            }
-        }
-        return plain + Self.faultsOfDirectFallbacks(settings) + Self.faults(settings)
-    }
-
-    /// No trial can show that the MX hosts of all recipients meet an inherited requirement.
-    private static func faultsOfDirectFallbacks(_ settings: Settings) -> [SettingsFault] {
-        guard settings.delivery.enabled else { return [] }
-        return settings.routes.flatMap(\.fallbacks).filter { $0.isDirect && $0.inheritedTLS != nil }
-            .map {
-                SettingsFault(
-                    what: "route at \($0.place): mail for the fallback \"mx\" waits in this "
-                        + "release if the recipient's MX hosts lack the TLS of its route",
-                    remedy: "add tls = \"may\" to the fallback; if you want the requirement, "
-                        + "remove that line after the upgrade")
-            }
     }
 
     private static func suspects(_ settings: Settings) -> [Suspect] {

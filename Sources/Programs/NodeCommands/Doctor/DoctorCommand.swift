@@ -36,7 +36,7 @@ struct DoctorCommand: APICommand, CommandWithExamples {
         } catch {
             let file = self.config ?? api.terminal.settingsFile
             guard [.noNodeReachable, .configuration].contains(error.status), client.local != nil,
-                SetupFiles.exists(file), !client.runsRelease(before: 6)
+                SetupFiles.exists(file), !client.runsRelease(before: Version.previous)
             else { throw error }
             answer = Answer(Self.withoutNode(file, api.terminal).json)
         }

@@ -73,28 +73,9 @@ struct RelayService {
     }
 
     private static func systemctl(_ verb: String) -> Bool {
-        guard let child = Self.spawn(["systemctl", "--quiet", verb, "posthouse"]) else {
-            return false
-        }
-        var status: Int32 = -1
-        while waitpid(child, &status, 0) < 0, errno == EINTR {}
-        return status == 0
-    }
-
-    /// Starts a program. After a failure, `errno` tells why.
-    static func spawn(
-        _ words: [String], actions: UnsafePointer<posix_spawn_file_actions_t>? = nil
-    ) -> pid_t? {
-        let arguments = words.map { strdup($0) } + [nil]
-        defer { for argument in arguments { free(argument) } }
-        // This thread may block signals; the child must not.
-        var (attributes, signals) = (posix_spawnattr_t(), sigset_t())
-        posix_spawnattr_init(&attributes)
-        defer { posix_spawnattr_destroy(&attributes) }
-        posix_spawnattr_setsigmask(&attributes, &signals)
-        posix_spawnattr_setflags(&attributes, Int16(POSIX_SPAWN_SETSIGMASK))
-        var child: pid_t = 0
-        errno = posix_spawnp(&child, words[0], actions, &attributes, arguments, environ)
-        return errno == 0 ? child : nil
+        // `try?`: a machine without systemctl has no unit to control.
+        let child = try? ChildProcess(["systemctl", "--quiet", verb, "posthouse"]).start(
+            "systemctl")
+        return child.map(ChildProcess.wait) == 0
     }
 }

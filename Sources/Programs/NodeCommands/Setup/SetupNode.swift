@@ -118,20 +118,16 @@ final class SetupNode {
         let kind = Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue)
         guard socketpair(AF_UNIX, kind, 0, &ends) == 0 else { throw .system("no socket") }
         defer { close(ends[0]) }
-        var actions = posix_spawn_file_actions_t()
-        posix_spawn_file_actions_init(&actions)
-        defer { posix_spawn_file_actions_destroy(&actions) }
-        posix_spawn_file_actions_adddup2(&actions, ends[0], STDIN_FILENO)
-        let flags = O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW
-        posix_spawn_file_actions_addopen(&actions, STDERR_FILENO, self.log, flags, 0o600)
-        posix_spawn_file_actions_adddup2(&actions, STDERR_FILENO, STDOUT_FILENO)
-        let words = [
+        var relay = ChildProcess([
             "/proc/self/exe", "serve", "--config", self.machine.file, "--until-input-ends",
-        ]
-        guard let pid = RelayService.spawn(words, actions: &actions) else {
-            defer { close(ends[1]) }
-            throw .system("cannot start the relay")
+        ])
+        relay.input = ends[0]
+        relay.log = (self.log, O_TRUNC | O_NOFOLLOW)
+        do {
+            self.child = (try relay.start("the relay"), ends[1])
+        } catch {
+            close(ends[1])
+            throw error
         }
-        self.child = (pid, ends[1])
     }
 }

@@ -20,8 +20,7 @@ struct PrintedTable: Equatable {
     }
 
     mutating func set(_ key: String, _ texts: [String]) {
-        var seen: Set<String> = []
-        let values = texts.filter { seen.insert($0).inserted }.map(Self.quoted)
+        let values = texts.withoutDuplicates.map(Self.quoted)
         var list = values.joined(separator: ", ")
         if list.count > Self.listColumns { list = values.map { "\n    \($0)," }.joined() + "\n" }
         self.lines.append("\(key) = [\(list)]")

@@ -6,6 +6,8 @@
 //           `table = "virtual"`, and a note asks the operator to load that table.
 // Never     opens a database, or reads the file that has its password.
 
+import Primitives
+
 final class PostfixLookups {
     private static let databases = ["mysql", "pgsql", "sqlite", "ldap", "mongodb"]
     private static let listManagers = ["/mailman", "/sympa"]
@@ -40,8 +42,7 @@ final class PostfixLookups {
 
     /// Returns the names of a parameter's lookup tables, which the settings must then use.
     func use(in parameter: PostfixLine) -> [String] {
-        var seen: Set<String> = []
-        return parameter.items.filter(Self.takes).map(self.use).filter { seen.insert($0).inserted }
+        return parameter.items.filter(Self.takes).map(self.use).withoutDuplicates
     }
 
     func use(_ item: PostfixLine) -> String {

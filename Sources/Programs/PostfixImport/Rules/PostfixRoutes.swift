@@ -3,6 +3,7 @@
 // Never     sends mail elsewhere because its transport has no equivalent: that mail is deferred.
 // Standard  transport(5), Postfix's ADDRESS_CLASS_README.
 
+import Primitives
 import Settings
 
 struct PostfixRoutes {
@@ -127,10 +128,9 @@ struct PostfixRoutes {
         let rank = { (row: AddressRow) in
             row.pattern.map { $0.address != nil ? 0 : $0.groupCount != nil ? 1 : 2 } ?? 3
         }
-        var seen: Set<AddressPattern?> = []
         let rows = tables.joined().sorted { rank($0) < rank($1) }
         let patterns = rows.flatMap { $0.exceptions + [$0.pattern] as [AddressPattern?] }
-        return patterns.filter { seen.insert($0).inserted }.map { pattern in
+        return patterns.withoutDuplicates.map { pattern in
             let values = tables.map { table -> PostfixLine? in
                 let row = table.first { $0.covers(pattern) || pattern == nil && $0.pattern == nil }
                 if let pattern, row?.pattern != pattern,

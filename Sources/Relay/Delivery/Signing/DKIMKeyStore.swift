@@ -31,7 +31,7 @@ final class DKIMKeyStore: Sendable {
         var stored: StoredKeys?
         /// The keys in this node's files, by domain.
         var ownFiles: [Substring: [DatedKey]] = [:]
-        /// The keys in the files of nodes that run release 0.6.0, by domain.
+        /// The keys that nodes have announced in release 0.6.0 and have not stored, by domain.
         var announced: [Substring: [DatedKey]] = [:]
         /// Ends when the log's newest lists are in force; nil: they are.
         var reading: (task: Task<Void, Never>, number: Int)?

@@ -1,9 +1,9 @@
 // AddressHandover.swift - moves a node from the cluster's shared limits to those of its address.
 //
-// A node shares the limits of the whole cluster until `cluster finalize`, or until its public
-// address becomes known. What providers have said until then must stay in force. So the node first
-// stores its part of each learnt limit under its address, and only then begins to obey those
-// records. Charges, such as a block or an operator's pause, stay in force under the node's name.
+// A node shares the limits of the whole cluster until its public address becomes known. What
+// providers have said until then must stay in force. So the node first stores its part of each
+// learnt limit under its address, and only then begins to obey those records. Charges, such as a
+// block or an operator's pause, stay in force under the node's name.
 //
 // For example, three nodes have learnt that a provider takes 90,000 messages an hour. Each address
 // then begins with 30,000. A node that joins later has never shared these limits, so it begins with
@@ -24,8 +24,8 @@ struct AddressHandover {
     /// This process has sent, or could have sent, under the shared limits.
     private var hasShared = false
     private var rounds = 0
-    /// The level as of the last `advance`.
-    private(set) var level: UInt8 = 0
+    /// As of the last `advance`.
+    private(set) var hasSession = false
 
     /// - Parameter isRound: the periodic check has called. The first round proposes nothing, so
     ///   that all nodes have reported their addresses before the limits are divided.
@@ -33,9 +33,9 @@ struct AddressHandover {
         _ pools: inout Pools, isRound: Bool, _ providers: ProviderDirectory,
         _ throttle: any ThrottleSource, _ judge: SharedJudge
     ) {
-        self.level = throttle.sessionLevel
-        guard self.level > 0, pools.all.isEmpty else { return }
-        pools.node.usesPublicAddress = self.level >= FeatureLevel.publicAddresses
+        self.hasSession = throttle.hasSession
+        guard self.hasSession, pools.all.isEmpty else { return }
+        pools.node.usesPublicAddress = true
         for address in pools.node.hidden {
             judge.with { $0.moveCharges(from: address, to: pools.node.nodeName, at: throttle.now) }
         }

@@ -23,7 +23,7 @@ struct NodeAddresses: Equatable, Sendable {
     private let stated: [IPAddress]
     /// The system sends from this address if the node binds none.
     var routed: IPAddress?
-    /// The cluster has `FeatureLevel.publicAddresses`.
+    /// The node has had a session, and sends without pools.
     var usesPublicAddress = false
     /// The node has stopped sharing the limits of the whole cluster.
     var hasOwnLimits = false

@@ -62,8 +62,7 @@ package struct OutlierTable {
 extension MailQueue {
     /// The members whose mail without a pool has the limits of their own public address.
     package var publicAddresses: [NodeName: String] {
-        guard self.level >= FeatureLevel.publicAddresses else { return [:] }
-        return self.outliers.sourceMap(in: self.roster).members.reduce(into: [:]) {
+        self.outliers.sourceMap(in: self.roster).members.reduce(into: [:]) {
             $0[$1.name] = $1.publicAddress
         }
     }

@@ -57,17 +57,6 @@ package struct Command: Hashable, Sendable {
             event.copy.message.furtherFacts = older
             command.action = .lateEvent(event)
         }
-        if level < FeatureLevel.keptLeases, case .expireSession(let session, _) = self.action {
-            command.action = .expireSession(session)
-        }
-        if level < FeatureLevel.keptLeases, case .openSession(var open) = self.action {
-            open.resumption = nil
-            command.action = .openSession(open)
-        }
-        if level < FeatureLevel.keptSuspensions, case .admin(var admin) = self.action {
-            admin.keepsSuspensions = false
-            command.action = .admin(admin)
-        }
         if case .raise = self.action { command.level = max(level, FeatureLevel.raising) }
         return command
     }

@@ -175,4 +175,17 @@ extension FeatureLevel {
     package static let steering: UInt8 = 6
     /// An Enqueue can commit while its copies are made. The command `copies` settles them.
     package static let overlappedCopies: UInt8 = 6
+
+    // MARK: Level 7.
+
+    /// A hold of queued mail records its `HoldCause`.
+    package static let holdCauses: UInt8 = 7
+    /// A sender's `expires_in` does not end an archive copy.
+    package static let lastingCopies: UInt8 = 7
+    /// The settings can declare rows. The operator's own accounts and webhooks are rows too.
+    package static let declarations: UInt8 = 7
+    /// A node that is only silent keeps its leases, and frees them when it returns.
+    package static let keptLeases: UInt8 = 7
+    /// A retry or a release of much mail ends each suspension only once.
+    package static let keptSuspensions: UInt8 = 7
 }

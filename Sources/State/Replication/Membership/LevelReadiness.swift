@@ -11,8 +11,8 @@
 //    then, the upgraded nodes vote, store entries and bodies, and apply the log, but open no
 //    session.
 //
-// For example, A, B and C run the previous release at level 5. After its upgrade, A waits, and
-// could still go back. After the upgrade of B, the level becomes 6, and all three handle mail.
+// For example, A, B and C run the previous release at level 6. After its upgrade, A waits, and
+// could still go back. After the upgrade of B, the level becomes 7, and all three handle mail.
 //
 // Takes     the configuration's members, and the level in each one's Hello.
 // See       MailQueue's FeatureLevel (what each adds), MembershipController (when it is checked).

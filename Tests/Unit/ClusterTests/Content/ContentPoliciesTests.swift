@@ -27,7 +27,7 @@ import Testing
         return try MemberRetention(key: row.key, value: row.value)
     }
 
-    private func ofPreviousRelease(_ row: MemberRetention) -> MemberRetention {
+    private func withOwnLimits(_ row: MemberRetention) -> MemberRetention {
         var old = row
         old.values[.init("history.keep")] = .init(1000, .milliseconds, from: .preset)
         return old
@@ -99,13 +99,13 @@ import Testing
     }
 
     @Test func `the times in a row of 0_6_0 are taken over, whatever its version`() throws {
-        let stated = self.ofPreviousRelease(try self.row(version: 0, usual: 5))
-        let inherited = self.ofPreviousRelease(try self.row(version: 0, after: [stated]))
+        let stated = self.withOwnLimits(try self.row(version: 0, usual: 5))
+        let inherited = self.withOwnLimits(try self.row(version: 0, after: [stated]))
         let upgraded = try self.row(version: 1)
         for old in [stated, inherited] {
             #expect(self.seconds(try self.row(version: 1, after: [old, upgraded])) == [5, 5])
         }
-        #expect(!upgraded.isOfPreviousRelease && inherited.hasSameLimits(as: upgraded))
+        #expect(!upgraded.hasOwnLimits && inherited.hasSameLimits(as: upgraded))
         #expect(!stated.hasSameLimits(as: upgraded))
     }
 }

@@ -145,18 +145,14 @@ struct LinkRefusalTests {
         try await scene.rig.end()
     }
 
-    @Test func `an old release is refused until another process has its name`() async throws {
+    @Test func `a release before the previous one is told what to do`() async throws {
         let scene = try await Scene()
         var hello = PeerNode.hello("b")
-        hello.process = 1
-        let first = try await scene.friend(hello)
-        try await scene.node.on { $0.refuseOldRelease("b") }
-        try await scene.expect(.featureLevel, first, "older than 0.6.0")
-        let again = try await scene.dial(scene.identity)
-        again.send(hello)
-        #expect(try await again.goodbye().sentence.contains("older than 0.6.0"))
-        hello.process = 2
-        hello.boot += 1
+        hello.featureLevel = 6
+        let old = try await scene.dial(scene.identity)
+        old.send(hello)
+        try await scene.expect(.featureLevel, old, "upgrade all nodes to 0.7.0 first")
+        hello.featureLevel = 7
         _ = try await scene.friend(hello)
         try await scene.rig.end()
     }

@@ -44,7 +44,7 @@ final class Rig {
         self.effects = []
         let level = min(command.level, self.queue.level)
         let result = self.queue.apply(
-            self.lowersCommands ? command.written(at: level) : command, index: self.index,
+            self.lowersCommands ? command.logged(at: level) : command, index: self.index,
             stamp: self.time, wall: self.wall, effects: &self.effects)
         self.scheduler.takeNotes(from: &self.queue)
         return result

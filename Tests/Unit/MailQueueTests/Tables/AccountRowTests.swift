@@ -324,7 +324,7 @@ extension Rig {
             try option.set(values[option.name] ?? other, in: &row.options)
             #expect(option.json(row.options) == values[option.name] ?? other)
         }
-        #expect(try AccountRow(key: row.key, value: row.value) == row && row.hasLaterFields)
+        #expect(try AccountRow(key: row.key, value: row.value) == row)
     }
 
     /// `apply` encodes a row again, so a mixed cluster would diverge with any other order.
@@ -336,7 +336,7 @@ extension Rig {
             + [33, 1, 0, 34, 1, 0, 35, 1, 3, 36, 1, 66, 44, 1, 67, 45, 1, 1]
         let value = [UInt8(fields.count)] + fields
         let row = try AccountRow(key: RowKey("shop"), value: value)
-        #expect(row.value == value && !row.hasLaterFields)
+        #expect(row.value == value)
     }
 
     @Test func `a new rate applies at once to queued mail`() {

@@ -61,33 +61,33 @@ struct LevelTests {
         #expect(self.raiseIfDue(&controller, group, leader) == nil)
     }
 
-    @Test func `a new cluster serves at level 6 until it has heard all members`() throws {
+    @Test func `a new cluster serves at level 7 until it has heard all members`() throws {
         let (leader, group) = try self.group(level: FeatureLevel.released)
         var controller = MembershipController()
-        #expect(self.raiseIfDue(&controller, group, leader) { $0.removeLast() } == .raise(to: 6))
+        #expect(self.raiseIfDue(&controller, group, leader) { $0.removeLast() } == .raise(to: 7))
         group.run(.seconds(5)) { group.members.allSatisfy { $0.session != .none } }
         #expect(self.raiseIfDue(&controller, group, leader) { $0.removeLast() } == nil)
         #expect(self.raiseIfDue(&controller, group, leader) == .raise(to: FeatureLevel.newest))
     }
 
-    @Test func `a new cluster with a node of the previous release stays at level 6`() throws {
+    @Test func `a new cluster with a node of the previous release stays at level 7`() throws {
         let (leader, group) = try self.group(level: FeatureLevel.released)
         var controller = MembershipController()
-        #expect(self.raiseIfDue(&controller, group, leader) { $0[1].level = 6 } == .raise(to: 6))
+        #expect(self.raiseIfDue(&controller, group, leader) { $0[1].level = 7 } == .raise(to: 7))
         group.run(.seconds(5)) { group.members.allSatisfy { $0.session != .none } }
-        let mixed = self.peers(group, leader) { $0[1].level = 6 }
+        let mixed = self.peers(group, leader) { $0[1].level = 7 }
         #expect(self.keep(&controller, group, leader, mixed) == [])
         #expect(self.keep(&controller, group, leader, self.peers(group, leader)) == [])
     }
 
-    @Test func `an existing cluster at level 6 stays there`() throws {
+    @Test func `an existing cluster at level 7 stays there`() throws {
         let (leader, group) = try self.group()
         var controller = MembershipController()
         #expect(self.raiseIfDue(&controller, group, leader) == nil)
     }
 
-    @Test func `below level 6 a leader appends nothing but a raise`() throws {
-        let (leader, group) = try self.group(level: 5)
+    @Test func `below level 7 a leader appends nothing but a raise`() throws {
+        let (leader, group) = try self.group(level: 6)
         let last = group.members[leader].lastIndex
         #expect(group.members[leader].machine.propose(Command(.tick), at: group.clocks) == nil)
         #expect(!group.members[leader].machine.isReadyLeader)
@@ -95,15 +95,15 @@ struct LevelTests {
     }
 
     @Test func `a leader of the previous release is asked once most voters are upgraded`() throws {
-        let (leader, group) = try self.group(level: 5)
+        let (leader, group) = try self.group(level: 6)
         let follower = (leader + 1) % 3
         let name = group.members[leader].name
         func withOldLeader(_ lines: inout [MemberPeer]) {
-            for index in lines.indices where lines[index].name == name { lines[index].level = 6 }
+            for index in lines.indices where lines[index].name == name { lines[index].level = 7 }
         }
         var controller = MembershipController()
         let alone = self.raiseIfDue(&controller, group, follower) { lines in
-            for index in lines.indices { lines[index].level = 6 }
+            for index in lines.indices { lines[index].level = 7 }
         }
         #expect(alone == nil)
         let behind = self.raiseIfDue(&controller, group, follower) { lines in
@@ -113,7 +113,7 @@ struct LevelTests {
         #expect(behind == nil)
         // A leader of this release needs no request.
         #expect(self.raiseIfDue(&controller, group, follower) == nil)
-        #expect(self.raiseIfDue(&controller, group, follower, withOldLeader) == .raise(to: 6))
+        #expect(self.raiseIfDue(&controller, group, follower, withOldLeader) == .raise(to: 7))
         #expect(self.raiseIfDue(&controller, group, follower, withOldLeader) == nil)
     }
 

@@ -9,6 +9,7 @@
 
 import MailQueue
 import NodeAPI
+import Primitives
 import Synchronization
 
 package final class KnownProviders: Sendable {

@@ -8,6 +8,7 @@
 import Charges
 import MailQueue
 import NodeAPI
+import Primitives
 import QueueModel
 import SMTP
 

@@ -139,9 +139,6 @@ extension AccountRow: TableRow {
         return row
     }
 
-    /// Whether the row needs `FeatureLevel.declarations`.
-    package var hasLaterFields: Bool { self.fields.hasLaterFields }
-
     private var fields: AccountFields {
         var fields = AccountFields()
         fields[number: Tag.createdIndex] = Int(clamping: self.createdIndex)
@@ -183,8 +180,8 @@ extension AccountRow: TableRow {
 }
 
 extension ResidentRows<AccountRow> {
-    /// Returns nil if the account is gone. Before an upgrade is finalized, the operator's own
-    /// accounts have no rows, and only the settings have their options.
+    /// Returns nil if the account is gone. Until a declared account is stored, only the settings
+    /// have its options.
     package func options(of id: AccountID, declared: [String: AccountOptions]) -> AccountOptions? {
         if let row = self[RowKey(id.name)], row.life == .active, row.id == id { return row.options }
         return id.isCustomer ? nil : declared[id.name]

@@ -1,6 +1,6 @@
 // WebhookPosition.swift - the table of the positions of each `[[webhook]]` that has no row.
 //
-// A `[[webhook]]` has no row below `FeatureLevel.declarations`, and after its removal.
+// A `[[webhook]]` has no row after its removal, and in the data of release 0.6.0.
 //
 // Order     a position only moves forward, so a former leader's late command does no harm.
 
