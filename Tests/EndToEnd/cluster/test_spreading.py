@@ -25,6 +25,7 @@ class PoolRig(Rig):
         self.callback(self.gate.set)
         self.waiting: set[str] = set()
         self.host.script = self.script
+        self.dns.put(self.host.name, "A", self.host.address)
 
     def script(self, stage: str, session: Session) -> None:
         if stage == "rcpt":
@@ -33,7 +34,11 @@ class PoolRig(Rig):
 
     def configure(self, relay: Node) -> None:
         relay.settings["pool"] = [{"name": "default", "addresses": [NOBODYS_ADDRESS]}]
-        relay.settings["provider"] = [{"name": "big", "domains": ["big.test"], "connections": 1}]
+        relay.settings["route"][0]["via"] = f"smtp://{self.host.name}:{self.host.port}"
+        # A node probes a host that has kept mail waiting for 10 s. A probe has no recipient, so the
+        # provider's limit covers it only if the provider names the host.
+        relay.settings["provider"] = [
+            {"name": "big", "domains": ["big.test"], "mx": [self.host.name], "connections": 1}]
         relay.settings["delivery"] |= {"source": [address(relay)], "source_pool": "default"}
 
 
