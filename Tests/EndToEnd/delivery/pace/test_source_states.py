@@ -135,7 +135,8 @@ def test_listed_address_of_a_pool(rig: PaceRig) -> None:
 
 def test_probes_strand_nothing(rig: PaceRig) -> None:
     provider = rig.provider("mx.big.test", "big.test", script=refuse_listed)
-    rig.add("provider", name="big", domains=["big.test"])
+    # Only a new connection chooses an address. An open one from GOOD could carry all the mail.
+    rig.add("provider", name="big", domains=["big.test"], messages_per_connection=1)
     rig.rule("spamhaus", "pause 2s")
     rig.add("pool", name="default", addresses=[BAD, GOOD])
     node = start(rig)
