@@ -66,6 +66,16 @@ struct KeptLeaseTests {
         #expect(self.holder(of: message, after: .milliseconds(1)) == self.b)
     }
 
+    @Test func `the end of another node's session does not shorten the wait`() {
+        let message = self.rig.enqueue(self.a)
+        let other = self.rig.open("c")
+        self.expire()
+        self.rig.apply(Command(.expireSession(other)))
+        #expect(self.holder(of: message, after: SessionTiming.silence - .milliseconds(1)) == self.a)
+        #expect(self.rig.queue.totals.takeoverDuplicates == 0)
+        #expect(self.holder(of: message, after: .milliseconds(1)) == self.b)
+    }
+
     @Test func `a new process frees the leases at once`() {
         let message = self.rig.enqueue(self.a)
         self.expire()

@@ -21,6 +21,8 @@ import Testing
         var rules = LateMail()
         /// The recipients that each provider and each account gets delivered in half an hour.
         var delivered: [String: Int] = [:]
+        /// Each of these providers has accepted one more recipient, this many minutes ago.
+        var lastAccepted: [String: Int] = [:]
 
         /// Only "google" and "yahoo" are named providers.
         mutating func look(_ mail: Mail..., minute: Int = 0) -> [LateMail.Finding] {
@@ -35,8 +37,11 @@ import Testing
                     .init(account: one.account, provider: one.provider, kind: one.kind)] =
                     count
             }
-            let windows = [1, 8, 288].map { [delivered] factor in
-                let count = { (name: String) in factor * delivered[name, default: 0] }
+            let windows = [1, 8, 288].map { [delivered, lastAccepted] (factor: Int) in
+                let single = lastAccepted.mapValues { $0 <= 30 * factor ? 1 : 0 }
+                let count = { (name: String) -> Int in
+                    factor * delivered[name, default: 0] + single[name, default: 0]
+                }
                 return DeliveredMail(byProvider: count, byAccount: count)
             }
             return self.rules.look(
@@ -98,6 +103,16 @@ import Testing
         #expect(self.late(Mail(count: 3, kind: .unanswered), delivered: [:]) == ["google"])
         let firm = Mail(count: 3, provider: "firm", kind: .unanswered)
         #expect(self.late(firm, delivered: ["firm": 1, "": 10]) == ["firm"])
+    }
+
+    @Test func `a small provider stays a problem while its outage lasts`() {
+        var relay = Relay(delivered: ["": 9000])
+        for minutes in [20, 40, 300, 4000] {
+            relay.lastAccepted["firm"] = minutes
+            let waiting = Mail(count: 10, provider: "firm", kind: .unanswered, minutes: minutes)
+            let late = relay.look(waiting, minute: minutes).map(\.subject.name)
+            #expect(late == ["firm"], "after \(minutes) minutes")
+        }
     }
 
     @Test func `released mail gets the limit anew, and excuses no further mail`() {
