@@ -177,6 +177,29 @@ def test_corrected_url(rig: WebhookRig) -> None:
     wait_for("a clear status", lambda: not node.notes("webhook_failing"))
 
 
+def test_two_corrected_urls(rig: WebhookRig) -> None:
+    """Two unnamed webhooks have failed since different events. Neither successor misses one."""
+    rig.start()
+    behind, ahead, *successors = (rig.endpoint(LOOPBACK) for _ in range(4))
+
+    def wait_until_failing(endpoint: Endpoint) -> None:
+        """The list shows a failure when the positions of the webhooks have been stored."""
+        wait_for("a failing webhook", lambda: (endpoint.url, "failing") in [
+            (one["url"], one["state"]) for one in listed(rig.relay)], 0.1)
+
+    behind.usual = status(404)
+    declare(rig, {"url": behind.url}, {"url": ahead.url})
+    ahead.wait_for(first := deliver(rig, "first"))
+    wait_until_failing(behind)
+    ahead.usual = status(404)
+    second = deliver(rig, "second")
+    wait_until_failing(ahead)
+    declare(rig, *({"url": one.url} for one in successors))
+    for endpoint in successors:
+        endpoint.wait_for(second)
+        rig.equal("the events", recipients(endpoint), [first, second])
+
+
 def test_stolen_admin_key(rig: WebhookRig) -> None:
     rig.start()
     node = rig.relay
