@@ -13,10 +13,10 @@ package struct Hello: Hashable, Sendable {
     package static let spoken: ClosedRange<UInt16> = 1...1
     /// This program's feature level: which kinds of log entries it can read. A test checks that it
     /// matches MailQueue's `FeatureLevel`.
-    package static let featureLevel: UInt32 = 7
+    package static let featureLevel: UInt32 = 8
     /// The level of the previous release. Once a cluster raises its level further, it also refuses
     /// peers below the new level.
-    package static let featureLevelLeast: UInt32 = 6
+    package static let featureLevelLeast: UInt32 = 7
     /// "PHHL". The first four bytes identify the protocol.
     private static let magic: UInt32 = 0x4C48_4850
     /// Longest node name in bytes of UTF-8.
