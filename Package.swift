@@ -125,9 +125,8 @@ let package = Package(
         .systemLibrary(
             name: "CZstd", path: "Sources/System/CZstd", pkgConfig: "libzstd",
             providers: [.apt(["libzstd-dev"])]),
-        .systemLibrary(
-            name: "CUnbound", path: "Sources/System/CUnbound", pkgConfig: "libunbound",
-            providers: [.apt(["libunbound-dev"])]),
+        // libunbound.pc requires the headers of libevent, which Debian does not install with it.
+        .systemLibrary(name: "CUnbound", path: "Sources/System/CUnbound"),
         .systemLibrary(
             name: "CAres", path: "Sources/System/CAres", pkgConfig: "libcares",
             providers: [.apt(["libc-ares-dev"])]),
