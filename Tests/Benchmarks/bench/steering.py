@@ -25,7 +25,7 @@ def condition(number: int) -> tuple[str, str, str]:
 def one_round(bench: Any) -> list[float]:
     """Returns each system's seconds of CPU for one message. The systems take turns."""
     options, sink = bench.options, Sink()
-    binaries = (options.against or releases.program("0.6.0"), options.binary, options.binary)
+    binaries = (options.against or releases.program("0.7.0"), options.binary, options.binary)
     systems = [Posthouse(binary, bench.base, sink.port) for binary in binaries]
     bench.running += [sink, *systems]
     routes = systems[-1].settings["route"]

@@ -8,14 +8,15 @@ import Testing
 
 struct Release: Sendable, CustomTestStringConvertible {
     /// The only release whose program the tests run.
-    static let previous = Release(version: "0.6.0", level: 6)
+    static let previous = Release(version: "0.7.0", level: 7)
     static let all = [
         Release(version: "0.1.0", level: 2), Release(version: "0.2.0", level: 3),
         Release(version: "0.3.0", level: 4), Release(version: "0.4.0", level: 5),
-        Release(version: "0.5.0", level: 6), Self.previous,
+        Release(version: "0.5.0", level: 6), Release(version: "0.6.0", level: 6),
+        Self.previous,
     ]
     /// The highest feature level of today's program.
-    static let newestLevel = 7
+    static let newestLevel = 8
     /// Why a test is skipped without the program.
     static let absence: Comment = "needs the previous release from Tests/EndToEnd/releases/build"
 
