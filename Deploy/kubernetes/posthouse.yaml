@@ -526,7 +526,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: posthouse
-          image: registry.example.com/posthouse:0.7.0
+          image: registry.example.com/posthouse:0.8.0
           imagePullPolicy: IfNotPresent
           command: [bash, /chart/pod, start]
           env:

@@ -32,7 +32,7 @@ def test_the_program_names_its_build(rig: Rig) -> None:
     f"{BENCHMARKS}/large-settings", "Tests/Benchmarks/corpus/corpus"])
 def test_refusal(tmp_path, command: str) -> None:
     program = tmp_path / "posthouse"
-    program.write_text("#!/bin/sh\necho 'posthouse 0.6.0 (unoptimized)'\n")
+    program.write_text("#!/bin/sh\necho 'posthouse 0.8.0 (unoptimized)'\n")
     program.chmod(0o755)
     ended = subprocess.run([*command.split(), program], cwd=ROOT, capture_output=True, text=True,
                            timeout=PATIENCE_SECONDS)

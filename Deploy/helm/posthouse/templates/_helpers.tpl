@@ -90,25 +90,6 @@ field that Helm stops setting falls to 1, unless Helm applies on the server and 
 {{- end -}}
 {{- end }}
 
-{{/*
-The first upgraded pod handles no mail while its settings differ from those of the pods that still
-run 0.6.0, and Kubernetes replaces no further pod until it is ready.
-*/}}
-{{- define "posthouse.checkUpgrade" -}}
-{{- $name := include "posthouse.name" . -}}
-{{- $live := lookup "apps/v1" "StatefulSet" .Release.Namespace $name -}}
-{{- $files := lookup "v1" "ConfigMap" .Release.Namespace $name | dig "data" dict -}}
-{{- if and $live $files -}}
-  {{- $old := (first $live.spec.template.spec.containers).image | splitList ":" | last -}}
-  {{- $new := .Values.image.tag | default .Chart.AppVersion | toString -}}
-  {{- $before := list (get $files "posthouse.toml" | trim) (get $files "values.toml") -}}
-  {{- $after := list (include "posthouse.settings" . | trim) (.Values.settings | default "") -}}
-  {{- if and (hasPrefix "0.6." $old) (not (hasPrefix "0.6." $new)) (not (deepEqual $before $after)) -}}
-    {{- fail (printf "the settings cannot change together with the upgrade from %s; first run this command with --set image.tag=%s, and repeat it without that option when all pods have restarted" $old $old) -}}
-  {{- end -}}
-{{- end -}}
-{{- end }}
-
 {{- define "posthouse.settings" -}}
 {{- $peers := printf "%s-peers" (include "posthouse.name" .) -}}
 # Each pod fills in its name when it starts.

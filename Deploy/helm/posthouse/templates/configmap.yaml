@@ -1,4 +1,3 @@
-{{- include "posthouse.checkUpgrade" . -}}
 apiVersion: v1
 kind: ConfigMap
 metadata:
