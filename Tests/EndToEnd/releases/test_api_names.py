@@ -12,10 +12,10 @@ def generated_names(description: dict) -> set[str]:
     return operations | set(description["components"]["schemas"])
 
 
-@pytest.mark.release("0.6.0")
+@pytest.mark.release("0.7.0")
 def test_schemas_and_operations_keep_their_names(rig: Rig) -> None:
     node = rig.relay
-    node.program = releases.program("0.6.0")
+    node.program = releases.program("0.7.0")
     rig.start()
     earlier = generated_names(node.get("/v1/openapi.json"))
     node.stop()

@@ -1,24 +1,19 @@
-"""An upgrade from 0.6.0 keeps the effective settings, and so does going back."""
+"""The settings that release 0.6.0 has stored are converted, and keep their effect.
 
-import contextlib
-import itertools
+In `0.6.0-settings`, the node has adopted its file. Commands have then changed four values, and have
+added a rule against stored.test. `0.6.0-cluster` has that rule too, and a route that discards mail.
+The nodes' files hide the stored rules and routes.
+"""
+
 import os
-import threading
-from collections.abc import Callable
-from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
 from kit.node import Node, toml
-from kit.smtp_client import Client
 from kit.system import run, wait_for, write_secret
-from operators.enrollment.machines import Machine
-from operators.settings.settings_rig import apply, route
-
-from .files_rig import EARLIER, FilesRig, block, drop_in
-from .test_rolling import MESSAGES_PER_STEP, PAUSE_SECONDS, Sender
-
-pytestmark = pytest.mark.release("0.6.0")
+from operators.settings.settings_rig import route
+from releases.archives import unpack
+from releases.files_rig import FilesRig, block, drop_in
 
 # Copies the data directory to a disk on which a file leaves 12 MiB free.
 SMALL_DISK = """mount -t tmpfs -o size=4g,mode=700 small "$0" && cp -a "$0.old/." "$0" &&
@@ -31,75 +26,98 @@ def effective(node: Node) -> dict[str, str]:
 
 
 def test_single_node_keeps_every_value(rig: FilesRig) -> None:
-    node = rig.relay
+    node, facts = rig.relay, unpack(rig, "0.6.0-settings")
     node.settings["relay"] |= {"max_received": 31, "max_recipients": 141}
     # The default of 0.6.0 must stay in force if it is stated.
-    node.settings["delivery"]["messages_per_connection"] = 10
-    rig.start()
-    node.command("config", "adopt", "--yes")
-    for key, value in {"relay.max_received": "32", "relay.max_recipients": "142",
-                       "delivery.expire": "3d"}.items():
-        node.command("config", "set", key, value, "--yes")
-    node.command("config", "add", "-", "--yes", content=toml({"access": block("stored")}))
-    node.settings["access"] = block("filed")
-    node.settings["delivery"]["expire"] = "4d"
+    node.settings["delivery"] |= {"messages_per_connection": 10, "expire": "4d"}
+    # This table was adopted under its former name, `[[site]]`.
+    node.settings["provider"] = [{"name": "yahoo", "connections": 2}]
     drop_in(node, "override.toml").write_text("relay.max_recipients = 141\n")
-    node.restart()
-    before = effective(node)
-    rig.equal("an adopted line, override.toml, and a setting of the leader", [
-        before[key] for key in ("relay.max_received", "relay.max_recipients", "delivery.expire")],
-        ["32", "141", '"3d"'])
-    for step in rig.upgrade, lambda node: node.restart(), rig.go_back, rig.upgrade:
-        step(node)
+    # The facts leave out the values that have a port or a path.
+    before = facts["effective"]
+    rig.equal("two adopted values, override.toml, and a setting of the leader", [
+        before[key] for key in ("relay.max_received", 'site["yahoo"].connections',
+                                "relay.max_recipients", "delivery.expire")],
+        ["32", "3", "141", '"3d"'])
+    for _ in range(2):
+        node.kill()
+        rig.upgrade(node)
         after = effective(node)
         rig.equal("changed values", {key for key in before if after.get(key) != before[key]}, set())
         rig.blocks("filed")
+        rig.arrived(facts["queued"])
+        rig.wait_until_empty()
 
 
-def test_hidden_rules_stay_off(rig: FilesRig) -> None:
-    a, b, c = rig.start_cluster(access=block("filed"))
-    apply(a, {"access": block("stored")} | route(rig.other))
-    for node in b, a, c:
-        rig.upgrade(node)
-        rig.blocks("filed")
+def test_version_without_parts_after_one_with_parts(rig: FilesRig) -> None:
+    """In the archive, the node has run 0.7.0, has gone back, and has changed 31 to 32."""
+    node = rig.relay
+    unpack(rig, "0.6.0-returned")
+    rig.upgrade(node)
+    rig.equal("the changed value", effective(node)["relay.max_received"], "32")
+    rig.blocks("filed")
+    node.command("config", "rollback", "1", "--yes")
+    rig.equal("the first value", effective(node)["relay.max_received"], "31")
+    rig.blocks("filed")
+    rig.goes_to(rig.host, node)
+
+
+def test_full_disk(rig: FilesRig) -> None:
+    """The node cannot store its files, and must deliver with them to regain space."""
+    if os.geteuid() != 0:
+        pytest.skip("mounting a small disk needs root")
+    node, facts = rig.relay, unpack(rig, "0.6.0-settings")
+    node.data.rename(node.data.with_suffix(".old"))
+    node.data.mkdir()
+    node.launcher = ["unshare", "--mount", "sh", "-c", SMALL_DISK, str(node.data)]
+    node.launch()
+    rig.arrived(facts["queued"])
+    run(rig.folder, "nsenter", "-m", "-t", str(node.daemon.process.pid), "rm",
+        str(node.data / "filler"))
+    wait_for("the converted version",
+             lambda: node.get("/v1/config")["version"] == facts["version"] + 1)
+    rig.blocks("filed")
+
+
+@pytest.mark.parametrize("remedy", ["same files", "config submit"])
+def test_node_with_other_files(rig: FilesRig, remedy: str) -> None:
+    """Hidden rules stay off. A later node handles no mail while its files differ."""
+    rig.cluster()
+    a, b, c = rig.relays
+    unpack(rig, "0.6.0-cluster")
+    rig.upgrade(a, c)
+    rig.blocks("filed")
+    b.settings["access"] = block("edited")
+    rig.stays_unready(b, "access")
+    rig.contains("the log", b.daemon.wait_for_line("this node's files are not stored"), "access")
+    if remedy == "same files":
+        b.settings["access"] = block("filed")
+        b.reload()
+    else:
+        b.command("config", "submit", "--yes")
+    rig.becomes_ready(b)
+    rig.blocks("filed" if remedy == "same files" else "edited")
     rig.goes_to(rig.host, a, b, c)
 
 
-def test_commands_of_old_node_keep_the_parts(rig: FilesRig) -> None:
-    a, b, c = rig.start_cluster(access=block("filed"))
-    b.command("config", "set", "relay.max_received", "31", "--yes")
-    rig.upgrade(a)
-    for words, value in ((("set", "relay.max_received", "32"), "32"), (("rollback", "1"), "31")):
-        rig.catch_up()
-        b.command("config", *words, "--yes")
-        wait_for("the change", lambda v=value: effective(a)["relay.max_received"] == v)
-        rig.blocks("filed")
-        rig.goes_to(rig.host, a)
-    a.restart()
-    rig.blocks("filed")
-    rig.upgrade(b, c)
-    rig.blocks("filed")
-
-
-@pytest.mark.slow
 @pytest.mark.parametrize("order", ["abc", "cba"])
 def test_copies_of_join(rig: FilesRig, order: str) -> None:
-    machines = {name: Machine(EARLIER, rig.folder / f"machine-{name}", name, rig.dns.port)
-                for name in "abc"}
-    rig.relays[:] = machines.values()
-    for machine in machines.values():
-        rig.callback(machine.kill)
-    a, b, c = machines.values()
-    a.settings |= route(rig.host)
-    a.settings["route"].insert(0, {
-        "domains": ["login.test"], "via": "smtp://next.test", "user": "app",
-        "password_file": write_secret(a.folder / "password", b"secret\n")})
+    """`join` of 0.6.0 has copied the shared settings of a. Edits of the originals must count."""
+    rig.cluster()
+    a, b, c = rig.relays
+    unpack(rig, "0.6.0-cluster")
+    login = {"domains": ["login.test"], "via": "smtp://next.test", "user": "app"}
     a.settings["delivery"]["delay_notice"] = "2h"
-    a.found()
-    for machine in b, c:
-        machine.enter(a)
-    a.reaches("healthy a:voter b:voter c:voter")
-    rig.upgrade(*(machines[name] for name in order))
+    a.settings["route"].insert(
+        0, login | {"password_file": write_secret(rig.folder / "password", b"secret\n")})
+    for node in b, c:
+        copies = [login | {"via": "smtp://next.test:25", "password": "secret"},
+                  *node.settings.pop("route")]
+        write_secret(drop_in(node, "cluster-routes.toml"), toml({"route": copies}).encode())
+        drop_in(node, "cluster.toml").write_text(toml({"delivery": {"delay_notice": "2h"}}))
+    first, last = (a, c) if order == "abc" else (c, a)
+    rig.upgrade(first, b)
+    rig.upgrade(last)
     rig.goes_to(rig.host, a, b, c)
     a.settings["route"][1:] = route(rig.other)["route"]
     a.settings["delivery"] |= {"delay_notice": "1h", "expire": "3d"}
@@ -110,87 +128,20 @@ def test_copies_of_join(rig: FilesRig, order: str) -> None:
               ['"1h"', '"3d"'])
 
 
-def test_full_disk(rig: FilesRig) -> None:
-    """The node cannot store its files, and must deliver with them to regain space."""
-    if os.geteuid() != 0:
-        pytest.skip("mounting a small disk needs root")
-    node = rig.relay
-    node.settings["access"] = block("filed")
-    rig.start()
-    apply(node, {"access": block("stored")} | route(rig.other))
-    node.settings["delivery"]["enabled"] = False
-    node.restart()
-    node.send(to := rig.recipient())
-    node.settings["delivery"]["enabled"] = True
-    node.stop()
-    node.data.rename(node.data.with_suffix(".old"))
-    node.data.mkdir()
-    node.launcher = ["unshare", "--mount", "sh", "-c", SMALL_DISK, str(node.data)]
-    rig.launch(node, rig.program)
-    rig.arrived(to)
-    run(rig.folder, "nsenter", "-m", "-t", str(node.daemon.process.pid), "rm",
-        str(node.data / "filler"))
-    wait_for("the converted version", lambda: node.get("/v1/config")["version"] == 2)
-    rig.blocks("filed")
-
-
-def test_adopt_before_going_back(rig: FilesRig) -> None:
-    """0.6.0 would let a's rule hide the stored one, and would not give it to the other nodes."""
-    a, b, c = rig.start_cluster()
-    rig.upgrade(a, b, c)
-    a.settings["access"] = block("filed")
+def test_users(rig: FilesRig) -> None:
+    """In the archive, a has adopted the user ann. Only other users count as a difference."""
+    rig.cluster()
+    a, b, c = rig.relays
+    unpack(rig, "0.6.0-edited")
+    rig.upgrade(b, c)
+    users = (rig.folder / "users").rename(a.path.with_name("users"))
+    adopted = users.read_bytes()
+    a.add_user("bob")
+    rig.stays_unready(a, "relay.users")
+    users.write_bytes(adopted)
     a.reload()
-    b.command("config", "add", "-", "--yes", content=toml({"access": block("stored")}))
-    rig.blocks("filed", "stored")
-    a.command("config", "adopt", "--yes")
+    rig.becomes_ready(a)
+    a.add_user("bob")
+    a.reload()
     rig.catch_up()
-    rig.go_back(a, b, c)
-    rig.blocks("filed", "stored")
-    rig.goes_to(rig.host, a, b, c)
-    rig.upgrade(a, b, c)
-    rig.blocks("filed", "stored")
-
-
-@pytest.mark.slow
-def test_there_and_back_under_load(rig: FilesRig) -> None:
-    nodes = rig.start_cluster(access=block("filed"))
-    apply(nodes[0], {"access": block("stored")} | route(rig.other))
-    stop = threading.Event()
-    senders = [Sender(rig, node, stop) for node in nodes]
-    blocked = ["filed"]
-
-    def offend() -> None:
-        for node in itertools.cycle(nodes):
-            if stop.wait(PAUSE_SECONDS):
-                return
-            sender = f"app@{blocked[-1]}.test"
-            with contextlib.suppress(OSError), Client(node.port) as client:
-                reply = client.envelope([rig.recipient()], sender=sender)
-                rig.check(f"{node.name} to refuse {sender}", reply.code >= 400, str(reply))
-
-    def each(step: Callable[[Node], None]) -> None:
-        for node in nodes:
-            step(node)
-            goals = {sender: len(sender.accepted) + MESSAGES_PER_STEP for sender in senders}
-            wait_for("mail", lambda goals=goals: all(
-                len(sender.accepted) >= goal for sender, goal in goals.items()), 0.1)
-
-    def edit(node: Node) -> None:
-        node.settings["access"] = block("filed", "edited")
-        node.reload()
-
-    with ThreadPoolExecutor(len(senders) + 1) as pool:
-        runs = [pool.submit(work) for work in (offend, *(sender.run for sender in senders))]
-        try:
-            each(rig.upgrade)
-            each(rig.go_back)
-            each(edit)
-            blocked.append("edited")
-            each(rig.upgrade)
-        finally:
-            stop.set()
-        for work in runs:
-            work.result()
-    rig.host.wait_for([to for sender in senders for to in sender.accepted])
-    rig.equal("misrouted mail", list(rig.other.mails), [])
-    rig.blocks("filed", "edited")
+    rig.contains("the users of c", c.command("user", "list"), "ann", "bob")

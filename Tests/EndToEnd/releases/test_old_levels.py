@@ -1,4 +1,4 @@
-"""A cluster below feature level 6 raises itself to 6, and loses no mail; see uneven.py."""
+"""A cluster below feature level 7 raises itself to 7, and loses no mail; see uneven.py."""
 
 import json
 import re
@@ -15,7 +15,7 @@ from releases.uneven import HELD, STORED, SUPPRESSED, UnevenRig, checkpoint, tex
 
 pytestmark = pytest.mark.slow
 
-LEVELS = {"0.2.0": 3, "0.4.0": 5}
+VERSIONS = ["0.2.0", "0.4.0"]
 # A checkpoint's metadata begins with its format, and two varints from the node's own clocks.
 NODE_CLOCKS = re.compile(rb"\A\x02(?:[\x80-\xff]*[\x00-\x7f]){2}")
 
@@ -71,43 +71,44 @@ def check_mail(rig: UnevenRig, recipients: list[str]) -> None:
     rig.host.wait_for(held)
     rig.equal("damaged mail", [to for to in recipients
                                if rig.host.mails[to].body.decode().strip() != text(to)], [])
-    rig.equal("the levels", [level(node) for node in rig.relays], [6, 6, 6])
+    rig.equal("the levels", [level(node) for node in rig.relays], [7, 7, 7])
 
 
-@pytest.mark.parametrize("version", LEVELS)
+@pytest.mark.parametrize("version", VERSIONS)
 @pytest.mark.parametrize("keeps_end", [True, False], ids=["end_committed", "end_discarded"])
 def test_uneven_nodes(rig: UnevenRig, version: str, keeps_end: bool) -> None:
     """The node with the longer log wins the first election, so the first two decide on the end."""
     facts, (leader, follower, behind) = unpack(rig, version)
     first, last = (leader, follower) if keeps_end else (follower, leader)
     start_all([first, behind])
-    rig.equal("the level at the first mail", level(behind), 6)
+    rig.equal("the level at the first mail", level(behind), 7)
     last.start()
     check_mail(rig, facts["accepted"] + (facts["unanswered"] if keeps_end else []))
 
 
 def start_unfinalized(rig: UnevenRig, version: str) -> tuple[list[str], list[Node]]:
-    """Runs the archive on 0.6.0, and upgrades one follower. Returns the followers first."""
+    """Lets 0.7.0 raise the archive to level 6, and upgrades one follower.
+
+    Returns the accepted recipients, and the nodes with the followers first.
+    """
     facts, (leader, follower, behind) = unpack(rig, version)
     for node in rig.relays:
-        node.program = releases.program("0.6.0")
+        node.program = releases.program("0.7.0")
     start_all([follower, behind])
     leader.start()
-    # The archive has no key files. An upgrade before 0.6.0 has noticed that would wait for them.
-    wait_for("the end of the announced keys", lambda: not any(
-        one["files"] for node in rig.relays for one in node.ask("domain list")["domains"]))
     nodes = sorted(rig.relays, key=lambda node: node is rig.leader())
     checked = subprocess.run([rig.program, "check", "config", "--config", str(nodes[0].path)],
                              capture_output=True, text=True)
-    rig.check("that the package would not restart the node",
-              checked.returncode == 78 and "cluster finalize" in checked.stderr, checked.stderr)
+    # So the package would not restart the node.
+    rig.exits(checked, 78, "the upgrade to 0.7.0 is not finalized", "feature level 6", "needs 7",
+              "run posthouse cluster finalize")
     upgrade(rig, nodes[0])
     nodes[0].daemon.wait_for_line("handles no mail until the previous upgrade is finalized")
     rig.check("the remedy", "cluster finalize" in str(nodes[0].get("/v1/cluster")["reasons"]))
     rig.equal("the answer about the queue", nodes[0].request("/v1/queue").status, 503)
     nodes[1].send(to := rig.recipient(), body=text(to))
     rig.arrived(to)
-    rig.equal("the level", level(nodes[2]), LEVELS[version])
+    rig.equal("the level", level(nodes[2]), 6)
     return facts["accepted"], nodes
 
 
@@ -117,15 +118,14 @@ def upgrade(rig: UnevenRig, node: Node) -> None:
     node.launch()
 
 
-@pytest.mark.release("0.6.0")
-@pytest.mark.parametrize("version", LEVELS)
-def test_finalize_skipped(rig: UnevenRig, version: str) -> None:
+@pytest.mark.release("0.7.0")
+def test_finalize_skipped(rig: UnevenRig) -> None:
     """The first upgraded node waits, and can go back. With the second, the cluster goes on."""
-    accepted, (first, second, leader) = start_unfinalized(rig, version)
+    accepted, (first, second, leader) = start_unfinalized(rig, "0.4.0")
     first.stop()
-    first.program = releases.program("0.6.0")
+    first.program = releases.program("0.7.0")
     first.start()
-    rig.equal("the level after going back", level(first), LEVELS[version])
+    rig.equal("the level after going back", level(first), 6)
     upgrade(rig, first)
     upgrade(rig, second)
     for node in rig.relays:
@@ -137,7 +137,7 @@ def test_finalize_skipped(rig: UnevenRig, version: str) -> None:
     check_mail(rig, accepted)
 
 
-@pytest.mark.release("0.6.0")
+@pytest.mark.release("0.7.0")
 def test_finalize_late(rig: UnevenRig) -> None:
     """The remedy ends the wait, and the two releases then agree on the state."""
     accepted, (first, second, _) = start_unfinalized(rig, "0.2.0")
@@ -148,22 +148,22 @@ def test_finalize_late(rig: UnevenRig) -> None:
     check_mail(rig, accepted)
 
 
-@pytest.mark.release("0.6.0")
+@pytest.mark.release("0.7.0")
 @pytest.mark.parametrize("old_name", ["a", "c"])
 def test_new_cluster_of_two_releases(rig: UnevenRig, old_name: str) -> None:
     """The first seed founds the cluster. It runs either release."""
     rig.cluster()
     for node in rig.relays:
         if node.name == old_name:
-            node.program = releases.program("0.6.0")
+            node.program = releases.program("0.7.0")
     rig.start()
     for node in rig.relays:
         node.send(to := rig.recipient())
         rig.arrived(to)
-    rig.equal("the levels", [level(node) for node in rig.relays], [6, 6, 6])
+    rig.equal("the levels", [level(node) for node in rig.relays], [7, 7, 7])
 
 
-@pytest.mark.parametrize("version", LEVELS)
+@pytest.mark.parametrize("version", VERSIONS)
 def test_recovery(rig: UnevenRig, version: str) -> None:
     """The data of a stopped node gives a backup, and the backup a cluster of the newest level."""
     facts, (leader, _, _) = unpack(rig, version)

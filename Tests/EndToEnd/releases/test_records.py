@@ -70,7 +70,7 @@ def test_records(rig: Rig) -> None:
     run(rig.folder, rig.program, "backup", "verify", "backup")
     node.start()
     rig.equal("the missing rows", sorted(set(facts["rows"]) - stored(rig, LISTINGS)), [])
-    rig.equal("the level before finalize", node.get("/v1/cluster")["feature_level"], 6)
+    rig.equal("the level before finalize", node.get("/v1/cluster")["feature_level"], 7)
     rig.check("no erased address in the history", "erased@" not in json.dumps(node.events()))
     first.check_use()
     node.command("cluster", "finalize")

@@ -46,9 +46,9 @@ class Sender:
         return reply.code == 250
 
 
-@pytest.mark.release("0.6.0")
+@pytest.mark.release("0.7.0")
 def test_upgrade_under_load(rig: Rig) -> None:
-    last = releases.program("0.6.0")
+    last = releases.program("0.7.0")
     rig.cluster()
     for node in rig.relays:
         node.program = last

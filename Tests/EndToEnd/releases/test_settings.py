@@ -43,9 +43,9 @@ def single_keys() -> Iterator[str]:
 
 @pytest.mark.long
 @pytest.mark.own_network
-@pytest.mark.release("0.6.0")
+@pytest.mark.release("0.7.0")
 def test_going_back(rig: Rig) -> None:
-    node, earlier = rig.relay, releases.program("0.6.0")
+    node, earlier = rig.relay, releases.program("0.7.0")
     del node.settings["route"], node.settings["filter"]
     node.settings["delivery"]["enabled"] = False
     node.program = earlier
@@ -62,5 +62,5 @@ def test_going_back(rig: Rig) -> None:
             # The command reads the version that the node has saved for its next start.
             read = subprocess.run([earlier, "check", "config", "--config", str(node.path)],
                                   text=True, capture_output=True)
-            rig.check(f"0.6.0 to read {text}", "over version" in read.stdout, read.stderr)
+            rig.check(f"0.7.0 to read {text}", "over version" in read.stdout, read.stderr)
     rig.check("many stored versions", stored > 150, stored)

@@ -1,7 +1,7 @@
-"""What feature level 6 stores: in this release, back in release 0.6.0, and after finalize.
+"""Steering at feature level 7: in this release, back in release 0.7.0, and after finalize.
 
 Each program reads the other's log and checkpoint, and delivers the mail that the other has queued.
-So the test also fails if this release writes anything at level 6 that release 0.6.0 cannot read.
+So the test also fails if this release writes anything at level 7 that release 0.7.0 cannot read.
 Certificates from ACME are not covered.
 """
 
@@ -391,10 +391,10 @@ def use_up(rig: Rig, features: list[Feature]) -> None:
             feature.use_up()
 
 
-@pytest.mark.release("0.6.0")
+@pytest.mark.release("0.7.0")
 def test_steering(rig: Rig) -> None:
     node = rig.relay
-    released = node.program = releases.program("0.6.0")
+    released = node.program = releases.program("0.7.0")
     node.add_api()
     node.settings["delivery"]["retry"] = ["1h"]
     node.settings["route"].insert(
@@ -405,7 +405,7 @@ def test_steering(rig: Rig) -> None:
         "pool": [{"name": "default", "addresses": [LOOPBACK]},
                  {"name": "spare", "addresses": [SPARE_SOURCE]}]}
     node.start()
-    wait_for("level 6", lambda: node.get("/v1/cluster")["feature_level"] == 6)
+    wait_for("level 7", lambda: node.get("/v1/cluster")["feature_level"] == 7)
     old = store(rig, "released")
     node.command("backup", "save", str(rig.folder / "old"))
     run(rig.folder, rig.program, "backup", "verify", "old")
@@ -417,7 +417,7 @@ def test_steering(rig: Rig) -> None:
         reopen(rig, old + new, program, kills)
     use_up(rig, new)
     reopen(rig, old, rig.program, kills=True)
-    rig.equal("the level before finalize", node.get("/v1/cluster")["feature_level"], 6)
+    rig.equal("the level before finalize", node.get("/v1/cluster")["feature_level"], 7)
     node.command("cluster", "finalize")
     reopen(rig, old, rig.program, kills=True)
     status = node.get("/v1/cluster")

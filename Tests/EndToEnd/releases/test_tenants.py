@@ -60,7 +60,7 @@ def test_tenants(rig: Rig) -> None:
     run(rig.folder, rig.program, "backup", "verify", "backup")
     node.start()
     rig.equal("the missing rows", sorted(set(facts["rows"]) - stored(rig, LISTINGS)), [])
-    rig.equal("the level before finalize", node.get("/v1/cluster")["feature_level"], 6)
+    rig.equal("the level before finalize", node.get("/v1/cluster")["feature_level"], 7)
     # That release has hashed `meta` in the order of the request.
     repeated = node.inject("keyed@one.test", "key", meta={"b": "1", "a": "2"})
     rig.equal("a repeated request", repeated.id, facts["keyed"])

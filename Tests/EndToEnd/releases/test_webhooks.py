@@ -1,16 +1,17 @@
 """A `[[webhook]]` keeps its waiting events through an upgrade, a way back and finalize."""
 
+import math
+
 import pytest
 
 from kit import releases
 from kit.node import Node
 from kit.system import wait_for
+from releases.archives import unpack
 from tenants.history.history_rig import HistoryRig
 from tenants.history.peers import status
 
-pytestmark = pytest.mark.release("0.6.0")
-
-EARLIER = releases.program("0.6.0")
+EARLIER = releases.program("0.7.0")
 
 
 def switch(rig: HistoryRig, relay: Node, program: str) -> None:
@@ -26,6 +27,7 @@ def deliver(rig: HistoryRig) -> None:
     node.wait_for_event(id=node.send(to), event="delivered")
 
 
+@pytest.mark.release("0.7.0")
 def test_waiting_events(rig: HistoryRig) -> None:
     node, endpoint = rig.relay, rig.add_webhook(events=["delivered"])
     node.program = EARLIER
@@ -49,19 +51,15 @@ def test_waiting_events(rig: HistoryRig) -> None:
         switch(rig, node, program)
         receive_all()
     let_one_wait()
-    (before,) = node.get("/v1/webhooks")["webhooks"]
-    rig.exits(node.run("webhook", "update", before["id"], "--disable"), 75, "finalize")
-    rig.exits(node.run("webhook", "create", "http://logs.test/"), 75, "finalize")
     rig.equal("repeats before finalize", endpoint.repeats, 0)
     node.command("cluster", "finalize", "--yes")
-    wait_for("the row", lambda: node.run("webhook", "update", before["id"], "--enable")
-             .returncode == 0)
     receive_all()
     rig.equal("repeats and gaps", (endpoint.repeats, endpoint.gaps), (0, []))
 
 
+@pytest.mark.release("0.7.0")
 def test_either_release_leads(rig: HistoryRig) -> None:
-    """A leader of 0.6.0 that cannot reach the endpoint asks the other nodes to post for it."""
+    """A leader of 0.7.0 that cannot reach the endpoint asks the other nodes to post for it."""
     rig.cluster()
     endpoint = rig.add_webhook(events=["delivered"])
     for relay in rig.relays:
@@ -85,3 +83,17 @@ def test_either_release_leads(rig: HistoryRig) -> None:
         last = relay.events(event="delivered")[-1]["event_id"]
         wait_for(f"the event from {relay.name}", lambda last=last: last in endpoint.events)
     rig.equal("gaps and false signatures", (endpoint.gaps, endpoint.forged), ([], 0))
+
+
+def test_position_without_a_row(rig: HistoryRig) -> None:
+    """The archive has only a position for the webhook logs. One event waits behind it."""
+    node, endpoint = rig.relay, rig.add_webhook(name="logs", events=["delivered"])
+    # The node's clock is set back.
+    endpoint.TOLERANCE_SECONDS = math.inf
+    waiting = unpack(rig, "0.6.0-node")["waiting_event"]
+    rig.start()
+    deliver(rig)
+    last = node.events(event="delivered")[-1]["event_id"]
+    wait_for("the new event", lambda: last in endpoint.events)
+    rig.equal("the events", list(endpoint.events), [waiting, last])
+    rig.equal("repeats and gaps", (endpoint.repeats, endpoint.gaps), (0, []))

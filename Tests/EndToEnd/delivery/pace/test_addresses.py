@@ -7,10 +7,10 @@ import time
 import pytest
 
 from delivery.pace.pace_rig import PaceRig, observe_until
-from kit import releases
-from kit.next_host import NextHost, Session
-from kit.node import Node
+from kit.next_host import Session
+from kit.node import Node, start_all
 from kit.system import LOOPBACK, wait_for
+from releases.archives import unpack
 
 CONNECTIONS = 20
 PUBLIC = ["203.0.113.11", "203.0.113.12", "203.0.113.13"]
@@ -151,38 +151,18 @@ def allowed(node: Node, domain: str) -> dict[str | None, int]:
     return {name: one["messages_per_hour"]["allowed"] for name, one in found.items()}
 
 
-def learn_a_rate(rig: PaceRig, provider: NextHost) -> int:
-    provider.script = lambda stage, _: "421 4.7.0 Rate limit exceeded" if stage == "mail" else None
-    rig.send("slow.test", 30)
-    return wait_for("a learnt rate", lambda: allowed(rig.relay, "slow.test").get(None))
-
-
-@pytest.mark.release("0.6.0")
-def test_finalize_divides_the_rate_and_keeps_pauses(rig: PaceRig) -> None:
+def test_stored_rate_is_divided_and_pauses_stay(rig: PaceRig) -> None:
+    """The archive has one learnt rate for the whole cluster, and a pause of c's local address."""
     place_behind_nat(rig, PUBLIC)
-    slow = rig.provider("mx.slow.test", "slow.test")
+    rig.provider("mx.slow.test", "slow.test")
     other = rig.provider("mx.other.test", "other.test")
-    for relay in rig.relays:
-        relay.program = releases.program("0.6.0")
-    rig.start()
-    learn_a_rate(rig, slow)
-    rig.relay.command("queue", "hold", "--all", "--yes")
-    wait_for("the pause", lambda: rig.relay.call(f"source pause {LOCAL[2]}").returncode == 0)
-    for relay in rig.relays:
-        relay.stop()
-        relay.program = rig.program
-        relay.start()
-    rate = allowed(rig.relay, "slow.test")[None]
-    limits = allowed(rig.relay, "slow.test")
-    rig.check("no limits of an address yet", set(PUBLIC).isdisjoint(limits), limits)
-    wait_for("the raise", lambda: rig.relay.run("cluster", "finalize", "--yes").returncode == 0)
-    parts = dict.fromkeys(PUBLIC, rate // 3)
+    facts = unpack(rig, "0.6.0-cluster")
+    start_all(rig.relays)
+    parts = dict.fromkeys(PUBLIC, facts["rate"] // 3)
     wait_for("the parts", lambda: allowed(rig.relay, "slow.test") == parts)
     states = {one["source"]: one for one in rig.relay.ask("source list")["sources"]}
     rig.equal("the sources", sorted(states), [*PUBLIC, "node c"])
     rig.equal("the state of the paused node", states["node c"]["state"], "paused")
-    rig.relay.command("queue", "drop", "--all", "--yes")
-    rig.relay.command("queue", "release", "--all", "--yes")
     other.wait_for(rig.send("other.test", 30))
     rig.check("no mail from it", LOCAL[2] not in {one.source for one in other.sessions})
 

@@ -17,6 +17,7 @@ from kit.messages import SENDER
 from kit.next_host import NextHost, Script, Session
 from kit.smtp_client import Client
 from kit.system import wait_for
+from releases.archives import unpack
 
 LIMITED = "451 4.7.650 The mail server has been temporarily rate limited"
 OUTSIDE = "550 5.7.51 A partner connector matched the message's recipient domain"
@@ -194,14 +195,14 @@ def test_smart_host_refuses_the_sender_of_incoming_mail(rig: PaceRig) -> None:
     wait_for("the deferral", lambda: node.last_replies("deferred").get("ann@own.test") == refusal)
 
 
-@pytest.mark.release("0.6.0")
+@pytest.mark.release("0.7.0")
 @pytest.mark.parametrize("is_upgrade", [True, False])
 def test_both_releases_obey_a_block(rig: PaceRig, is_upgrade: bool) -> None:
     provider = rig.provider("mx.big.test", "big.test",
                             script=lambda stage, _: LISTED if stage == "rcpt" else None)
     rig.add("provider", name="big", domains=["big.test"])
     rig.rule("blocked using", "pause 1h")
-    programs = [releases.program("0.6.0"), rig.program]
+    programs = [releases.program("0.7.0"), rig.program]
     first, second = programs if is_upgrade else programs[::-1]
     # Only a cluster that the earlier release has created can go back to it.
     rig.relay.program = programs[0]
@@ -217,5 +218,19 @@ def test_both_releases_obey_a_block(rig: PaceRig, is_upgrade: bool) -> None:
     wait_for("the mail to wait", lambda: late in node.last_replies("deferred"))
     rig.equal("refusals", len(provider.refusals), 2)
     provider.script = lambda *_: None
+    node.command("provider", "resume", "big")
+    provider.wait_for([late])
+
+
+def test_stored_block(rig: PaceRig) -> None:
+    """The archive has a block of one hour at the provider big."""
+    provider = rig.provider("mx.big.test", "big.test")
+    rig.add("provider", name="big", domains=["big.test"])
+    rig.rule("blocked using", "pause 1h")
+    unpack(rig, "0.6.0-node")
+    node = start(rig)
+    late = send(rig, node, "big.test")
+    wait_for("the mail to wait", lambda: late in node.last_replies("deferred"))
+    rig.equal("the connections", provider.sessions, [])
     node.command("provider", "resume", "big")
     provider.wait_for([late])

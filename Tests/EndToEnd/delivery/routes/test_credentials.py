@@ -7,12 +7,12 @@ import subprocess
 import pytest
 
 from delivery.routes.remote_host import REMOTE, RemoteHost, own_all_addresses
-from kit import releases
 from kit.certificates import PRIVATE_CA, PUBLIC_CA, UNRELATED, Certificate
 from kit.node import Node, toml
 from kit.rig import Rig
 from kit.smtp_client import Client
-from kit.system import LOOPBACK, PATIENCE_SECONDS, free_port, wait_for, write_secret
+from kit.system import LOOPBACK, free_port, wait_for, write_secret
+from releases.archives import unpack
 
 HOST = "hub.test"
 VALID, CLIENT = Certificate(HOST, PUBLIC_CA), Certificate("relay.test")
@@ -60,10 +60,6 @@ class CredentialRig(Rig):
         return self.relay.run("config", "add", "-", content=toml({"route": [
             {"domains": ["far.test"], **keys}]}))
 
-    def check_config(self) -> subprocess.CompletedProcess[str]:
-        return subprocess.run([self.program, "check", "config", "--config", str(self.relay.path)],
-                              capture_output=True, text=True, timeout=PATIENCE_SECONDS)
-
 
 @pytest.mark.parametrize("scheme", ["smtp", "smtps", "lmtp", "mx"])
 @pytest.mark.parametrize("kind", ["password", "certificate"])
@@ -94,20 +90,14 @@ def test_mx_host_inside_the_domain(rig: CredentialRig) -> None:
     wait_for("the login and the mail", lambda: host.credentials and host.arrivals)
 
 
-@pytest.mark.release("0.6.0")
 def test_mx_host_outside_the_domain(rig: CredentialRig) -> None:
     """Its certificate is valid, but only the DNS says that it belongs to the route."""
     host, via = rig.remote("mx", VALID)
     rig.dns.put("provider.test", "MX", f"10 {HOST}.")
     route = {"domains": ["*"], "via": via.replace(HOST, "provider.test"), **LOGIN}
     rig.relay.settings["route"] = [route]
-    rig.relay.program = releases.program("0.6.0")
+    rig.exits(rig.relay.offline("check", "config"), 0, "outside provider.test")
     rig.start()
-    ended = rig.check_config()
-    rig.equal("the exit code", ended.returncode, 78)
-    rig.check("the reason", "outside provider.test" in ended.stderr, ended.stderr)
-    rig.relay.program = rig.program
-    rig.relay.restart()
     rig.gets_nothing(host, rig.send())
     route["tls"] = "verify"
     rig.relay.reload()
@@ -183,70 +173,46 @@ def test_requirement_survives_a_new_host(rig: CredentialRig, old: str) -> None:
     rig.gets_mail(host)
 
 
-@pytest.mark.release("0.6.0")
-def test_upgrade_names_the_mail_that_would_wait(rig: CredentialRig) -> None:
+def test_check_names_the_mail_that_would_wait(rig: CredentialRig) -> None:
     node = rig.relay
     hosts = {"wrong": rig.remote("smtps"), "valid": rig.remote("smtps", VALID),
              "connector": rig.remote("smtp"), "plain": rig.remote("http"),
-             "partner": rig.remote("smtp"), "other": rig.remote("smtp"),
-             "listed": rig.remote("smtp")}
+             "partner": rig.remote("smtp"), "other": rig.remote("smtp")}
     keys = {"wrong": LOGIN, "valid": LOGIN, "connector": rig.identity, "plain": LOGIN}
     routes = {name: {"domains": [f"{name}.test"], "via": via, **keys.get(name, {})}
               for name, (_, via) in hosts.items()}
-    routes["listed"]["via"] = "table:hosts"
     down = {"domains": ["down.test"], "via": f"smtps://{HOST}:{free_port()}", **LOGIN}
     node.settings["route"] = [*routes.values(), down]
-    node.settings["tls_override"] = [{"domains": ["partner.test", "listed.test"], "tls": "verify"}]
-    node.program = releases.program("0.6.0")
-    rig.start()
-    node.command("table", "load", "hosts", "-", content=f"listed.test {hosts['listed'][1]}\n")
+    node.settings["tls_override"] = [{"domains": ["partner.test"], "tls": "verify"}]
 
-    def named(ended: subprocess.CompletedProcess[str]) -> list[str]:
+    def check() -> tuple[int, list[str]]:
+        ended = node.offline("check", "config")
         lines = [line for line in ended.stderr.splitlines() if "waits" in line and "tls =" in line]
-        return [name for name, (_, via) in hosts.items() if any(via in line for line in lines)]
+        return ended.returncode, [
+            name for name, (_, via) in hosts.items() if any(via in line for line in lines)]
 
-    stopped = ["wrong", "connector", "plain", "partner", "listed"]
-    ended = rig.check_config()
-    rig.equal("the faults", (ended.returncode, named(ended)), (78, stopped))
-    node.stop()
-    ended = rig.check_config()
-    rig.equal("the warnings without a node", (ended.returncode, named(ended)), (0, stopped[:-1]))
-    rig.equal("the credentials", [host.credentials for host, _ in hosts.values()], [[]] * 7)
-
-    # The earlier release accepts the remedies.
+    stopped = ["wrong", "connector", "plain", "partner"]
+    rig.equal("the warnings", check(), (0, stopped))
+    rig.equal("the credentials", [host.credentials for host, _ in hosts.values()], [[]] * 6)
     for name in stopped:
         routes[name]["tls"] = "may" if name == "plain" else "encrypt"
-    node.start()
-    rig.equal("the exit code", rig.check_config().returncode, 0)
-    node.command("queue", "hold", "--all", "--for", "1h", "--yes")
+    rig.equal("the warnings after the remedies", check(), (0, []))
+    rig.start()
     for name in hosts:
         rig.send(f"{name}.test")
-    node.stop()
-    node.program = rig.program
-    node.start()
-    node.command("queue", "rule", "cancel", node.get("/v1/rules")["rules"][0]["id"])
-    node.command("queue", "release", "--all", "--yes")
     wait_for("all mail", lambda: all(host.arrivals for host, _ in hosts.values()))
 
 
-@pytest.mark.release("0.6.0")
-def test_beside_the_earlier_release(rig: CredentialRig) -> None:
-    """Both releases agree on the routes. The new one verifies for mail that the other queued."""
-    host, via = rig.remote("smtps")
-    rig.cluster()
-    for node in rig.relays:
-        node.settings["route"] = [
-            {"domains": ["other.test"], "via": "smtp://other.test", **rig.identity,
-             "fallback": [{"via": "smtps://other.test", "tls": "may", **LOGIN}]},
-            {"domains": ["*"], "via": via, **LOGIN}]
-        node.settings["tls_override"] = [{"domains": ["other.test"], "tls": "verify"}]
-        node.settings["delivery"]["enabled"] = node is rig.relays[2]
-        node.program = releases.program("0.6.0")
+def test_mail_that_was_queued_without_verification(rig: CredentialRig) -> None:
+    """The archive has a held message for this route, whose host release 0.6.0 did not verify."""
+    node, to = rig.relay, "jo@login.test"
+    host = rig.enter_context(contextlib.closing(RemoteHost("smtps", 2465, UNRELATED)))
+    node.settings["route"] = [{"domains": ["login.test"], "via": f"smtps://{HOST}:2465", **LOGIN}]
+    unpack(rig, "0.6.0-node")
     rig.start()
-    new = rig.relays[2]
-    new.stop()
-    to = rig.send()
-    new.program = rig.program
-    new.start()
-    wait_for("an attempt", lambda: new.attempts(to))
-    rig.equal("the credentials", host.credentials, [])
+    rig.expect_mail(to)
+    node.ask(f"queue release --to {to} --yes")
+    rig.gets_nothing(host, to)
+    node.settings["route"][0]["tls"] = "encrypt"
+    node.reload()
+    rig.gets_mail(host)

@@ -7,9 +7,9 @@ import pytest
 
 from delivery.routes.remote_host import RemoteHost
 from delivery.routes.test_credentials import HOST, LOGIN, VALID, CredentialRig
-from kit import releases
 from kit.certificates import PRIVATE_CA, UNRELATED, Certificate
 from kit.system import free_port, wait_for, write_secret
+from releases.archives import unpack
 
 PRIVATE = Certificate(HOST, PRIVATE_CA)
 
@@ -96,47 +96,43 @@ def test_shared_host(rig: FallbackRig, is_direct: bool) -> None:
     rig.gets_mail(host)
 
 
-@pytest.mark.release("0.6.0")
-def test_upgrade_names_the_fallbacks(rig: FallbackRig) -> None:
-    node = rig.relay
+def test_check_names_the_fallbacks(rig: FallbackRig) -> None:
     vias = {"plain": rig.plain()[1], "wrong": rig.remote("smtp", UNRELATED)[1],
             "valid": rig.remote("smtp", VALID)[1], "down": f"smtp://{HOST}:{free_port()}",
-            "old": rig.old()[1], "direct": "mx"}
+            "old": rig.old()[1]}
     fallbacks = {name: {"via": via} for name, via in vias.items()}
     for name, fallback in fallbacks.items():
         rig.route(name, fallback, **{"min_tls": "1.3"} if name == "old" else {"tls": "verify"})
-    node.program = releases.program("0.6.0")
-    rig.start()
-    ended = rig.check_config()
-    named = [name for name, via in vias.items()
-             if f"{via} waits" in ended.stderr or f'"{via}" waits' in ended.stderr]
-    rig.equal("the faults", (ended.returncode, named), (78, ["plain", "wrong", "old", "direct"]))
-    for name in named:
+
+    def check() -> tuple[int, list[str]]:
+        ended = rig.relay.offline("check", "config")
+        return ended.returncode, [
+            name for name, via in vias.items() if f"{via} waits" in ended.stderr]
+
+    stopped = ["plain", "wrong", "old"]
+    rig.equal("the warnings", check(), (0, stopped))
+    for name in stopped:
         fallbacks[name]["tls"] = "may"
-    node.restart()
-    rig.equal("the exit code with the remedy", rig.check_config().returncode, 0)
+    rig.equal("the warnings after the remedy", check(), (0, []))
 
 
-@pytest.mark.release("0.6.0")
-def test_names_beside_the_earlier_release(rig: FallbackRig) -> None:
-    host, via = rig.plain()
-    first = f"smtp://{HOST}:{free_port()}"
-    rig.cluster()
-    for node in rig.relays:
-        node.settings["route"] = [
-            {"domains": ["*"], "via": first, "tls": "verify", "min_tls": "1.3", "weight": 0,
-             "fallback": [{"via": via, "weight": 1}]}]
-        node.settings["delivery"]["enabled"] = node is rig.relays[2]
-        node.program = releases.program("0.6.0")
-    new = rig.relays[2]
+def test_stored_name_of_a_fallback(rig: FallbackRig) -> None:
+    """The archive has a held message for this route, from before a fallback inherited TLS."""
+    node, stored, new = rig.relay, "jo@spare.test", "new@spare.test"
+    host = rig.enter_context(contextlib.closing(RemoteHost("smtp", 2526, UNRELATED)))
+    host.offers_tls = False
+    node.settings["route"] = [
+        {"domains": ["spare.test"], "via": f"smtp://{HOST}:2525", "tls": "verify", "min_tls": "1.3",
+         "weight": 0, "fallback": [{"via": f"smtp://{HOST}:2526", "weight": 1}]}]
+    node.settings["delivery"]["enabled"] = False
+    unpack(rig, "0.6.0-node")
     rig.start()
-    new.stop()
-    new.program = rig.program
-    new.start()
-    sent = [rig.send(), rig.recipient("far.test")]
-    rig.expect_mail(sent[1])
-    new.send(sent[1])
-    wait_for("the attempts", lambda: all(new.attempts(to) for to in sent))
+    node.ask(f"queue release --to {stored} --yes")
+    node.send(new)
+    names = {entry["site"] for entry in node.get("/v1/queue/summary")["sites"]}
+    rig.equal("the destinations", {name for name in names if ":252" in name}, {f"smtp:{HOST}:2526"})
+    node.settings["delivery"]["enabled"] = True
+    node.restart()
+    wait_for("an attempt", lambda: node.attempts(stored) or node.attempts(new))
+    node.wait_for_log("TLS is required, but the host does not offer it")
     rig.equal("the mail", host.arrivals, [])
-    names = {entry["site"] for entry in new.get("/v1/queue/summary")["sites"]}
-    rig.equal("the destinations", names, {f"smtp:{HOST}:{host.port}"})

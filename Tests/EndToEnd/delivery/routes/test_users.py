@@ -4,14 +4,11 @@ import contextlib
 
 import pytest
 
-from kit import releases
 from kit.messages import MESSAGE, PASSWORD, USER
 from kit.next_host import NextHost
 from kit.rig import Rig
 from kit.smtp_client import Client
 from kit.system import LOOPBACK
-from operators.settings.test_commands import ends
-from operators.settings.test_stored_versions import check_config
 
 
 def add_route(rig: Rig, users: list[str]) -> NextHost:
@@ -48,17 +45,3 @@ def test_customer_cannot_name_its_key_like_an_exception(rig: Rig) -> None:
         "from": f"app@shop.{rig.customers_domain}", "to": [to := rig.recipient("far.test")],
         "text": "Hello."}, {"Authorization": f"Bearer {key['token']}"})
     gateway.mail_for(to)
-
-
-@pytest.mark.release("0.6.0")
-@pytest.mark.parametrize(("users", "code"), [
-    (["*"], 78), (["!intern"], 78), (["shop", "!Shop"], 78), (["shop", "!intern"], 0)])
-def test_upgrade(rig: Rig, users: list[str], code: int) -> None:
-    add_route(rig, users)
-    node = rig.relay
-    node.program = releases.program("0.6.0")
-    rig.start()
-    ends(rig, check_config(rig, node), code, "as patterns" if code else "no faults")
-    node.program = rig.program
-    node.restart()
-    ends(rig, check_config(rig, node), 0)

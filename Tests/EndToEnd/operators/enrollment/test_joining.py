@@ -238,23 +238,17 @@ def test_init_and_join_leave_shared_settings_to_commands(rig: MachineRig) -> Non
         b.command("config", "set", key, value, "--yes")
 
 
-@pytest.mark.release("0.6.0")
-@pytest.mark.parametrize("is_in_file", [True, False])
-def test_join_by_the_previous_release(rig: MachineRig, is_in_file: bool) -> None:
-    """That release cannot read the routes that came from another node's files."""
+@pytest.mark.release("0.7.0")
+def test_join_by_the_previous_release(rig: MachineRig) -> None:
+    """Until finalize, that release joins an upgraded node, and uses the routes of its files."""
     a, b = rig.machines("ab")
-    a.program = b.program = releases.program("0.6.0")
+    a.program = b.program = releases.program("0.7.0")
     a.settings["delivery"]["enabled"] = False
     a.settings["route"] = route(rig.host.port)
     a.found()
-    if not is_in_file:
-        a.command("config", "adopt", "--yes")
     a.stop()
     a.program = rig.program
     a.start()
-    if is_in_file:
-        rig.exits(join(b, a, a.token()), 65, "install", "0.7.0")
-        return
     b.enter(a)
     b.send(to := rig.recipient())
     rig.host.wait_for([to])

@@ -4,14 +4,16 @@ import re
 
 import pytest
 
-from kit import releases
 from kit.application import Application
-from kit.node import Node
+from kit.node import Node, toml
 from kit.rig import Rig
 from kit.system import LOOPBACK, run, wait_for
+from releases.archives import unpack
 
 LATER = "451 4.2.0 Try later"
 INTERN, SPAMMER, LOOPER = "intern@client.test", "spam@client.test", "cron@client.test"
+# The mail of the restored backups that is neither held nor finished.
+UNDELIVERED = ["waiting@x.test", "second@y.test"]
 
 
 def start(rig: Rig) -> Node:
@@ -145,41 +147,46 @@ def test_held_by_is_only_for_held_mail(rig: Rig) -> None:
     rig.refused(rig.customer().request("/v1/queue?held_by=3"), 400, "only an operator")
 
 
-@pytest.mark.release("0.6.0")
 def test_pause_across_an_upgrade(rig: Rig) -> None:
-    """Release 0.6.0 records no cause for queued mail. That mail stays, and the command says so."""
+    """The archive has a pause, with mail from before it, mail from after it, and mail for review.
+
+    Release 0.6.0 has recorded no cause for the mail from before. So that mail stays on hold.
+    """
+    rig.leaves_mail_queued = True
+    facts = unpack(rig, "0.6.0-node")
+    node = start(rig)
+    before = node.held().keys()
+    said = end_pause(node, facts["pause"])
+    rig.arrived("new@paused.test")
+    rig.equal("the released mail", before - node.held().keys(), {"new@paused.test"})
+    rig.check("a count of the rest", "other deliveries stay on hold" in said, said)
+    node.ask("queue release --to waiting@paused.test --yes")
+    rig.arrived("waiting@paused.test")
+
+
+def check_restore(rig: Rig) -> None:
+    """Restores the file `backup` beside the folder `history`, which is newer."""
     node = rig.relay
-    node.program = releases.program("0.6.0")
-    start(rig)
-    waiting = deferred(rig, "waiting@x.test")
-    pause = node.ask("queue hold --all --for 2h --yes")["rule"]
-    node.send("new@x.test")
-    node.send("review@x.test", sender=INTERN)
-    node.program = rig.program
-    node.restart()
-    ended = node.call("queue hold --to new@x.test --yes")
-    rig.check("a hold that cannot be recorded", ended.returncode and "--for 30d" in ended.stderr,
-              ended.stderr)
-    said = end_pause(node, pause)
-    rig.arrived("new@x.test")
-    rig.equal("the rest", node.held().keys(), {waiting, "review@x.test"})
-    rig.check("the reason", "until the upgrade is finalized" in said, said)
-    node.ask(f"queue release --to {waiting} --yes")
-    rig.arrived(waiting)
-
-    node.command("cluster", "finalize")
-    waiting = deferred(rig, "later@x.test")
-    end_pause(node, node.ask("queue hold --all --for 2h --yes")["rule"])
-    rig.arrived(waiting)
-    rig.equal("the quarantine", node.ask("queue drop --all --yes")["recipients"], 1)
+    # A restore needs an empty queue, so only the history survives.
+    node.data.rename(rig.folder / "damaged")
+    node.data.mkdir(mode=0o700)
+    (rig.folder / "history").rename(node.data / "history")
+    node.path.write_text(toml(node.settings))
+    said = run(rig.folder, "env", *map("=".join, node.environment.items()), "sh", "-c",
+               '"$0" backup restore backup --config "$1" --yes 2>&1', node.program, str(node.path))
+    rig.check("a count of delivered mail", "shows them as delivered: 2" in said, said)
+    advice = re.search("posthouse queue release.*", said)
+    assert advice
+    node.start()
+    node.ask(f"{advice[0]} --yes")
+    rig.host.wait_for(UNDELIVERED)
+    rig.equal("the rest", node.held().keys(), {"manual@x.test", "review@x.test", "dropped@x.test"})
+    node.ask("queue drop --state held --yes")
+    rig.wait_until_empty()
 
 
-@pytest.mark.parametrize(
-    "release", ["", pytest.param("0.6.0", marks=pytest.mark.release("0.6.0"))])
-def test_restore_releases_only_its_own_mail(rig: Rig, release: str) -> None:
-    node, backup = rig.relay, str(rig.folder / "backup")
-    node.program = releases.program(release) if release else rig.program
-    start(rig)
+def test_restore_releases_only_its_own_mail(rig: Rig) -> None:
+    node = start(rig)
     done, waiting = deferred(rig, "done@x.test"), deferred(rig, "waiting@x.test")
     both = ["first@y.test", "second@y.test"]
     rig.host.replies |= dict.fromkeys(both, LATER)
@@ -189,30 +196,23 @@ def test_restore_releases_only_its_own_mail(rig: Rig, release: str) -> None:
     node.ask(f"queue hold --to {deferred(rig, 'manual@x.test')} --yes")
     node.send("review@x.test", sender=INTERN)
     deferred(rig, "dropped@x.test")
-    node.command("backup", "save", backup)
+    node.command("backup", "save", str(rig.folder / "backup"))
     for to in (done, both[0]):
         node.ask(f"queue retry --to {to} --yes")
         node.wait_for_event(event="delivered", to=to)
     node.ask("queue drop --to dropped@x.test --yes")
     node.stop()
-    # A restore needs an empty queue, so only the history survives.
-    node.data.rename(rig.folder / "damaged")
-    node.data.mkdir(mode=0o700)
-    (rig.folder / "damaged/history").rename(node.data / "history")
-
-    node.program = rig.program
-    said = run(rig.folder, "sh", "-c", '"$@" 2>&1', "sh", node.program, "backup", "restore", backup,
-               "--config", str(node.path), "--yes")
-    rig.check("a count of delivered mail", "shows them as delivered: 2" in said, said)
-    advice = re.search("posthouse queue release.*", said)
-    assert advice
-    node.start()
-    node.ask(f"{advice[0]} --yes")
-    rig.host.wait_for([done, waiting, *both])
-    rig.equal("the rest", node.held().keys(), {"manual@x.test", "review@x.test", "dropped@x.test"})
-    node.ask("queue drop --state held --yes")
-    rig.wait_until_empty()
+    (node.data / "history").rename(rig.folder / "history")
+    check_restore(rig)
+    rig.host.wait_for([done, *both])
     rig.equal("the copies", dict(rig.host.copies), dict.fromkeys([done, waiting, *both], 1))
+
+
+def test_restore_of_a_backup_without_causes(rig: Rig) -> None:
+    """The archive has the backup and the history that the steps of the test above leave."""
+    unpack(rig, "0.6.0-node")
+    check_restore(rig)
+    rig.equal("the copies", dict(rig.host.copies), dict.fromkeys(UNDELIVERED, 1))
 
 
 def test_label_of_several_accounts(rig: Rig) -> None:

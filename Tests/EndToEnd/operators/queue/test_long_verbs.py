@@ -158,10 +158,10 @@ def test_console(rig: SlowRig) -> None:
         rig.equal("errors in the browser", page.errors(), [])
 
 
-@pytest.mark.release("0.6.0")
+@pytest.mark.release("0.7.0")
 def test_other_release(rig: SlowRig) -> None:
     """Each release's command gets the result of a long verb from the other release's node."""
-    node, released = rig.relay, releases.program("0.6.0")
+    node, released = rig.relay, releases.program("0.7.0")
     node.program = released
     rig.start()
     rig.fill(3)

@@ -210,11 +210,11 @@ def test_several_operators(rig: Rig) -> None:
         rig.check("the colleague's table", "late" in value(node, "provider"))
 
 
-@pytest.mark.release("0.6.0")
+@pytest.mark.release("0.7.0")
 def test_during_an_upgrade(rig: Rig) -> None:
     rig.cluster()
     for relay in rig.relays:
-        relay.program = releases.program("0.6.0")
+        relay.program = releases.program("0.7.0")
     rig.start()
     node, old, _ = rig.relays
     node.stop()

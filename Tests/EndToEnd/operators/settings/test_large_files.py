@@ -169,9 +169,9 @@ def test_history_is_bounded(rig: LargeRig) -> None:
     rig.check("that the other pages are deleted", backup.stat().st_size < 38 * MIB, backup.stat())
 
 
-@pytest.mark.release("0.6.0")
+@pytest.mark.release("0.7.0")
 def test_beside_the_last_release(rig: LargeRig) -> None:
-    last = releases.program("0.6.0")
+    last = releases.program("0.7.0")
     rig.cluster()
     a, b, c = rig.relays
     settings = rig.large_settings()
@@ -189,7 +189,7 @@ def test_beside_the_last_release(rig: LargeRig) -> None:
         c.run("cluster", "transfer-leader", c.name)
         return rig.leader() is c
 
-    wait_for("a leader of 0.6.0", leads)
+    wait_for("a leader of 0.7.0", leads)
     switch(a, rig.program)
     switch(b, rig.program)
     rig.check("the old leader", rig.leader() is c, rig.leader().name)
@@ -205,7 +205,7 @@ def test_beside_the_last_release(rig: LargeRig) -> None:
         for program in (last, rig.program):
             switch(b, program)
             rig.blocks("one")
-    with rig.case("level 7"):
+    with rig.case("after finalize"):
         switch(c, rig.program)
         wait_for("the raise", lambda: a.run("cluster", "finalize", "--yes").returncode == 0)
         rig.blocks("one")

@@ -4,14 +4,12 @@ import ssl
 import subprocess
 import tomllib
 
-import pytest
-
-from kit import releases
 from kit.certificates import Certificate
 from kit.node import Node, Table, toml
 from kit.smtp_client import Client
-from kit.system import LOOPBACK, PATIENCE_SECONDS, free_port, write_secret
+from kit.system import LOOPBACK, PATIENCE_SECONDS, free_port, wait_for, write_secret
 from operators.settings.settings_rig import SettingsRig, apply, route, version
+from releases.archives import unpack
 
 DISCARD = {"domains": ["a.test"], "via": "discard"}
 # A valid table of each section, and its conditions that must not be empty.
@@ -56,24 +54,20 @@ def test_empty_conditions(rig: SettingsRig) -> None:
     add(node, {"copy": [{"bcc": ["archive@a.test"], "to": ["ann@a.test"], "to_file": ""}]})
 
 
-@pytest.mark.release("0.6.0")
 def test_a_stored_empty_condition(rig: SettingsRig) -> None:
+    """Version 2 of the archive discards mail for void.test, with `to = []` and `accounts = []`."""
     node = rig.relay
-    node.program = releases.program("0.6.0")
+    rig.leaves_mail_queued = True
+    unpack(rig, "0.6.0-node")
     rig.start()
-    apply(node, route(rig.host, to=[], accounts=[]))
-    ended = check_config(rig.program, node)
-    assert ended.returncode == 78 and "route.to is empty" in ended.stderr, ended
-
-    # A container is upgraded without that check.
-    node.program = rig.program
-    node.restart()
-    rig.goes_to(rig.host, node)
+    node.send(to := rig.recipient("void.test"))
+    [attempt] = wait_for("the attempt", lambda: node.attempts(to))
+    rig.equal("the result", attempt["result"], "discarded")
     assert "route.accounts is empty" in node.run("doctor").stdout
     node.command("config", "set", "delivery.expire", "3d")
     node.command("config", "unset", "route.to")
-    assert node.run("config", "rollback", "1", "--yes").returncode == 78
-    node.command("config", "rollback", "1", "--yes", "--force")
+    assert node.run("config", "rollback", "2", "--yes").returncode == 78
+    node.command("config", "rollback", "2", "--yes", "--force")
 
 
 def test_an_added_account_takes_no_user(rig: SettingsRig) -> None:

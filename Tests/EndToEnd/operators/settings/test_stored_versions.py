@@ -4,12 +4,12 @@ import subprocess
 
 import pytest
 
-from kit import releases
-from kit.node import Node, start_all
+from kit.node import Node
 from kit.rig import Rig
-from kit.system import PATIENCE_SECONDS, wait_for
+from kit.system import PATIENCE_SECONDS
 from operators.settings.test_commands import apply, ends
 from operators.settings.test_editing import value
+from releases.archives import unpack
 
 SETTINGS = """# A [[site]] in a comment stays.
 [brake]
@@ -20,7 +20,7 @@ name = "yahoo"
 connections = 2
 on = [{ reply = "[[site]]", do = "slower", scope = "provider" }]
 """
-# Each file has a fault that 0.6.0 only warns of.
+# Each file has a fault that release 0.6.0 has stored with only a warning.
 FAULTY = {
     "list": ('[[access]]\nto_file = "{}"\ndo = "refuse"\n', "\u200b@far.test\n"),
     "aliases": ('[[alias]]\nfile = "{}"\ndomains = ["x.test"]\n',
@@ -77,17 +77,12 @@ def test_new_file_with_a_fault(rig: Rig, name: str) -> None:
     ends(rig, apply(rig.relay, faulty_table(rig, name), "--yes"), 78, f"{name}:1:")
 
 
-@pytest.mark.release("0.6.0")
-def test_version_of_the_previous_release(rig: Rig) -> None:
+def test_stored_version_with_faults(rig: Rig) -> None:
+    """Version 1 of the archive has the tables of `FAULTY`, and `SETTINGS`."""
     node = rig.relay
-    node.program = releases.program("0.6.0")
+    rig.leaves_mail_queued = True
+    unpack(rig, "0.6.0-node")
     node.start()
-    text = "".join(faulty_table(rig, name) for name in FAULTY) + SETTINGS
-    ends(rig, apply(node, text, "--yes"), 0)
-    node.program = rig.program
-    with rig.case("the new command, with the old node"):
-        node.command("config", "set", "provider[yahoo].connections", "3")
-    node.restart()
     node.command("config", "rollback", "1", "--yes")
     rig.check("the console's text", 'scope = "provider"' in node.get("/v1/config")["written"])
     exported = node.command("config", "export", str(rig.folder / "export")).strip()
@@ -95,29 +90,6 @@ def test_version_of_the_previous_release(rig: Rig) -> None:
     ends(rig, apply(node, "relay.max_recipients = 900", "--yes"), 0)
     node.command("config", "apply", exported, "--yes")
     node.command("config", "set", "provider[yahoo].rate", "5/m")
-    node.program = releases.program("0.6.0")
     node.restart()
-    rig.equal("after the way back", [value(node, f"provider[yahoo].{key}") for key in (
+    rig.equal("the values", [value(node, f"provider[yahoo].{key}") for key in (
         "connections", "rate", "on[1].scope")], ["2", "5/m", "provider"])
-
-
-@pytest.mark.release("0.6.0")
-def test_mixed_cluster(rig: Rig) -> None:
-    rig.cluster()
-    for relay in rig.relays:
-        relay.program = releases.program("0.6.0")
-        relay.settings["site"] = [{"name": "yahoo", "connections": 2}]
-    rig.start()
-    node, old, _ = rig.relays
-    old.command("config", "adopt", "--yes")
-    node.stop()
-    node.program = rig.program
-    node.settings["provider"] = node.settings.pop("site")
-    start_all([node])
-    node.command("config", "add", "-", content=SETTINGS.replace("= 2", "= 3"))
-    # The upgraded node must recognize the adopted table in its file, which would hide the change.
-    wait_for("the new value on both releases", lambda: all(
-        value(one, "provider[yahoo].connections") == "3" for one in (node, old)))
-    wait_for("equal settings", lambda: all(
-        one.get("/v1/cluster")["status"] == "healthy" and not one.notes("settings_differ")
-        for one in (node, old)))

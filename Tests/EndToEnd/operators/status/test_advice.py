@@ -191,11 +191,11 @@ def test_error_hides_password(rig: Rig, via: str) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.release("0.6.0")
+@pytest.mark.release("0.7.0")
 def test_problems_cross_releases(rig: Rig) -> None:
     rig.cluster()
     new, _, old = rig.relays
-    old.program = releases.program("0.6.0")
+    old.program = releases.program("0.7.0")
     secret = rig.folder / "secret"
     secret.write_text("secret")
     ports = [new.port, old.port]

@@ -2,11 +2,10 @@
 
 import pytest
 
-from kit import releases
 from kit.dkim_key import Key
 from kit.node import Node, form_cluster, start_all
 from kit.rig import Rig
-from kit.system import LOOPBACK, free_port, wait_for, write_secret
+from kit.system import wait_for, write_secret
 from operators.seal.search import search
 from operators.status.chat import TOKEN, Chat
 
@@ -125,45 +124,6 @@ def test_without_quorum(rig: Rig) -> None:
     wait_for("the end", lambda: "ended" in chat.states("no_quorum"))
     rig.equal("the messages", chat.states("no_quorum"), ["begun", "ended"])
     wait_for("the warning's end", lambda: not survivor.notes("notify_failing"))
-
-
-@pytest.mark.slow
-@pytest.mark.release("0.6.0")
-def test_beside_the_last_release(rig: Rig) -> None:
-    """The leader has no `[notify]`, and still understands what the upgraded nodes report."""
-    chat = Chat(rig)
-    chat.status = 503
-    rig.leaves_mail_queued = True
-    rig.cluster()
-    a, b, old = rig.relays
-    host = f"{LOOPBACK}:{free_port()}"
-    for node in rig.relays:
-        node.program = releases.program("0.6.0")
-        node.settings["route"][0]["via"] = f"smtp://{host}"
-    rig.start()
-    for node in (a, b):
-        node.stop()
-        node.program = rig.program
-        node.start()
-    a.settings["notify"] = {"url": chat.url}
-    a.reload()
-
-    def term_of_old_leader() -> str | None:
-        make_leader(rig, old)
-        status = b.get("/v1/cluster")
-        return status["term"] if status.get("leader") == old.name else None
-
-    term = wait_for("b to follow the last release", term_of_old_leader)
-    a.send(rig.recipient())
-    for node in rig.relays:
-        wait_for(f"the problem on {node.name}", lambda n=node: host in n.notes("host_unusable"))
-    wait_for("a new problem", lambda: "HTTP status 503" in old.notes("notify_failing"))
-    chat.status = 200
-    wait_for("the beginning", lambda: chat.states("host_unusable"))
-    # An election may have made b the leader, and a leader with `[notify]` is the sender.
-    senders = ["a"] if b.get("/v1/cluster")["term"] == term else ["a", "b"]
-    rig.check(f"a sender among {senders}", chat.messages[0]["node"] in senders, chat.messages)
-    rig.equal("the feature level", a.get("/v1/cluster")["feature_level"], 6)
 
 
 @pytest.mark.long

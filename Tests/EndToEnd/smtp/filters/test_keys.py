@@ -1,20 +1,19 @@
 """A filter sees a key's mail by every submission method, unless its table says otherwise."""
 
 import json
-import subprocess
 import tomllib
 from collections.abc import Callable
 from urllib.parse import urlencode
 
 import pytest
 
-from kit import milter_protocol as protocol, releases
+from kit import milter_protocol as protocol
 from kit.application import Application
 from kit.http_client import Answer
 from kit.messages import message
 from kit.node import Table
 from kit.rig import Rig
-from kit.system import LOOPBACK, PATIENCE_SECONDS, run
+from kit.system import LOOPBACK, run
 from smtp.filters.policy_services import ScriptedPolicy
 from tenants.api import amazon
 
@@ -90,57 +89,15 @@ def test_stated_scope(rig: Rig) -> None:
             rig.arrived(to)
 
 
-def imported_filters(rig: Rig, program: str, address: str) -> list[Table]:
+def imported_filters(rig: Rig, address: str) -> list[Table]:
     (folder := rig.folder / "postfix").mkdir()
     (folder / "master.cf").write_text("smtp inet n - n - - smtpd\n")
     (folder / "main.cf").write_text(
         f"compatibility_level = 3.6\nmyhostname = relay.test\nsmtpd_milters = {address}\n"
         f"smtpd_recipient_restrictions = check_policy_service inet:{LOOPBACK}:9\n")
-    return tomllib.loads(run(rig.folder, program, "import", "postfix", str(folder)))["filter"]
+    return tomllib.loads(run(rig.folder, rig.program, "import", "postfix", str(folder)))["filter"]
 
 
 def test_import_keeps_the_scope(rig: Rig) -> None:
-    filters = imported_filters(rig, rig.program, f"inet:{LOOPBACK}:8")
+    filters = imported_filters(rig, f"inet:{LOOPBACK}:8")
     rig.equal("the scopes", [table.get("ways_in") for table in filters], [["smtp"], ["smtp"]])
-
-
-def check_config(rig: Rig) -> tuple[int, str]:
-    ended = subprocess.run([rig.program, "check", "config", "--config", rig.relay.path],
-                           capture_output=True, text=True, timeout=PATIENCE_SECONDS)
-    return ended.returncode, ended.stderr
-
-
-@pytest.mark.release("0.6.0")
-def test_upgrade(rig: Rig) -> None:
-    node, up, down = rig.relay, rig.milter("up"), rig.milter("down", listens=False)
-    node.program = releases.program("0.6.0")
-    rig.add_filter(down)
-    send = ways(rig, open_shop(rig))["JSON"]
-    node.inject(to := rig.recipient())
-    rig.arrived(to)
-    node.wait_for_event(to=to)
-    rig.equal("without mail of keys", check_config(rig)[0], 0)
-    send(to := rig.recipient())
-    rig.arrived(to)
-    node.wait_for_event(to=to)
-    absent = {"name": "absent", "address": f"unix:{rig.folder}/absent.sock"}
-    imported = imported_filters(rig, node.program, up.address)
-    for name, table, words in (
-            ("down", node.filters[0], f"cannot connect to {down.address}"),
-            ("absent", absent, "cannot connect to unix:"),
-            ("an imported milter", imported[0], "Postfix"),
-            ("an imported policy service", imported[1], "Postfix"),
-            ("up", {"name": "up", "address": up.address}, None),
-            ("optional", absent | {"on_failure": "accept"}, None),
-            ("the remedy", absent | {"ways_in": ["smtp"]}, None)):
-        with rig.case(name):
-            node.settings["filter"] = [table]
-            node.reload()
-            code, text = check_config(rig)
-            rig.equal("the exit code", code, 78 if words else 0)
-            rig.check("the fault and its remedy",
-                      not words or (words in text and 'ways_in = ["smtp"]' in text), text)
-    node.program = rig.program
-    node.restart()
-    send(to := rig.recipient())
-    rig.arrived(to)

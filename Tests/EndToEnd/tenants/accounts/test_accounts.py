@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from kit import many_keys, releases, sasl
+from kit import many_keys, sasl
 from kit.certificates import Certificate
 from kit.http_client import Answer, request
 from kit.messages import MESSAGE, PASSWORD, SENDER
@@ -18,6 +18,7 @@ from kit.node import Node, Table
 from kit.rig import Rig
 from kit.smtp_client import Client
 from kit.system import LOOPBACK, PATIENCE_SECONDS, Failure, free_port, wait_for, write_secret
+from releases.archives import unpack
 
 SENDER_DOMAIN = SENDER.partition("@")[2]
 
@@ -128,16 +129,14 @@ def test_commands(rig: AccountRig) -> None:
         rig.contains("the note", node.notes("reload_refused"), "a customer's account")
 
 
-def test_a_clash_from_the_last_release_stops_no_other_mail(rig: Rig) -> None:
+def test_a_stored_clash_stops_no_other_mail(rig: Rig) -> None:
+    """The archive has the customer shop. Release 0.6.0 allowed an `[[account]]` of that name."""
     node, clashing = rig.relay, "127.0.0.7"
-    node.program = releases.program("0.6.0")
+    rig.leaves_mail_queued = True
+    unpack(rig, "0.6.0-node")
     node.settings["relay"]["allow"].append(clashing)
-    rig.start()
-    node.command("account", "create", "shop")
     node.settings["account"] = [{"name": "shop", "networks": [clashing]}]
-    node.reload()
-    node.program = rig.program
-    node.restart()
+    rig.start()
     rig.equal("readiness", node.request("/readyz").status, 200)
     rig.deliver(node.port)
     with Client(node.port, clashing) as client:

@@ -2,14 +2,12 @@
 
 import subprocess
 
-import pytest
-
-from kit import releases
 from kit.application import Application
 from kit.node import Node, Table, toml
 from kit.rig import Rig
 from kit.smtp_client import Client, Reply
 from kit.system import wait_for
+from releases.archives import unpack
 
 OFFICE, PLANT = "127.0.0.7", "127.0.0.8"
 
@@ -203,34 +201,21 @@ def test_no_customer_inherits_from_another(rig: DeclaringRig) -> None:
         rig.exits(node.call("account create shop"), 64, "former customer")
 
 
-@pytest.mark.release("0.6.0")
-def test_an_account_of_the_last_release_gets_its_row_at_finalize(rig: DeclaringRig) -> None:
+def test_an_account_without_a_row_gets_one(rig: DeclaringRig) -> None:
+    """In the archive, the accounts app and gone of the settings file have mail on hold.
+
+    The account app also has a delivered message and a suppressed address.
+    """
     node = rig.relay
-    node.program = releases.program("0.6.0")
-    node.settings["account"] = [{"name": "app", "networks": [OFFICE], "from": ["shop.test"],
-                                 "content_size": "1GB"}, {"name": "gone", "networks": [PLANT]}]
+    rig.leaves_mail_queued = True
+    facts = unpack(rig, "0.6.0-node")
+    first, queued = facts["app"]["delivered"], facts["app"]["queued"]
+    node.settings["account"] = [
+        {"name": "app", "networks": [OFFICE], "from": ["app.test"], "content_size": "1GB"}]
     rig.start()
-    node.command("queue", "hold", "--account", "gone", "--for", "1h", "--yes")
-    rig.send(PLANT)
-    del node.settings["account"][1]
-    first = rig.send(OFFICE)
-    rig.arrived(first)
-    node.command("suppress", "add", "left@far.test", "--account", "app")
-    node.command("queue", "hold", "--account", "app", "--for", "1h", "--yes")
-    queued = rig.send(OFFICE)
-    node.program = rig.program
-    node.restart()
-    before = node.ask("account show app")
     rig.begins(rig.offer(OFFICE), "MAIL: 550 5.7.1")
-    for line in ("pause app", "create new --users jo"):
-        rig.contains("the refusal", node.call(f"account {line}").stderr, "finalize")
-    rig.exits(node.call("key create k --account app --role send"), 78, "cluster finalize")
     rig.exits(node.call("account create gone"), 75, "mail of a former account")
-    node.command("queue", "drop", "--account", "gone", "--yes")
-    node.command("cluster", "finalize")
     after = node.ask("account pause app")
-    rig.equal("what differs", [name for name in after if after[name] != before[name]],
-              ["state", "created", "pause"])
     rig.equal("its values", [after[name] for name in (
         "complaints", "max_queued_messages", "keep_content_bytes")], ["bulk", None, 10**9])
     node.command("queue", "release", "--account", "app", "--yes")

@@ -2,13 +2,10 @@
 
 import pytest
 
-from kit import releases
 from kit.node import Node, start_all, stop_all
-from kit.system import LOOPBACK, free_port, wait_for
+from kit.system import wait_for
+from releases.archives import unpack
 from tenants.content.content_rig import DISCARDED, ContentRig, listed
-
-DIFFERENCES = ("settings_differ", "retention_differs", "retention_unknown", "routes_differ",
-               "users_differ", "webhooks_differ", "webhook_missing")
 
 
 def lead(rig: ContentRig, node: Node) -> None:
@@ -47,12 +44,6 @@ def check_sweep(rig: ContentRig, node: Node, kept: list[str]) -> None:
     rig.equal("the number of kept messages", node.metric("kept_messages"), len(kept))
 
 
-def start_previous_release(rig: ContentRig) -> list[str]:
-    for node in rig.relays:
-        node.program = releases.program("0.6.0")
-    return start(rig)
-
-
 def test_removed_time_on_a_single_node(rig: ContentRig) -> None:
     node = rig.relay
     kept = start(rig)
@@ -87,62 +78,22 @@ def test_removed_time_outlasts_restarts_and_elections(rig: ContentRig) -> None:
     b.wait_for_metric("kept_messages", 0)
 
 
-@pytest.mark.slow
-@pytest.mark.release("0.6.0")
 def test_upgrade_keeps_a_removed_time(rig: ContentRig) -> None:
+    """The archive has kept messages, and its nodes have reloaded their files without the time."""
     rig.cluster()
-    kept = start_previous_release(rig)
+    kept = unpack(rig, "0.6.0-edited")["kept"]
     remove_time(*rig.relays)
-    for node in rig.relays:
-        node.reload()
-    rig.settle()
-    for node in rig.relays:
-        node.stop()
-        node.program = rig.program
-        node.start()
-    rig.relay.ask("cluster finalize")
+    start_all(rig.relays)
     check_sweep(rig, rig.leader(), kept)
     rig.equal("the kept messages", sorted(listed(rig.relay)), sorted(kept))
 
 
-@pytest.mark.slow
-@pytest.mark.release("0.6.0")
 def test_longer_time_of_a_member_that_is_down(rig: ContentRig) -> None:
-    """Release 0.6.0 applies the longest time of any member."""
+    """Release 0.6.0 applied the longest time of any member. In the archive, only c has 7 days."""
     rig.cluster()
     a, b, _ = rig.relays
     for node in a, b:
         node.settings["history"]["keep_content"] = "1ms"
-    kept = start_previous_release(rig)
-    stop_all(rig.relays)
-    a.program = b.program = rig.program
+    kept = unpack(rig, "0.6.0-cluster")["kept"]
     start_all([a, b])
     check_sweep(rig, rig.leader(), kept)
-
-
-@pytest.mark.slow
-@pytest.mark.release("0.6.0")
-def test_leader_of_the_previous_release(rig: ContentRig) -> None:
-    """It sees no false differences, and heeds a longer time that only upgraded nodes have."""
-    rig.cluster()
-    a, b, old = rig.relays
-    (secret := rig.folder / "secret").write_text("whsec_" + "A" * 32)
-    webhook = {"url": f"http://{LOOPBACK}:{free_port()}/", "secret_file": str(secret)}
-    for node in rig.relays:
-        node.settings["webhook"] = [webhook]
-    kept = start_previous_release(rig)
-    for node in a, b:
-        node.stop()
-        node.program = rig.program
-        node.start()
-    old.stop()
-    old.start()
-    lead(rig, old)
-    rig.settle()
-    status = old.get("/v1/cluster")
-    labels = {one["label"] for one in status["notes"]}
-    rig.equal("differences", labels & set(DIFFERENCES), set())
-    old.settings["history"]["keep_content"] = "1ms"
-    old.reload()
-    check_sweep(rig, old, kept)
-    rig.equal("the kept messages", sorted(listed(old)), sorted(kept))

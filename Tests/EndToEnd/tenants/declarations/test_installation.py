@@ -1,4 +1,4 @@
-"""A whole installation in one file, and declarations before `cluster finalize`."""
+"""A whole installation in one file."""
 
 import base64
 import secrets
@@ -6,7 +6,6 @@ import shutil
 
 import pytest
 
-from kit import releases
 from kit.dkim_key import Key
 from kit.node import Node, Table, stop_all
 from kit.system import LOOPBACK, wait_for, write_secret
@@ -112,26 +111,3 @@ def test_a_platform_and_its_account_are_declared_together(rig: DeclaredRig) -> N
     del settings["account"]
     rig.apply(settings)
     rig.refused(rig.call(token, "/v1/accounts/shop", method="DELETE"), 403, "only the operator")
-
-
-@pytest.mark.release("0.6.0")
-def test_before_finalize(rig: DeclaredRig) -> None:
-    relay, token = rig.relay, rig.generate()
-    relay.program = releases.program("0.6.0")
-    rig.start()
-    relay.program = rig.program
-    relay.restart()
-    tables = {"key": [rig.key("ci", token)], "domain": [{"name": "shop.example"}]}
-    for name, table in tables.items():
-        rig.exits(rig.attempt({name: table}), 78, "cluster finalize")
-        relay.settings[name] = table
-        version = rig.version()
-        relay.offline("check", "config")
-        rig.exits(relay.run("config", "submit", "--yes"), 78, f"[[{name}]]", "cluster finalize")
-        rig.equal("the version", rig.version(), version)
-        del relay.settings[name]
-    relay.settings |= tables
-    relay.restart()
-    rig.is_in_state(token, "wrong")
-    relay.command("cluster", "finalize", "--yes")
-    wait_for("the key", lambda: rig.call(token).status == 200, 0.2)

@@ -9,7 +9,6 @@ from pathlib import Path
 
 import pytest
 
-from kit import releases
 from kit.http_client import request
 from kit.messages import MESSAGE, SENDER
 from kit.node import Node
@@ -153,83 +152,20 @@ def test_nginx(rig: Rig) -> None:
     rig.equal("the metrics", request(site, "/mail/metrics").status, 401)
 
 
-def check_config(rig: Rig, node: Node) -> tuple[int, str]:
-    ended = subprocess.run([rig.program, "check", "config", "--config", node.path],
-                           capture_output=True, text=True, timeout=PATIENCE_SECONDS)
-    return ended.returncode, ended.stderr
-
-
-def wait_for_history(rig: Rig, node: Node) -> None:
-    for recipient in rig.claimed:
-        node.wait_for_event(to=recipient, event="accepted")
-
-
-@pytest.mark.release("0.6.0")
-@pytest.mark.parametrize("cause", ["key", "sso"])
-def test_upgrade(rig: Rig, cause: str) -> None:
-    node = rig.relay
-    node.program = releases.program("0.6.0")
-    rig.start()
-    rig.customer()
-    rig.equal("keyless mail", send(rig), [202] * 3)
-    wait_for_history(rig, node)
-    rig.equal("while it would go on", check_config(rig, node)[0], 0)
-    if cause == "key":
-        bearer(node, "first", "read")
-    else:
-        add_sso(rig)
-        node.reload()
-    code, text = check_config(rig, node)
-    rig.equal("the exit code", code, 78)
-    for words in ("local user nobody", f"socket {node.data}/admin.sock", "systemctl restart"):
-        rig.check(words, words in text, text)
-    [command] = re.findall(r"posthouse key create NAME --role \w+", text)
-    key = ("-H", f"Authorization: Bearer {node.ask(command)['token']}")
-    rig.equal("the remedy, before the upgrade", send(rig, *key), [202] * 3)
-    node.program = rig.program
-    node.restart()
-    rig.equal("the remedy, after the upgrade", send(rig, *key), [202] * 3)
-    rig.equal("after the upgrade", check_config(rig, node)[0], 0)
-
-
-@pytest.mark.release("0.6.0")
-def test_upgrade_spares_other_clients_and_nodes(rig: Rig) -> None:
-    rig.cluster()
-    for node in rig.relays:
-        node.program = releases.program("0.6.0")
-    rig.start()
-    a, b, _ = rig.relays
-    rig.leader()
-    key = bearer(a)["Authorization"]
-    rig.equal("root", send(rig, user=0), [202] * 3)
-    rig.equal("a key", send(rig, "-H", f"Authorization: {key}"), [202] * 3)
-    rig.deliver(a.port)
-    rig.relay = b
-    rig.equal("keyless mail at another node", send(rig), [202] * 3)
-    for node in rig.relays:
-        wait_for_history(rig, node)
-    rig.equal("the exit codes", [check_config(rig, node)[0] for node in rig.relays], [0, 78, 0])
-
-
-@pytest.mark.release("0.6.0")
 def test_relays_own_user(rig: Rig) -> None:
-    """The node runs as nobody, whose mail neither stops the upgrade nor is refused after it."""
+    """The node runs as nobody, who needs no key."""
     node = rig.relay
     rig.folder.chmod(0o755)
     node.data.mkdir(0o700)
     os.chown(node.data, NOBODY.pw_uid, NOBODY.pw_gid)
     node.launcher = ["setpriv", f"--reuid={NOBODY.pw_uid}", f"--regid={NOBODY.pw_gid}",
                      "--clear-groups", "--pdeathsig=KILL"]
-    for number, program in enumerate((releases.program("0.6.0"), rig.program)):
-        # That user may not enter the program's folder.
-        copy = rig.folder / f"posthouse-{number}"
-        copy.write_bytes(Path(program).read_bytes())
-        copy.chmod(0o755)
-        node.program = str(copy)
-        node.start()
-        bearer(node, f"key-{number}")
-        rig.equal("the port", send(rig), [202] * 3)
-        rig.equal("the socket", send(rig, "--unix-socket", f"{node.data}/admin.sock"), [202] * 3)
-        wait_for_history(rig, node)
-        rig.equal("the check", check_config(rig, node)[0], 0)
-        node.stop()
+    # That user may not enter the program's folder.
+    copy = rig.folder / "posthouse"
+    copy.write_bytes(Path(rig.program).read_bytes())
+    copy.chmod(0o755)
+    node.program = str(copy)
+    node.start()
+    bearer(node)
+    rig.equal("the port", send(rig), [202] * 3)
+    rig.equal("the socket", send(rig, "--unix-socket", f"{node.data}/admin.sock"), [202] * 3)

@@ -3,11 +3,9 @@
 import json
 import subprocess
 
-import pytest
-
-from kit import releases
 from kit.application import Application
 from kit.system import run
+from releases.archives import unpack
 from tenants.feedback.marks_rig import MarksRig
 from tenants.suppression.test_moving import imported
 from tenants.suppression.test_wishes import WEEKLY, is_stopped
@@ -103,19 +101,17 @@ def test_without_an_account(rig: MarksRig) -> None:
                   [("gone@far.test", None, "bounce"), ("left@far.test", "*", "unsubscribe")])
 
 
-@pytest.mark.release("0.6.0")
 def test_narrowing_an_earlier_import(rig: MarksRig) -> None:
-    """The steps of Docs/Reference/Changelog.md, with and without the imported file."""
+    """The steps of Docs/Reference/Changelog.md, with and without the imported file.
+
+    In the archive, `MAILCHIMP` is imported for shop, for the operator and for club.
+    """
     node = rig.relay
-    node.program = releases.program("0.6.0")
+    rig.leaves_mail_queued = True
+    ids = unpack(rig, "0.6.0-node")["imports"]
     node.settings["suppression"] = {"enabled": True}
     rig.start()
-    shop, club = rig.customer(), rig.customer("club")
-    ids = [imported(rig, MAILCHIMP, *where) for where in (["--account", "shop"], [])]
-    imported(rig, MAILCHIMP, "--account", "club")
-    node.stop()
-    node.program = rig.program
-    node.start()
+    shop, club = Application(node, "shop"), Application(node, "club")
     imported(rig, MAILCHIMP, "--account", "shop")
     node.command("suppress", "remove", "--import", ids[0], "--account", "shop")
     node.command("suppress", "remove", "--import", ids[1])

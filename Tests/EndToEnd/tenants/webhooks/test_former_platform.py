@@ -2,11 +2,9 @@
 
 import copy
 
-import pytest
-
-from kit import releases
 from kit.application import Application
 from kit.node import Node
+from releases.archives import unpack
 from tenants.api.api_rig import APIRig
 from tenants.roles.role_rig import Key
 from tenants.webhooks.test_stolen_keys import HOOK, created_by, disabled, hook_of
@@ -83,16 +81,9 @@ def test_keeping_and_moving(rig: APIRig) -> None:
     rig.equal("what has ended later", (revoked(node), disabled(node)), ({malls.id}, {hook}))
 
 
-@pytest.mark.release("0.6.0")
-def test_account_that_left_under_the_former_release(rig: APIRig) -> None:
-    node = rig.relay
-    node.program = releases.program("0.6.0")
+def test_account_that_left_under_an_earlier_release(rig: APIRig) -> None:
+    """In the archive, shop has left the platform mall, whose key and webhook it still has."""
+    node, mall = rig.relay, unpack(rig, "0.6.0-node")["mall"]
     rig.start()
-    shop, mall = rig.customer("shop"), Key(node, "mall", "platform")
-    node.ask("account update shop --platform mall")
-    hook = hook_of(malls := key_from(mall, shop))
-    node.ask("account update shop --platform ''")
-    node.program = rig.program
-    node.restart()
     node.ask("account update shop --platform '' --no-keep-platform-access")
-    rig.equal("what has ended", (revoked(node), disabled(node)), ({malls.id}, {hook}))
+    rig.equal("what has ended", (revoked(node), disabled(node)), ({mall["key"]}, {mall["webhook"]}))

@@ -2,11 +2,9 @@
 
 import copy
 
-import pytest
-
-from kit import releases
 from kit.application import Application
 from kit.node import Node
+from releases.archives import unpack
 from tenants.api.api_rig import APIRig
 from tenants.roles.role_rig import Key
 from tenants.webhooks.webhook_rig import WebhookRig, change, send, succeeded
@@ -113,19 +111,9 @@ def test_forgotten_key(rig: APIRig) -> None:
     rig.equal("the disabled webhooks", disabled(node), {hook})
 
 
-@pytest.mark.release("0.6.0")
-def test_webhooks_of_the_former_release(rig: APIRig) -> None:
-    node = rig.relay
-    node.program = releases.program("0.6.0")
+def test_webhooks_of_an_earlier_release(rig: APIRig) -> None:
+    """The archive has two keys of the account club, and a webhook that each has created."""
+    node, stolen = rig.relay, unpack(rig, "0.6.0-node")["stolen"]
     rig.start()
-    hook_of(rig.customer("shop"))
-    stolen = Application(node, "shop")
-    hook = hook_of(stolen)
-    node.program = rig.program
-    ended = node.run("key", "revoke", stolen.id, "--hold")
-    rig.check("a failure at the old node", ended.returncode != 0
-              and "may still be enabled" in ended.stderr, ended)
-    rig.equal("the key all the same", stolen.request("/v1/whoami").status, 401)
-    node.restart()
-    node.command("key", "revoke", stolen.id, "--hold")
-    rig.equal("the disabled webhooks", disabled(node), {hook})
+    node.command("key", "revoke", stolen["key"], "--hold")
+    rig.equal("the disabled webhooks", disabled(node), {stolen["webhook"]})
