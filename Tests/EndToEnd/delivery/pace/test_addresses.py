@@ -151,18 +151,33 @@ def allowed(node: Node, domain: str) -> dict[str | None, int]:
     return {name: one["messages_per_hour"]["allowed"] for name, one in found.items()}
 
 
-def test_stored_rate_is_divided_and_pauses_stay(rig: PaceRig) -> None:
-    """The archive has one learnt rate for the whole cluster, and a pause of c's local address."""
-    place_behind_nat(rig, PUBLIC)
-    rig.provider("mx.slow.test", "slow.test")
-    other = rig.provider("mx.other.test", "other.test")
-    facts = unpack(rig, "0.6.0-cluster")
-    start_all(rig.relays)
-    parts = dict.fromkeys(PUBLIC, facts["rate"] // 3)
+def test_known_addresses_divide_the_rate(rig: PaceRig) -> None:
+    place_behind_nat(rig, [None] * 3)
+    rig.provider("mx.slow.test", "slow.test", script=lambda stage, _: (
+        "421 4.7.0 Rate limit exceeded" if stage == "mail" else None))
+    rig.start()
+    rig.send("slow.test", 30)
+    wait_for("a learnt rate", lambda: allowed(rig.relay, "slow.test").get(None))
+    rig.relay.command("queue", "hold", "--all", "--yes")
+    rig.settle()
+    parts = dict.fromkeys(PUBLIC, allowed(rig.relay, "slow.test")[None] // 3)
+    for relay, address in zip(rig.relays, PUBLIC, strict=True):
+        relay.settings["delivery"]["public_address"] = [address]
+        relay.reload()
     wait_for("the parts", lambda: allowed(rig.relay, "slow.test") == parts)
-    states = {one["source"]: one for one in rig.relay.ask("source list")["sources"]}
-    rig.equal("the sources", sorted(states), [*PUBLIC, "node c"])
-    rig.equal("the state of the paused node", states["node c"]["state"], "paused")
+
+
+def test_stored_pause_of_a_local_address(rig: PaceRig) -> None:
+    """The archive has a pause of c's local address, from before nodes had public addresses."""
+    def states() -> dict[str, str]:
+        return {one["source"]: one["state"] for one in rig.relay.ask("source list")["sources"]}
+
+    place_behind_nat(rig, PUBLIC)
+    other = rig.provider("mx.other.test", "other.test")
+    unpack(rig, "0.6.0-cluster")
+    start_all(rig.relays)
+    wait_for("the sources", lambda: sorted(states()) == [*PUBLIC, "node c"])
+    rig.equal("the state of the paused node", states()["node c"], "paused")
     other.wait_for(rig.send("other.test", 30))
     rig.check("no mail from it", LOCAL[2] not in {one.source for one in other.sessions})
 
