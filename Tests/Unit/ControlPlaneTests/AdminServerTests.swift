@@ -56,8 +56,8 @@ struct AdminServerTests {
                     "cluster_rates":{"accepted":0.0,"delivered":0.0,"deferred":0.0,"bounced":0.0},\
                     "possible_duplicates":2,"alarms":[],"reasons":[],"notes":[\
                     {"label":"draining","node":"a","sentence":"a is drained",\
-                    "remedy":"undrain it"}],"rules":[],"node":"","feature_level":7,\
-                    "feature_level_newest":7,"local":{"applied":0,"committed":0,\
+                    "remedy":"undrain it"}],"rules":[],"node":"","feature_level":8,\
+                    "feature_level_newest":8,"local":{"applied":0,"committed":0,\
                     "voters":1,"voters_reachable":1,"waits_for":null,\
                     "leaderless_ms":null}}
 
@@ -181,7 +181,7 @@ struct AdminServerTests {
             #expect(try await client.post("/v1/cluster/explode", waits).status == 404)
             let end = try await client.post("/v1/cluster/finalize", "{\"dry_run\":true}")
             #expect(end.status == 200)
-            #expect(end.body.hasSuffix("\"can_lose\":1,\"feature_level\":7,\"lacking\":[]}\n"))
+            #expect(end.body.hasSuffix("\"can_lose\":1,\"feature_level\":8,\"lacking\":[]}\n"))
         }
         #expect(
             node.asked() == [
