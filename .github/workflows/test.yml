@@ -1,4 +1,4 @@
-# Runs .ci/run for each change, and before each release. See Docs/Internals/Releasing.md.
+# Runs the tests for each change, and before each release. See Docs/Internals/Releasing.md.
 name: test
 
 on:
@@ -38,4 +38,23 @@ jobs:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      # The build takes a file for changed if its time differs, and a checkout gives all a new one.
+      - name: Give each file the time of its last commit
+        run: |
+          apt-get -q update
+          apt-get -q -y install --no-install-recommends git-restore-mtime zstd
+          git restore-mtime
+      - id: cache
+        uses: actions/cache/restore@v5
+        with:
+          path: .build
+          key: build-${{ runner.arch }}-${{ hashFiles('.swift-version') }}-${{ github.sha }}
+          restore-keys: build-${{ runner.arch }}-${{ hashFiles('.swift-version') }}-
       - run: .ci/run
+      - run: Tests/run --all
+      # Only main saves, so that pull requests do not push its builds out of the cache.
+      - if: ${{ !cancelled() && github.ref == 'refs/heads/main' }}
+        uses: actions/cache/save@v5
+        with:
+          path: .build
+          key: ${{ steps.cache.outputs.cache-primary-key }}

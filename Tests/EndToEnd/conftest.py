@@ -12,7 +12,7 @@ import pytest
 from kit import libraries, network
 from kit.builds import measurable
 
-pytest_plugins = ["kit.plugins.running", "kit.plugins.swift_tests", "kit.plugins.basic_tests"]
+pytest_plugins = ["kit.plugins.running", "kit.plugins.swift_tests", "kit.plugins.selections"]
 
 LOG_LINES_AFTER_FAILURE = 30
 # A test finds these in `rig.options`. The `defaults` of its rig have the usual values.
