@@ -2,9 +2,10 @@
 
 import os
 import re
+import subprocess
 
 from kit.rig import Rig
-from kit.system import ROOT, run
+from kit.system import PATIENCE_SECONDS, ROOT, run
 
 TESTED = (ROOT / ".swift-version").read_text().strip()
 # A call of SwiftPM outside a comment.
@@ -37,6 +38,22 @@ def test_engine(rig: Rig) -> None:
               set(re.findall(r"[ /]swift:([\d.]+)-", "".join(texts.values()))), {TESTED})
     rig.check("that version in the README", TESTED in (ROOT / "README.md").read_text())
     rig.check("exact versions of packages", "from:" not in (ROOT / "Package.swift").read_text())
+
+
+def test_only_our_own_warnings_are_shown(rig: Rig) -> None:
+    stray = "found 2 file(s) which are unhandled; explicitly declare them as resources"
+    ours = ["[1/2] Compiling SMTP Reply.swift", f"warning: 'posthouse': {stray}",
+            "    /src/Sources/a.txt", "    /src/Sources/b.txt", "/src/A.swift:1:1: error: no type"]
+    others = [f"warning: 'swift-log': {stray}", "    /src/.build/checkouts/swift-log/a.txt",
+              "    /src/.build/checkouts/swift-log/b.txt",
+              "/lib/libFoundationEssentials.a(Data.o):f: warning: the use of `mktemp' is dangerous"]
+    (rig.folder / "output").write_text("\n".join([*others, *ours, ""]))
+    stand_in(rig, "swift", "cat output; exit 3")
+    ended = subprocess.run(
+        ["env", f"PATH={rig.folder}:{os.environ['PATH']}", "Deploy/swift", "unoptimized"],
+        cwd=ROOT, capture_output=True, text=True, timeout=PATIENCE_SECONDS)
+    rig.equal("the messages", ended.stderr.splitlines(), ours)
+    rig.equal("the result", (ended.returncode, ended.stdout), (3, ""))
 
 
 def test_swiftly(rig: Rig) -> None:
