@@ -318,7 +318,7 @@ let package = Package(
                 "MailQueue", "Networking", "NodeAPI", "OpenSSL", "Operations", "Throttle",
                 "PeerProtocol", "Primitives", "Raft", "ReportReader", "SMTP", "Sendmail",
                 "Settings", "Spool", "Storage", "Tenants", "DNSPlanning", "Management",
-                "SettingsFiles", "Charges", arguments, nio, nioPosix,
+                "SettingsFiles", "Charges", "Directories", arguments, nio, nioPosix,
             ]),
         library(
             "Programs/Demo", optimization: .off,
@@ -372,7 +372,7 @@ let package = Package(
                 "Primitives", "TableSamples", "Settings", "SMTP", "Spool", "Raft", "Tables",
                 "QueueModel",
                 "Charges", "MailQueue", "API", "Throttle", "MailPolicy", "Replication", "Storage",
-                "Networking", "NodeAPI", "Cluster", "OpenSSL", "Operations",
+                "Networking", "NodeAPI", "Cluster", "OpenSSL", "Operations", "SettingsFiles",
             ]),
         tests("Unit/SpoolTests", ["Primitives", "Spool", "Explorer"]),
         tests("Unit/RaftTests", ["Primitives", "Raft", "Explorer"]),

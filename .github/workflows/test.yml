@@ -50,6 +50,7 @@ jobs:
           path: .build
           key: build-${{ runner.arch }}-${{ hashFiles('.swift-version') }}-${{ github.sha }}
           restore-keys: build-${{ runner.arch }}-${{ hashFiles('.swift-version') }}-
+      - run: Tests/run
       - run: .ci/run
       - run: Tests/run --all
       # Only main saves, so that pull requests do not push its builds out of the cache.

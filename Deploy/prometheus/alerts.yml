@@ -58,7 +58,7 @@ groups:
         expr: |
           max by (job, namespace, service, member, kind) (
             posthouse_node_symptom{
-              kind!~"voter_.*|cop.*|certificate_.*|reload_refused|host_.*|crash_loop"})
+              kind!~"voter_.*|cop.*|certificate_.*|reload_refused|files_differ|host_.*|crash_loop"})
         for: 1m
         labels: {severity: warning}
         annotations:

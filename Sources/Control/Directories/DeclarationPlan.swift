@@ -11,6 +11,34 @@ package protocol DeclaredRows: Sendable {
     /// Compares the declarations with the rows. It changes nothing, and must be cheap for rows that
     /// match, because the leader calls it after each change of their table.
     func plan(_ settings: Settings, into plan: inout DeclarationPlan) async throws
+
+    /// The conflicts that `plan` finds without any row, so that `check config` can name them.
+    static func faults(in settings: Settings) -> [DeclarationFault]
+}
+
+package struct DeclarationFault: Sendable {
+    /// The declaration, such as `account[3]`.
+    package let path: String
+    package let reason: String
+
+    package init(_ reason: String, at path: String) {
+        self.path = path
+        self.reason = reason
+    }
+
+    /// Checks each table of a section.
+    package static func all<Table>(
+        in tables: [Table], of section: String, _ check: (Table) throws(APIError) -> Void
+    ) -> [DeclarationFault] {
+        tables.enumerated().compactMap { index, table in
+            do throws(APIError) {
+                try check(table)
+                return nil
+            } catch {
+                return DeclarationFault(error.reason, at: "\(section)[\(index)]")
+            }
+        }
+    }
 }
 
 package struct DeclarationPlan: Sendable {

@@ -96,6 +96,23 @@ package final class Declarations: Sendable {
         return plan
     }
 
+    /// The faults that need no cluster, each with its place. The commands' part has none that is
+    /// new, and a standing one must not block the files.
+    ///
+    /// - Parameter kinds: `any`, since each feature has its own type.
+    package static func faults(ofFilesIn settings: Settings, kinds: [any DeclaredRows.Type])
+        -> [String]
+    {
+        kinds.flatMap { $0.faults(in: settings) }.compactMap { fault in
+            let place = settings.origins[fault.path] ?? "the settings"
+            return place.hasPrefix("cluster ") ? nil : "\(place): \(fault.reason)"
+        }
+    }
+
+    package func faults(ofFilesIn settings: Settings) -> [String] {
+        Self.faults(ofFilesIn: settings, kinds: self.kinds.map { type(of: $0) })
+    }
+
     /// Call on the leader every few seconds.
     package func review() {
         guard self.state.withLock({ $0.waitingPasses }) == 0 else { return }

@@ -13,7 +13,7 @@
 
 import Glibc
 package import OpenSSL
-package import Primitives
+import Primitives
 package import Settings
 
 /// The signer, which makes mail wait for the keys that the cluster has not stored yet.
@@ -29,8 +29,6 @@ package struct KeyFile: Sendable {
     /// This sentence gives the file's path, and explains why its current content cannot be used.
     package var fault: String?
     package var warnings: [String] = []
-    /// When the file or its folder was last put in place or changed. No copy preserves this time.
-    package fileprivate(set) var appeared = WallTime(milliseconds: 0)
     /// The stamp changes with the file's content, owner or mode. An empty stamp forces a new read.
     fileprivate var stamp: [Int] = []
 }
@@ -59,6 +57,13 @@ package struct KeyFiles: Sendable {
     package var keys: [DatedKey] { self.files.compactMap { $0.content?.dated } }
     package var faults: [String] { self.listingFaults + self.files.compactMap(\.fault) }
 
+    /// The files that have no usable key.
+    package var unusable: KeyFiles {
+        var rest = self
+        rest.files.removeAll { $0.content != nil }
+        return rest
+    }
+
     /// Returns `keys`, and those of `earlier` whose files cannot be read now but may still exist.
     package func keys(keeping earlier: [DatedKey]) -> [DatedKey] {
         let keys = self.keys
@@ -74,13 +79,15 @@ package struct KeyFiles: Sendable {
     }
 
     /// glob(3) skips a file silently after any error, such as a fault of a network file system.
-    /// A file counts as deleted only if its folder is there without it.
+    /// A file counts as deleted only if its folder is there without it. A pattern that finds
+    /// nothing in a folder with other files may be mistyped.
     private func mayExist(_ name: KeyName, _ folders: Set<String>) -> Bool {
         guard let pattern else { return true }
         var facts = stat()
         let path = pattern.path(domain: name.domain, selector: name.selector)
         return lstat(path, &facts) == 0 || errno != ENOENT
             || !folders.contains(Self.folder(of: path))
+            || self.files.isEmpty && Self.hasEntries(Self.folder(of: path))
     }
 
     /// The folders that can hold key files. "Example.com/" is returned as "example.com/".
@@ -126,10 +133,6 @@ package struct KeyFiles: Sendable {
             ]
             if let file = known[path], file.stamp == stamp { return file }
             var file = Self.read(path, pattern, modified: facts.st_mtim)
-            file.appeared = Self.time(facts.st_ctim)
-            if stat(Self.folder(of: path), &facts) == 0 {
-                file.appeared = max(file.appeared, Self.time(facts.st_ctim))
-            }
             if file.fault == nil { file.stamp = stamp } else { file.content = known[path]?.content }
             return file
         }

@@ -1,15 +1,14 @@
 // KeyOrigin.swift - records which of the cluster's DKIM keys came from key files.
 //
 // A domain's row has keys from files and keys from commands, and does not say which is which. So
-// each key that a file has provided also has a record in the table of adopted objects. The record
-// outlives the key. For example, after an operator has deleted a key file, a node that starts from
-// an old image finds the record, and does not submit its copy of the file.
+// each key that a file has provided also has a record in the table of adopted objects. If a command
+// removes the key, the record stays, so that a file that is still there does not bring it back.
 //
 // Format    the record's name is "file:" and the key's `adoptedName`. Its digest is 0 while the key
 //           is in use, and afterwards the wall time of the removal in milliseconds.
 // See       KeySubmission.swift; Docs/Internals/Secrets.md#key-files.
 
-import Primitives
+package import Primitives
 package import QueueModel
 import Tables
 
@@ -17,12 +16,21 @@ package enum KeyOrigin: Equatable, Sendable {
     /// No node has submitted a file with this key.
     case unsubmitted
     case file
-    /// A node has found the key's file deleted, this many milliseconds after 1970.
+    /// The key was removed this many milliseconds after 1970.
     case removed(at: Int64)
     /// The key was handed over to the commands, so its files are no inputs.
     case adopted
 
     package var isRemoved: Bool { if case .removed = self { true } else { false } }
+
+    /// Whether a file with this key counts. A removed key needs a file that has appeared since.
+    package func admits(fileOf appeared: WallTime?) -> Bool {
+        switch self {
+        case .unsubmitted, .file: true
+        case .removed(let time): appeared.map { $0.milliseconds >= time } == true
+        case .adopted: false
+        }
+    }
 }
 
 extension KnownKey {

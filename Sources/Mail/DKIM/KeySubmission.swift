@@ -1,11 +1,7 @@
-// KeySubmission.swift - decides how one node's key files change a domain's row.
+// KeySubmission.swift - decides how a set of key files changes a domain's row.
 //
-// Nodes sign only with the keys in the cluster's rows, and key files are inputs of those rows. A
-// node submits a key that the cluster has never had, and what has changed in its own files since
-// its last submission. It never submits a mere difference from the cluster.
-//
-// For example, the nodes a and b have the file s1.pem. An operator deletes it on a, and a removes
-// the key. The file on b has not changed, so b submits nothing, even after a restart.
+// Nodes sign only with the keys in the cluster's rows. The node whose files apply adds the keys
+// that its files have, and removes the keys whose files are gone.
 //
 // In a row, the keys from files come first, and sign in preference to the keys from commands. No
 // rotation retires a key while the row has keys from files, because deleting a file must bring the
@@ -19,24 +15,6 @@ package import Primitives
 package import QueueModel
 
 package struct KeySubmission: Sendable {
-    package struct File: Sendable {
-        fileprivate var dated: DatedKey
-        /// When a new file was put in place. A removed key returns only if that is after its
-        /// removal. The time is nil if the node has no earlier submission to compare with.
-        package var appeared: WallTime?
-
-        package init(_ dated: DatedKey) { self.dated = dated }
-
-        /// Whether the cluster should have this key.
-        fileprivate func applies(_ origin: KeyOrigin) -> Bool {
-            switch origin {
-            case .unsubmitted, .file: true
-            case .removed(let time): self.appeared.map { $0.milliseconds >= time } == true
-            case .adopted: false
-            }
-        }
-    }
-
     package struct Change {
         package var row: SigningDomain
         package var added: [KnownKey] = []
@@ -46,8 +24,9 @@ package struct KeySubmission: Sendable {
     }
 
     package let domain: String
-    package var files: [File] = []
-    /// The keys whose files this node has had at its last submission, and no longer has.
+    /// Only keys that `KeyOrigin.admits`.
+    package var files: [DatedKey] = []
+    /// The keys that files have provided, and that the set lacks.
     package var deleted: [KnownKey] = []
 
     package init(_ domain: String) { self.domain = domain }
@@ -55,8 +34,8 @@ package struct KeySubmission: Sendable {
     /// Gives a file the time of another node's copy, if that copy is older.
     package mutating func backdate(to copy: DatedKey) {
         for (index, file) in self.files.enumerated()
-        where file.dated.key == copy.key && copy.time < file.dated.time {
-            self.files[index].dated = copy
+        where file.key == copy.key && copy.time < file.time {
+            self.files[index] = copy
         }
     }
 
@@ -68,10 +47,9 @@ package struct KeySubmission: Sendable {
         if self.deleted.contains(where: { origin($0) == .file }) { return true }
         let known = row.keys.map { $0.known(in: self.domain) }
         return self.files.contains { file in
-            let fileOrigin = origin(file.dated.key)
-            guard fileOrigin == .file else { return file.applies(fileOrigin) }
-            guard let index = known.firstIndex(of: file.dated.key) else {
-                return !known.contains { $0?.kind == file.dated.key.kind }
+            guard origin(file.key) == .file else { return true }
+            guard let index = known.firstIndex(of: file.key) else {
+                return !known.contains { $0?.kind == file.key.kind }
             }
             return isLost(row.keys[index])
         }
@@ -91,12 +69,12 @@ package struct KeySubmission: Sendable {
         var change = Change(row: row)
         change.removed = self.deleted.filter { origin($0) == .file }
         for key in change.removed { entries[key] = nil }
-        for file in self.files where file.applies(origin(file.dated.key)) {
-            let key = file.dated.key
+        for file in self.files {
+            let key = file.key
             var fresh = try entry(key)
             fresh.isNext = false
             // A stored key keeps its age, so a new copy of an old file does not sign again.
-            if entries[key] == nil { fresh.created = file.dated.time }
+            if entries[key] == nil { fresh.created = file.time }
             entries[key] = fresh
         }
         var order = DatedKey.newestFirst(entries.map { DatedKey($0.key, time: $0.value.created) })

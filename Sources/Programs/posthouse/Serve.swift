@@ -72,6 +72,7 @@ struct Serve: AsyncParsableCommand {
         // Every connection needs a file descriptor.
         if !FileQuota.raise() { say("posthouse: the limit of open files stays low", .warning) }
         if self.untilInputEnds { Self.watchInput() }
+        if found.needsVersion, let refusal = found.refusal { VersionWait.begin(despite: refusal) }
         if found.loaded.settings.cluster?.joinsBySecret == true {
             let timer = ServiceManager.reportStartSoon()
             defer { timer.cancel() }
@@ -198,6 +199,9 @@ struct Serve: AsyncParsableCommand {
             if !start.ignoresCluster { try await server.checkOwnPorts(of: start.settings) }
             guard await Self.begin(server, submits: !start.ignoresCluster, sink: sink) else {
                 return .internalFault
+            }
+            if start.found.needsVersion {
+                VersionWait.end(hasVersion: await server.node.access.managedSettings() != nil)
             }
             try await server.checkRefusals()
         } catch {

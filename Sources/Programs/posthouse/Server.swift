@@ -144,8 +144,8 @@ final class Server: Sendable {
         let services = Services(node.access, settings, admission: admission)
         await Self.monitor(services, delivery, settings)
         await tokens.attach(services.queue)
-        await services.domains.start(settings, resolver: resolver, signer: signer)
-        let reloader = await Self.attachSettings(start, to: services, node: node.access)
+        services.domains.start(settings, resolver: resolver, signer: signer)
+        let reloader = Self.attachSettings(start, to: services, node: node.access)
         Self.attachChecks(to: services, resolver: resolver)
         let webhooks = Webhooks(services.webhooks, resolver: resolver, loop: loops.next())
         await webhooks.use(settings)
@@ -153,6 +153,7 @@ final class Server: Sendable {
         // Start admin first, so that a node waiting for peers can report why it waits.
         let admin = try await HTTPPort(
             settings, services: services, registry: registry, loops: loops, logger: logger)
+        VersionWait.node.withLock { $0 = node.access }
         Rejoining.watch(node.access, settings, sink: sink)
         await services.notify.start(resolver: resolver, loop: loops.next())
         try await Self.checkEarly(start, on: loops.next())
@@ -192,7 +193,6 @@ final class Server: Sendable {
         defer { timer.cancel() }
         do {
             try await node.start()
-            await services.domains.submitKeyFilesAtStart()
             if settings.isDev { try await services.accounts.createDevAccount() }
         } catch {
             throw StartFailure(remedy: "\(error)")
@@ -212,11 +212,11 @@ final class Server: Sendable {
 
     private static func attachSettings(
         _ start: StartSettings, to services: Services, node: NodeAccess
-    ) async -> SettingsReloader {
+    ) -> SettingsReloader {
         let reloader = SettingsReloader(
             start.found.loaded, path: start.path, ignoresCluster: start.ignoresCluster, node: node)
-        let submitter = InputSubmitter(start.found, services.config, reloader)
-        if !start.ignoresCluster { await submitter.noteNewNode() }
+        let submitter = InputSubmitter(
+            start.found, services.config, reloader, keys: services.domains)
         services.config.attach(reloader, submitter, adoptables: services.adoptables)
         return reloader
     }

@@ -72,11 +72,7 @@ extension Server: SettingsConsumer {
         await self.api.use(apiChange)
         self.node.reload(fresh)
         self.services.reload(fresh)
-        // A version holds no key files, and there may be thousands to read.
-        if cause == .signal || old.dkim != fresh.dkim {
-            self.signer.reload(fresh.dkim)
-            await self.services.domains.reloadKeyFiles(fresh)
-        }
+        if cause == .signal || old.dkim != fresh.dkim { self.signer.reload(fresh.dkim) }
         await self.webhooks.use(fresh)
         // Read the faults first, because reloading Delivery clears them.
         let faulty = await self.services.queue.faultyDestinations()

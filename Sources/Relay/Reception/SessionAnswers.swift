@@ -31,6 +31,9 @@ extension SessionHandler {
     }
 
     func askSender(_ address: String) {
+        if let reply = self.revocation {
+            return self.session.answerSender(.reply(reply), into: &self.out)
+        }
         guard let admission = self.currentAdmission else { return }
         var principal = self.principal
         principal.userStream = self.credential.flatMap {

@@ -390,8 +390,6 @@ final class SessionHandler: ChannelDuplexHandler, RegisteredSession {
                     return
                 }
             case .refused(let refusal): self.logRefusal(refusal, context)
-            case .askSender where self.isRevoked:
-                self.session.answerSender(.reply(Self.revoked), into: &self.out)
             case .askSender(let address):
                 self.transactionAt = context.eventLoop.now
                 self.askSender(address)
@@ -399,10 +397,12 @@ final class SessionHandler: ChannelDuplexHandler, RegisteredSession {
             case .begin: self.currentAdmission?.begin()
             case .content(let piece): self.admission?.append(piece)
             case .abandon: self.admission?.abandon()
-            case .finish where self.isRevoked:
-                self.admission?.abandon()
-                self.session.answerFinish(refused: Self.revoked, into: &self.out)
             case .finish(let message):
+                if let reply = self.revocation {
+                    self.admission?.abandon()
+                    self.session.answerFinish(refused: reply, into: &self.out)
+                    continue
+                }
                 self.transcribeContent()
                 self.endedAt = context.eventLoop.now
                 self.currentAdmission?.finish(message)

@@ -177,7 +177,7 @@ package struct Hello: Hashable, Sendable {
                 "you read feature level \(theirs), the cluster writes \(least): start the release "
                     + "of the other nodes, on the same data directory"
             case .oldRelease:
-                "your release is older than \(Version.previous), and cannot work beside "
+                "a release before \(Version.previous) cannot work beside "
                     + "\(Version.text): upgrade all nodes to \(Version.previous) first"
             case .otherCluster(let id): "you belong to another cluster (\(Base32.text(id.raw)))"
             case .successor: "your cluster has replaced mine, so I stop"

@@ -18,8 +18,8 @@
 package enum FeatureLevel {
     /// The first release. Its encoding has not changed since.
     package static let released: UInt8 = 2
-    /// The highest that this program reads and writes. Its features are declared below, and
-    /// Legacy/ReplayedFeatures.swift has those of the earlier levels.
+    /// The highest that this program reads and writes. Legacy/ReplayedFeatures.swift has the
+    /// features of the earlier levels.
     package static let newest: UInt8 = 8
     /// The lowest at which a node opens a session, and so handles mail. A cluster below it raises
     /// itself to it. Only `apply`, the codecs and the checkpoints know lower levels.

@@ -124,7 +124,8 @@ def test_refused_client(rig: PoolRig) -> None:
     form(rig, "bcde")
     *voters, door, sender = rig.relays
     only_sender(rig, sender)
-    door.settings["cluster"]["commit_timeout"] = "5s"
+    for node in rig.relays:
+        node.settings["cluster"]["commit_timeout"] = "5s"
     rig.start()
     door.send(to := rig.recipient())
     rig.arrived(to)

@@ -58,7 +58,7 @@ def broken_route(rig: ConsoleRig) -> None:
     refusal = {"domains": ["closed.test"], "via": "refuse", "reply": f"550 5.7.1 {MARKUP}"}
     with files_restored(rig):
         # A change of a machine's keys makes no version, and is listed as a reload.
-        rig.relays[1].add_listener()
+        rig.relays[2].add_listener()
         for relay in rig.relays:
             del relay.settings["route"]
             relay.reload()
@@ -95,7 +95,7 @@ def broken_route(rig: ConsoleRig) -> None:
         rig.arrived(recipient)
         page = rig.open("cluster/settings", "read")
         page.shows("#versions tbody tr:first-child", f"rollback to {good}")
-        page.shows("#reloads", "b")
+        page.shows("#reloads", "c")
         page.check_looks("settings")
         page.choose("Effective values")
         page.shows("#values", "partner.test", f"cluster version {later + 1}")

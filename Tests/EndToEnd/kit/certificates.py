@@ -17,14 +17,15 @@ class Certificate:
     """A new key and its certificate. Without an issuer it is self-signed."""
 
     def __init__(self, name: str, issuer: "Certificate | None" = None, *, is_ca: bool = False,
-                 is_expired: bool = False, has_san: bool = True, sends_chain: bool = True) -> None:
+                 is_expired: bool = False, has_san: bool = True, sends_chain: bool = True,
+                 age_days: int = 9) -> None:
         self.key = ec.generate_private_key(ec.SECP256R1())
         self.subject: x509.Name = x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, name)])
         now = datetime.datetime.now(datetime.UTC)
         builder = x509.CertificateBuilder(
             issuer_name=(issuer or self).subject, subject_name=self.subject,
             public_key=self.key.public_key(), serial_number=x509.random_serial_number())
-        self.valid_from = now - datetime.timedelta(days=9)
+        self.valid_from = now - datetime.timedelta(days=age_days)
         self.valid_until = now + datetime.timedelta(days=-2 if is_expired else 9)
         builder = builder.not_valid_before(self.valid_from).not_valid_after(self.valid_until)
         builder = builder.add_extension(x509.BasicConstraints(is_ca, None), critical=True)

@@ -29,6 +29,7 @@ PASSING_EXIT_CODES = (NO_QUORUM, TRY_AGAIN)
 # The load of other tests can cause notes on slowness, and some of them stay for 15 minutes.
 # Nodes on the loopback interface also have no public address of their own.
 AMBIENT_LABELS = ("node_starved", "disk_slower", "peer_slower", "shared_address")
+MACHINE_TABLES = {"node", "admin", "listener", "dns", "dkim", "cluster"}
 
 
 def toml(table: Table, path: str = "") -> str:
@@ -93,6 +94,11 @@ class Node:
         self.settings["listener"].append({"address": f"{LOOPBACK}:{port}", **settings})
         return port
 
+    def drop_shared_settings(self) -> None:
+        """Leaves only the machine's keys, as on a node that has joined a cluster."""
+        for name in self.settings.keys() - MACHINE_TABLES:
+            del self.settings[name]
+
     def add_user(self, name: str = USER, password: str = PASSWORD, *options: str) -> None:
         users = self.settings["relay"]["users"] = str(self.path.with_name("users"))
         run(self.path.parent, self.program, "user", "add", name, "--file", users, *options,
@@ -138,6 +144,12 @@ class Node:
         self.path.write_text(toml(self.settings))
         self.daemon.process.send_signal(signal.SIGHUP)
         wait_for("the reload", lambda: len(self.daemon.find(outcome)) > count)
+
+    def submit(self) -> None:
+        """Makes this node's files apply on all nodes, whatever files the others have."""
+        self.path.write_text(toml(self.settings))
+        self.command("config", "submit", "--yes")
+        self.reload()
 
     def stop(self) -> None:
         """With SIGTERM. Fails if that does not end it."""
@@ -335,6 +347,12 @@ def start_all(nodes: Sequence[Node]) -> None:
         node.launch()
     for node in nodes:
         node.wait_until_ready()
+
+
+def reload_all(nodes: Sequence[Node]) -> None:
+    """An edit of shared settings applies only when most voters have it."""
+    for node in nodes:
+        node.reload()
 
 
 def stop_all(nodes: Sequence[Node]) -> None:

@@ -4,8 +4,8 @@ from pathlib import Path
 
 from kit.node import Node, Table
 from kit.smtp_client import Client
-from kit.system import is_listening, wait_for
-from operators.settings.settings_rig import SettingsRig, status, version
+from kit.system import wait_for
+from operators.settings.settings_rig import SettingsRig, version
 
 
 def block(*names: str) -> list[Table]:
@@ -31,19 +31,8 @@ class FilesRig(SettingsRig):
             self.equal(f"differences on {node.name}", node.daemon.find("files are not stored"), [])
 
     def becomes_ready(self, node: Node) -> None:
-        """A node that differs has also written the line "ready"."""
         node.wait_until_ready()
         wait_for(f"{node.name} to handle mail", lambda: node.request("/readyz").status == 200)
-
-    def stays_unready(self, node: Node, *words: str) -> None:
-        """Starts the node, which must store nothing and handle no mail."""
-        before = self.leader().get("/v1/config")["version"]
-        node.launch()
-        wait_for("the admin port", lambda: is_listening(int(node.admin.rpartition(":")[2])))
-        wait_for("the comparison", lambda: "differs from" in status(node).get("no_settings", ""))
-        self.says(node, "no_settings", *words)
-        self.equal("the readiness", node.request("/readyz").status, 503)
-        self.equal("the version", self.leader().get("/v1/config")["version"], before)
 
     def catch_up(self) -> None:
         """Waits until all running nodes are connected, and use the newest version."""

@@ -41,12 +41,18 @@ def test_single_node_keeps_every_value(rig: FilesRig) -> None:
         ["32", "3", "141", '"3d"'])
     for _ in range(2):
         node.kill()
-        rig.upgrade(node)
+        node.launch()
+        rig.becomes_ready(node)
+        rig.says(node, "reload_refused", "delivery.expire has one value here")
         after = effective(node)
         rig.equal("changed values", {key for key in before if after.get(key) != before[key]}, set())
         rig.blocks("filed")
         rig.arrived(facts["queued"])
         rig.wait_until_empty()
+    del node.settings["delivery"]["expire"]
+    node.settings["access"] = block("edited")
+    node.reload()
+    rig.blocks("edited")
 
 
 def test_version_without_parts_after_one_with_parts(rig: FilesRig) -> None:
@@ -79,24 +85,19 @@ def test_full_disk(rig: FilesRig) -> None:
     rig.blocks("filed")
 
 
-@pytest.mark.parametrize("remedy", ["same files", "config submit"])
-def test_node_with_other_files(rig: FilesRig, remedy: str) -> None:
-    """Hidden rules stay off. A later node handles no mail while its files differ."""
+def test_node_with_other_files(rig: FilesRig) -> None:
+    """Hidden rules stay off. A later node obeys the converted version, and names its difference."""
     rig.cluster()
     a, b, c = rig.relays
     unpack(rig, "0.6.0-cluster")
     rig.upgrade(a, c)
     rig.blocks("filed")
     b.settings["access"] = block("edited")
-    rig.stays_unready(b, "access")
-    rig.contains("the log", b.daemon.wait_for_line("this node's files are not stored"), "access")
-    if remedy == "same files":
-        b.settings["access"] = block("filed")
-        b.reload()
-    else:
-        b.command("config", "submit", "--yes")
-    rig.becomes_ready(b)
-    rig.blocks("filed" if remedy == "same files" else "edited")
+    rig.upgrade(b)
+    rig.says(b, "files_ignored", "access")
+    rig.blocks("filed")
+    b.command("config", "submit", "--yes")
+    rig.blocks("edited")
     rig.goes_to(rig.host, a, b, c)
 
 
@@ -114,7 +115,9 @@ def test_copies_of_join(rig: FilesRig, order: str) -> None:
         copies = [login | {"via": "smtp://next.test:25", "password": "secret"},
                   *node.settings.pop("route")]
         write_secret(drop_in(node, "cluster-routes.toml"), toml({"route": copies}).encode())
-        drop_in(node, "cluster.toml").write_text(toml({"delivery": {"delay_notice": "2h"}}))
+        shared = {name: node.settings.pop(name) for name in ("relay", "delivery", "access")}
+        shared["delivery"]["delay_notice"] = "2h"
+        drop_in(node, "cluster.toml").write_text("# Written by posthouse join.\n" + toml(shared))
     first, last = (a, c) if order == "abc" else (c, a)
     rig.upgrade(first, b)
     rig.upgrade(last)
@@ -129,19 +132,15 @@ def test_copies_of_join(rig: FilesRig, order: str) -> None:
 
 
 def test_users(rig: FilesRig) -> None:
-    """In the archive, a has adopted the user ann. Only other users count as a difference."""
+    """In the archive, a has adopted the user ann."""
     rig.cluster()
     a, b, c = rig.relays
     unpack(rig, "0.6.0-edited")
     rig.upgrade(b, c)
-    users = (rig.folder / "users").rename(a.path.with_name("users"))
-    adopted = users.read_bytes()
+    (rig.folder / "users").rename(a.path.with_name("users"))
     a.add_user("bob")
-    rig.stays_unready(a, "relay.users")
-    users.write_bytes(adopted)
-    a.reload()
-    rig.becomes_ready(a)
-    a.add_user("bob")
-    a.reload()
-    rig.catch_up()
+    rig.upgrade(a)
+    rig.says(a, "files_ignored", "relay.users")
+    rig.contains("the users of c", c.command("user", "list"), "ann")
+    a.command("config", "submit", "--yes")
     rig.contains("the users of c", c.command("user", "list"), "ann", "bob")

@@ -32,7 +32,7 @@ def test_cluster(rig: DomainRig) -> None:
     with rig.case("a deleted file brings the earlier key back"):
         (rig.keys(a) / HIDDEN / "file.pem").unlink()
         (rig.keys(a) / ROTATED / "m.pem").unlink()
-        a.reload()
+        a.command("config", "submit", "--yes")
         rig.settle()
         rig.all_sign(rig.relays, HIDDEN, "stored")
         rig.all_sign(rig.relays, ROTATED, "z")

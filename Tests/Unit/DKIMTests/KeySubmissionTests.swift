@@ -32,13 +32,13 @@ import Testing
         return key
     }
 
-    private func file(_ selector: String, time: Int64) throws -> KeySubmission.File {
-        KeySubmission.File(DatedKey(try self.key(selector), time: WallTime(milliseconds: time)))
+    private func file(_ selector: String, time: Int64) throws -> DatedKey {
+        DatedKey(try self.key(selector), time: WallTime(milliseconds: time))
     }
 
     /// Returns whether the submission was due.
     @discardableResult
-    private func submit(_ files: [KeySubmission.File], deleting: [String] = []) throws -> Bool {
+    private func submit(_ files: [DatedKey], deleting: [String] = []) throws -> Bool {
         var submission = KeySubmission(self.row.name)
         submission.files = files
         submission.deleted = try deleting.map(self.key)
@@ -51,7 +51,7 @@ import Testing
         }
         self.row = try SigningDomain(key: change.row.key, value: change.row.value)
         for key in change.added { self.origins[key] = .file }
-        for key in change.removed { self.origins[key] = .removed(at: self.now.milliseconds) }
+        for key in change.removed { self.origins[key] = nil }
         return true
     }
 
@@ -85,25 +85,11 @@ import Testing
         #expect(self.selectors == ["s"])
     }
 
-    @Test func `a removed key returns only from a file that has appeared since`() throws {
-        var file = try self.file("s", time: 1)
-        try self.submit([file])
-        try self.submit([], deleting: ["s"])
-        #expect(try !self.submit([file]))
-        file.appeared = WallTime(milliseconds: 999)
-        #expect(try !self.submit([file]))
-        file.appeared = self.now
-        #expect(try self.submit([file]))
-        #expect(self.selectors == ["s"])
-    }
-
-    @Test func `adopted files are no inputs`() throws {
-        let file = try self.file("s", time: 1)
-        try self.submit([file])
-        self.origins[try self.key("s")] = .adopted
-        #expect(try !self.submit([], deleting: ["s"]))
-        self.row = SigningDomain(self.row.name)
-        #expect(try !self.submit([file]))
+    @Test func `a removed key needs a file that has appeared since, and an adopted one has none`() {
+        #expect(!KeyOrigin.removed(at: 1001).admits(fileOf: self.now))
+        #expect(KeyOrigin.removed(at: 1000).admits(fileOf: self.now))
+        #expect(!KeyOrigin.removed(at: 1).admits(fileOf: nil))
+        #expect(!KeyOrigin.adopted.admits(fileOf: self.now))
     }
 
     @Test(arguments: [SigningDomain.keysMax, SigningDomain.keysMax + 1])

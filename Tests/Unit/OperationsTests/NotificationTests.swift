@@ -127,9 +127,10 @@ struct NotificationTests {
         let expected = """
             acme_failing auth_failing certificate_expired certificate_expiring \
             comes_back copies_held crash_loop declaration_failed dkim_record_lost drop_stuck \
-            host_not_found host_unusable key_expiring key_surge links_flapping mail_failing \
-            mail_held mail_late mail_refused mail_stuck memory_low oauth_failing pool_missing \
-            proxy_failing reload_refused reports_dropped source_blocked table_file table_missing
+            files_differ host_not_found host_unusable key_expiring key_surge links_flapping \
+            mail_failing mail_held mail_late mail_refused mail_stuck memory_low oauth_failing \
+            pool_missing proxy_failing reload_refused reports_dropped source_blocked table_file \
+            table_missing
             """
         #expect(grave.map(\.rawValue).sorted().joined(separator: " ") == expected)
     }

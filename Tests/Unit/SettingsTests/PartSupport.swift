@@ -27,11 +27,9 @@ func nodeFile(_ more: String) -> String {
 }
 
 /// A node's files, as it would submit them.
-func submission(
-    _ own: String, _ files: [String: String] = [:], basis: Submission.Basis = .newNode
-) throws -> Submission {
+func submission(_ own: String, _ files: [String: String] = [:]) throws -> Submission {
     let files = machine(files.merging(["/etc/own.toml": nodeFile(own)]) { $1 })
-    return Submission(try NodeFiles("/etc/own.toml", files), basis: basis)
+    return Submission(try NodeFiles("/etc/own.toml", files))
 }
 
 /// The version after a submission, as other nodes read it.
@@ -40,7 +38,7 @@ func submitted(_ files: Submission, over present: SettingsBundle?) throws -> Set
     return try SettingsBundle(encoded: bundle.encoded)
 }
 
-/// The settings of a new node, once it has submitted its files.
+/// The settings of a node once its files apply. A node without shared entries changes nothing.
 func combined(
     _ own: String, _ files: [String: String] = [:], over bundle: SettingsBundle?,
     version: UInt64? = 7

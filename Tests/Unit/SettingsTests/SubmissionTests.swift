@@ -3,16 +3,17 @@ import Settings
 import SettingsFiles
 import Testing
 
-/// The version of a cluster, and what each of its nodes has last submitted.
+/// The version of a cluster.
 private struct Fleet {
     var bundle = SettingsBundle()
-    private var last: [String: FileParts] = [:]
 
-    mutating func submit(_ node: String, _ own: String, _ files: [String: String] = [:]) throws {
-        let basis = self.last[node].map(Submission.Basis.lastSubmission) ?? .newNode
-        let files = try submission(anyListener + own, files, basis: basis)
-        self.bundle = try submitted(files, over: self.bundle)
-        self.last[node] = files.inputs
+    mutating func submit(_ own: String, _ files: [String: String] = [:]) throws {
+        self.bundle = try submitted(submission(anyListener + own, files), over: self.bundle)
+    }
+
+    /// How a node's files differ from the version.
+    func differing(_ own: String, _ files: [String: String] = [:]) throws -> [String] {
+        try submission(anyListener + own, files).comparison(with: self.bundle).differing
     }
 
     mutating func apply(_ text: String) throws {
@@ -43,87 +44,70 @@ private func routes(_ letters: String) -> String {
 
 @Suite("Files as inputs of the cluster's settings")
 struct SubmissionTests {
-    /// Both nodes begin with the routes a, b and c. The first edits, and then the second.
-    @Test(arguments: [
-        ("abcd", "abc", "abcd"), ("abcd", "ac", "acd"), ("ac", "abce", "ace"),
-        ("dabc", "abec", "dabec"), ("cba", "abdc", "cbda"), ("abdc", "cab", "cabd"),
-        ("abcd", "abcd", "abcd"), ("", "abcd", "d"),
-    ])
-    func `the edits of two nodes combine`(first: String, second: String, result: String) throws {
+    @Test func `files replace the files' part as a whole`() throws {
         var fleet = Fleet()
-        for node in ["1", "2"] { try fleet.submit(node, routes("abc")) }
-        try fleet.submit("1", routes(first))
-        try fleet.submit("2", routes(second))
-        #expect(try fleet.routes == result)
+        try fleet.submit(routes("ab"), ["/etc/posthouse.d/1.toml": routes("c")])
+        try fleet.apply(routes("x"))
+        try fleet.submit(routes("da"))
+        #expect(try fleet.routes == "xda")
+        #expect(try submission("").comparison(with: fleet.bundle).hasHadFiles)
     }
 
-    @Test func `the later edit of one route or key wins, and other keys stay`() throws {
-        func text(_ password: String, errors: Int, received: Int) -> String {
-            "[relay]\nmax_errors = \(errors)\nmax_received = \(received)\n"
-                + signedInRoute("a.example", password: password)
-        }
+    @Test func `an unknown table is refused even if it is empty`() throws {
         var fleet = Fleet()
-        for node in ["1", "2"] { try fleet.submit(node, text("old", errors: 5, received: 50)) }
-        try fleet.submit("1", text("one", errors: 6, received: 60))
-        try fleet.submit("2", text("two", errors: 7, received: 50))
-        let settings = try fleet.settings
-        #expect(settings.routes.map(\.password) == ["two"])
-        #expect(settings.relay.maxErrors == 7 && settings.relay.maxReceived == 60)
+        #expect(refusal { try fleet.submit("[relai]\n") }.contains("relai"))
     }
 
-    @Test func `two nodes edit different keys of one route`() throws {
-        let old = signedInRoute("a.example", password: "old")
+    @Test func `only a copy of join outlasts the files that lack its setting`() throws {
+        let name = "/etc/posthouse.d/cluster.toml"
+        let copy = [name: "\(NodeFiles.joinMark).\n[relay]\nmax_errors = 5\n" + routes("c")]
         var fleet = Fleet()
-        for node in ["1", "2"] { try fleet.submit(node, old) }
-        try fleet.submit("1", signedInRoute("a.example", password: "new"))
-        try fleet.submit("2", old + "messages_per_connection = 7\n")
-        let route = try fleet.settings.routes[0]
-        #expect(route.password == "new" && route.messagesPerConnection == 7)
+        try fleet.submit("", copy)
+        #expect(try !submission("", copy).comparison(with: fleet.bundle).hasHadFiles)
+        try fleet.submit(routes("a"))
+        #expect(try fleet.routes == "a" && fleet.settings.relay.maxErrors == 5)
+        #expect(try fleet.differing(routes("a"), copy).isEmpty)
+        try fleet.submit(routes("a"), [name: "[relay]\nmax_errors = 6\n"])
+        #expect(try fleet.settings.relay.maxErrors == 6)
     }
 
-    @Test func `a network that one node has removed does not return with another edit`() throws {
+    @Test func `a relative path begins at the folder of its file`() throws {
+        let login = "user = 'jo'\npassword_file = 'p'\n"
+        let files = [
+            "/etc/p": "main", "/etc/posthouse.d/p": "other",
+            "/etc/posthouse.d/1.toml": route("b.example", login),
+        ]
         var fleet = Fleet()
-        for node in ["1", "2"] { try fleet.submit(node, "[relay]\nallow = ['10.1.0.0/16']") }
-        try fleet.submit("1", "[relay]\nallow = []")
-        #expect(try fleet.settings.relay.allow.isEmpty)
-        try fleet.submit("2", "[relay]\nallow = ['10.1.0.0/16', '10.2.0.0/16']")
-        #expect(try fleet.settings.relay.allow.map(\.description) == ["10.2.0.0/16"])
-    }
-
-    @Test func `a secret changes as a whole, and only if its node has changed it`() throws {
-        let own = route("a.example", "user = 'jo'\npassword_file = '/p'\n")
-        var fleet = Fleet()
-        for node in ["1", "2"] { try fleet.submit(node, own, ["/p": "old\n"]) }
-        try fleet.submit("1", own, ["/p": "one\n"])
-        try fleet.submit("2", own + routes("b"), ["/p": "old\n"])
-        #expect(try fleet.settings.routes[0].password == "one")
-        try fleet.submit("2", own, ["/p": "two\n"])
-        #expect(try fleet.settings.routes[0].password == "two")
-        #expect(refusal { try fleet.submit("2", own) }.contains("/p does not exist"))
+        try fleet.submit(route("a.example", login), files)
+        #expect(try fleet.settings.routes.map(\.password) == ["other", "main"])
+        let own = ["/etc/own.toml": nodeFile(route("a.example", login))]
+        let read = try SettingsBundle.read(
+            "/etc/own.toml", files: machine(files.merging(own) { $1 }))
+        #expect(read.bundle.files.keys.sorted() == ["p", "posthouse.d/p"])
     }
 
     @Test func `the commands come first, the main file last, and a catch-all after all`() throws {
         var fleet = Fleet()
-        try fleet.submit("1", routes("m"), ["/etc/posthouse.d/1.toml": routes("d")])
+        try fleet.submit(routes("m"), ["/etc/posthouse.d/1.toml": routes("d")])
         try fleet.apply(routes("cm") + "[[route]]\ndomains = ['*']\nvia = 'smtp://h.example'\n")
         #expect(try fleet.routes == "cmd*")
     }
 
     @Test func `a contradiction is refused from either side, with the file's line`() throws {
         var fleet = Fleet()
-        try fleet.submit("1", "[relay]\nmax_errors = 5\n" + routes("a"))
+        try fleet.submit("[relay]\nmax_errors = 5\n" + routes("a"))
         #expect(refusal { try fleet.apply("relay.max_errors = 6") }.hasPrefix("/etc/own.toml:7: "))
         let other = route("a.example", "min_tls = '1.3'\n")
         #expect(refusal { try fleet.apply(other) }.hasPrefix("/etc/own.toml:8: "))
         try fleet.apply("relay.max_errors = 5\ndelivery.expire = '2d'")
         let later = "[delivery]\nexpire = '3d'\n"
-        #expect(refusal { try fleet.submit("1", later) }.contains("config commands"))
-        try fleet.submit("1", "[delivery]\nexpire = '48h'\n")
+        #expect(refusal { try fleet.submit(later) }.contains("config commands"))
+        try fleet.submit("[delivery]\nexpire = '48h'\n")
     }
 
     @Test func `a stated list replaces the default, and then grows`() throws {
         var fleet = Fleet()
-        try fleet.submit("1", "[relay]\nallow = ['10.1.0.0/16']")
+        try fleet.submit("[relay]\nallow = ['10.1.0.0/16']")
         try fleet.apply("relay.allow = ['10.2.0.0/16']")
         #expect(
             try fleet.settings.relay.allow.map(\.description) == ["10.1.0.0/16", "10.2.0.0/16"])
@@ -138,71 +122,75 @@ struct SubmissionTests {
         }
         var fleet = Fleet()
         let files = ["/secret": "whsec_" + String(repeating: "A", count: 32)]
-        try fleet.submit("1", hook("a"), files)
-        try fleet.submit("1", hook("a") + hook("b"), files)
+        try fleet.submit(hook("a"), files)
+        try fleet.submit(hook("a") + hook("b"), files)
         fleet.bundle = try stored(hook("c"), files, over: fleet.bundle)
         try fleet.bundle.refuseContradictions(mainFile: "/etc/own.toml")
         #expect(try fleet.settings.webhooks.count == 3)
     }
 
-    @Test func `nodes may keep the same files at different paths`() throws {
-        func text(_ node: String) -> String {
-            "[relay]\nusers = '/\(node)/users'\n"
-                + "[[access]]\nfrom_file = '/\(node)/blocked'\ndo = 'refuse'\n"
-        }
-        func files(_ node: String, _ names: String...) -> [String: String] {
+    @Test func `paths, names and comments do not count, but contents and order do`() throws {
+        func files(_ node: String, list: String, rules: String = "ab") -> [String: String] {
             [
-                "/\(node)/users": names.map { "\($0):$scrypt$x\n" }.joined(),
-                "/\(node)/blocked": names.map { "\($0)@a.example\n" }.joined(),
+                "/etc/posthouse.d/\(node).toml": "# \(node)\n" + routes(rules)
+                    + "[[access]]\nfrom_file = '/\(node)/blocked'\ndo = 'refuse'\n",
+                "/\(node)/blocked": "# of \(node)\n" + list,
             ]
         }
-        var fleet = Fleet()
-        for node in ["1", "2"] { try fleet.submit(node, text(node), files(node, "ann", "jo")) }
-        let second = try submission(anyListener + text("2"), files("2", "ann", "jo"))
-        #expect(try second.differences(from: fleet.bundle).isEmpty)
-        var last = FileParts()
-        last.skipChanges(to: second.inputs, storedIn: try #require(fleet.bundle.parts))
-        #expect(last == second.inputs)
-        try fleet.submit("2", text("2"), files("2", "ann"))
-        #expect(try fleet.users == ["ann"] && fleet.settings.access.count == 1)
-        #expect(try second.differences(from: fleet.bundle).count == 2)
-    }
-
-    /// The first node gives one route its own file. The second renews the file that both had.
-    @Test(arguments: [("/other", ""), ("/other/p", "b.example")])
-    func `an old copy renews no secret of a newer file`(path: String, sharer: String) throws {
-        func text(_ path: String) -> String {
-            let login = { "user = 'jo'\npassword_file = '\($0 as String)'\n" }
-            return route("a.example", login(path))
-                + (sharer.isEmpty ? "" : route(sharer, login("/p")))
+        func digest(_ files: [String: String]) throws -> some Equatable {
+            FileSet(try submission("", files).inputs).digest
         }
         var fleet = Fleet()
-        for node in ["1", "2"] { try fleet.submit(node, text("/p"), ["/p": "old"]) }
-        try fleet.submit("1", text(path), ["/p": "old", path: "own"])
-        try fleet.submit("2", text("/p"), ["/p": "new"])
-        #expect(
-            try fleet.settings.routes.map(\.password) == ["own"] + (sharer.isEmpty ? [] : ["new"]))
+        let (first, same) = (
+            files("1", list: "a@a.example"), files("2", list: "a@a.example # x\r\n")
+        )
+        try fleet.submit("", first)
+        #expect(try fleet.differing("", same).isEmpty && digest(first) == digest(same))
+        let others = [
+            (files("2", list: "b@a.example"), "access (/2/blocked)"),
+            (files("2", list: "a@a.example", rules: "ba"), "route (in another order)"),
+            (
+                files("2", list: "a@a.example", rules: "a"),
+                "route (missing in /etc/posthouse.d/1.toml)"
+            ),
+            (files("2", list: "a@a.example", rules: "abc"), "route (/etc/posthouse.d/2.toml:8)"),
+        ]
+        for (other, difference) in others {
+            #expect(try fleet.differing("", other) == [difference])
+            #expect(try digest(first) != digest(other))
+        }
     }
 
-    @Test(arguments: [false, true]) func `a rollback brings no user back`(renews: Bool) throws {
+    @Test func `a password that begins like a comment counts`() throws {
+        let own = route("a.example", "user = 'jo'\npassword_file = '/p'\n")
         var fleet = Fleet()
-        let text = "[relay]\nusers = '/users'\n"
-        try fleet.submit("1", text)
+        try fleet.submit(own, ["/p": "#one"])
+        #expect(try fleet.differing(own, ["/p": "#two"]) == ["route (/p)"])
+    }
+
+    @Test func `a list means something else in the main file`() throws {
+        let text = "[relay]\nallow = ['10.1.0.0/16']\n"
+        var fleet = Fleet()
+        try fleet.submit(text)
+        #expect(try fleet.differing("", ["/etc/posthouse.d/1.toml": text]).count == 1)
+    }
+
+    @Test func `a rollback leaves the files' part, unless it undoes an adoption`() throws {
+        var fleet = Fleet()
+        try fleet.submit("[relay]\nusers = '/users'\n" + routes("a"))
         let first = fleet.bundle
-        try fleet.submit("1", text, ["/users": "ann:$scrypt$x\n"])
-        fleet.bundle = first.restoringParts(after: fleet.bundle, renews: renews)
-        #expect(try fleet.users == ["ann"])
-    }
-
-    @Test func `a rollback keeps a renewed secret only for the same host`() throws {
-        let login = "user = 'jo'\npassword_file = '/p'\n"
-        for (more, password) in [("", "new"), ("min_tls = '1.3'\n", "old")] {
-            var fleet = Fleet()
-            try fleet.submit("1", route("a.example", login), ["/p": "old"])
-            let first = fleet.bundle
-            try fleet.submit("1", route("a.example", login + more), ["/p": "new"])
-            fleet.bundle = first.restoringParts(after: fleet.bundle, renews: true)
-            #expect(try fleet.settings.routes[0].password == password)
-        }
+        let (own, users) = (
+            "[relay]\nusers = '/users'\n" + routes("b"), ["/users": "ann:$scrypt$x\n"]
+        )
+        try fleet.submit(own, users)
+        let second = fleet.bundle
+        try fleet.apply(routes("x"))
+        fleet.bundle = try first.rolledBack(from: fleet.bundle)
+        #expect(try fleet.routes == "b" && fleet.users == ["ann"])
+        let adopted = try fleet.bundle.adopting(submission(own, users)).bundle
+        fleet.bundle = try second.rolledBack(from: adopted)
+        #expect(try fleet.routes == "b" && fleet.differing(own, users).isEmpty)
+        fleet.bundle = try adopted.rolledBack(from: fleet.bundle)
+        #expect(fleet.bundle.parts?.hasSameEntries(as: adopted.parts) == true)
     }
 }

@@ -36,6 +36,7 @@ extension Check {
     /// All nodes of a cluster have the same rules and filters, so those may name the listener of
     /// another machine.
     mutating func listeners(_ named: [Endpoint], namedIn path: String, _ settings: Settings) {
+        guard self.files.checksMachine else { return }
         let known = settings.listeners.map(\.address)
         let unknown = named.filter { !known.contains(where: $0.isSame) }
         let choice = "choose from \(known.map(\.description).joined(separator: ", "))"

@@ -7,8 +7,8 @@ extension Catalogue {
         keys: [
             Key(
                 "keys", Self.keyPattern, \.keys,
-                "The location of the private key files. The node stores new, changed and "
-                    + "deleted files in the cluster within 5 seconds, and all nodes follow."
+                "The location of the private key files. The node finds new, changed and "
+                    + "deleted files within 5 seconds; see Docs/Guides/Files.md#dkim-keys."
             ).ofMachine,
             Key(
                 "own", .host, \.own,

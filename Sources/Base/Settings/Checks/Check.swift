@@ -253,6 +253,7 @@ struct Check {
 
     mutating func cluster(_ settings: inout Settings) {
         guard var cluster = settings.cluster else { return }
+        guard self.files.checksMachine else { return self.times(cluster) }
         self.join(&cluster, data: settings.node.data)
         settings.cluster = cluster
         self.duplicates(cluster.seeds.map(\.name), "cluster.seeds")

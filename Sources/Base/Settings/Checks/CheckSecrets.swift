@@ -137,6 +137,7 @@ extension Check {
         do {
             return try self.files.read(file)
         } catch {
+            if error == .missing, self.files.optionalPaths.contains(file) { return nil }
             self.fault(path, "\(file) \(error.text)", error.remedy)
             return nil
         }

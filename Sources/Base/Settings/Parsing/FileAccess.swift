@@ -57,6 +57,12 @@ package struct FileAccess: Sendable {
     /// Is told the path of each file that is read for its secret.
     package var noteSecret: @Sendable (String) -> Void = { _ in }
 
+    /// A file at one of these paths may be missing. Its setting then has no content.
+    package var optionalPaths: Set<String> = []
+
+    /// False for files that are checked without a machine's listeners and cluster membership.
+    package var checksMachine = true
+
     package init(
         read: @escaping @Sendable (String) throws(Failure) -> [UInt8],
         exposure: @escaping @Sendable (String) -> Exposure = { _ in [] },

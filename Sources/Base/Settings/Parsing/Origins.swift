@@ -1,4 +1,4 @@
-// Origins.swift - where certain settings are written, and which files the cluster has parts of.
+// Origins.swift - where certain settings are written.
 
 /// Any two are equal: a setting that moves to another line has not changed.
 package struct Origins: Hashable, Sendable {
@@ -8,9 +8,6 @@ package struct Origins: Hashable, Sendable {
     ]
 
     private var places: [String: String] = [:]
-
-    /// The names of the files of which the applied version has parts, such as "posthouse.toml".
-    package var storedFiles: [String] = []
 
     init() {}
 

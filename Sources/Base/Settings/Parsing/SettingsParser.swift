@@ -12,7 +12,12 @@ package enum SettingsParser {
 
     /// The folder beside the settings file whose `*.toml` files are read too.
     package static func folder(beside path: String) -> String {
-        (path.lastIndex(of: "/").map { String(path[...$0]) } ?? "") + "posthouse.d"
+        Self.folder(of: path) + "posthouse.d"
+    }
+
+    /// The part of a path up to its last slash, which may be empty.
+    package static func folder(of path: String) -> String {
+        path.lastIndex(of: "/").map { String(path[...$0]) } ?? ""
     }
 
     /// Reads and checks the file at `path`, and the files of posthouse.d beside it.
@@ -73,8 +78,10 @@ package enum SettingsParser {
         return WrittenSetting.all(of: reading)
     }
 
+    /// - Parameter staysRelative: relative paths are given from the main file's folder, instead of
+    ///   from the working directory.
     package static func documents(
-        _ path: String, _ files: FileAccess, withFolder: Bool = true
+        _ path: String, _ files: FileAccess, withFolder: Bool = true, staysRelative: Bool = false
     ) throws(SettingsFaults) -> [SettingsDocument] {
         var documents: [SettingsDocument] = []
         var faults: [SettingsFault] = []
@@ -92,7 +99,15 @@ package enum SettingsParser {
         }
         for file in names {
             do {
-                documents.append(try Self.document(Self.text(file, path, files), file: file))
+                let document = try Self.document(Self.text(file, path, files), file: file)
+                let own = Self.folder(of: file ?? path)
+                if !staysRelative,
+                    let fault = RelativePaths.faultOfData(in: document, from: own, files)
+                {
+                    faults.append(fault)
+                }
+                let base = own.dropFirst(staysRelative ? Self.folder(of: path).count : 0)
+                documents.append(RelativePaths.resolving(document, from: String(base)))
             } catch {
                 faults.append(error)
             }

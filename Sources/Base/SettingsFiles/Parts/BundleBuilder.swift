@@ -41,12 +41,13 @@ extension SettingsBundle {
     package static func read(
         _ path: String, files: FileAccess = .system
     ) throws(SettingsFaults) -> Draft {
-        var documents = try SettingsParser.documents(path, files, withFolder: false)
+        var documents = try SettingsParser.documents(
+            path, files, withFolder: false, staysRelative: true)
         if path.split(separator: "/").last == "posthouse.toml" || documents[0].namesNode {
-            documents = try SettingsParser.documents(path, files)
+            documents = try SettingsParser.documents(path, files, staysRelative: true)
         }
         let settings = try SettingsParser.written(in: documents, path: path)
-        let folder = path.lastIndex(of: "/").map { String(path[...$0]) } ?? ""
+        let folder = SettingsParser.folder(of: path)
         var builder = BundleBuilder(path: path) { name, isKept throws(FileAccess.Failure) in
             isKept ? nil : try files.read(name.hasPrefix("/") ? name : folder + name)
         }

@@ -69,7 +69,6 @@ package struct CombinedSettings: Sendable {
         }
         self.settings.memoryFiles = named.held
         self.settings.warnings = self.settings.warnings.map(named.held.withPaths(in:))
-        self.settings.origins.storedFiles = bundle.parts?.names ?? []
         self.overrides = keys.overrides
         self.path = files.path
         self.documents = keys.documents + stored

@@ -7,7 +7,7 @@
 // The files' value did not apply if it was adopted, unless it was in a file called override.toml.
 // It also did not apply if the cluster stored a setting that the leader decided.
 //
-// See       Docs/Internals/Secrets.md#upgrade.
+// See       Docs/Internals/Secrets.md#upgrades-and-restores.
 
 import Primitives
 package import Settings
@@ -47,46 +47,6 @@ extension SettingsBundle {
         }
         bundle.parts = try parts.withoutCopiedDefaults()
         return bundle
-    }
-
-    /// The content of the file that `relay.users` names.
-    package func users() throws(SettingsFaults) -> UserFile {
-        let open = try OpenParts(self)
-        let value = WrittenSetting.all(of: open.reading).first { $0.name == "relay.users" }
-        // Loading the settings reports a faulty file.
-        return (try? UserFile(saved: value?.values.first.flatMap(open.content) ?? [])) ?? UserFile()
-    }
-
-    /// Returns the parts after the upgrade of a further node, whose files mean the same.
-    ///
-    /// The first upgraded node may have had only copies of a setting, or no file of users because
-    /// all users are adopted. The original files take those settings over, so that edits count.
-    func parts(afterUpgradeOf inputs: FileParts) throws(SettingsFaults) -> FileParts {
-        let parts = self.parts ?? FileParts()
-        let stated = parts.settings.union(try self.writtenSettings().map(\.name))
-        let moved = parts.settings.subtracting(parts.originals.settings)
-            .union(Set(["relay.users"]).subtracting(stated))
-            .intersection(inputs.originals.settings)
-        var result = parts.removing(moved)
-        for (name, part) in inputs.parts {
-            let own = part.removing { !moved.contains($0.setting) }
-            guard !own.entries.isEmpty || !FileParts.joinCopies.contains(name) else { continue }
-            result[name].entries += own.entries
-            result[name].files.merge(own.files) { stored, _ in stored }
-            result[name].included.merge(own.included) { stored, _ in stored }
-        }
-        return result
-    }
-}
-
-extension Submission {
-    /// The users in which an upgraded node differs from the nodes that were upgraded before it.
-    package func differingUsers(from present: SettingsBundle) throws(SettingsFaults) -> [String] {
-        let own = try present.converted(with: self.inputs).users()
-        let shared = try present.users()
-        return Set(own.names + shared.names).sorted().filter {
-            own.hash(of: $0) != shared.hash(of: $0) || own.stream(of: $0) != shared.stream(of: $0)
-        }
     }
 }
 

@@ -7,7 +7,7 @@
 //           Only root and the node's user can write to the data directory.
 // Format    a symbolic link "input-HASH" whose target has three lines: version, name and path. Root
 //           can create a link safely in another user's folder, and that user can replace it.
-// See       LinkedFiles, which submits the edits; Docs/Internals/Secrets.md#inputs.
+// See       LinkedFiles, which submits the edits; Docs/Internals/Secrets.md#the-files-of-the-nodes.
 
 import Glibc
 import Primitives

@@ -1,8 +1,8 @@
 // FileParts.swift - the parts of several settings files, by the names of those files.
 //
 // A name stands for the same part on all nodes: "posthouse.toml" for the main file, whatever its
-// path is, and "posthouse.d/NAME" for the others. A part stays when its file is emptied or deleted.
-// The empty part tells a new node with an old copy of the file that the file has been dealt with.
+// path is, and "posthouse.d/NAME" for the others. A part stays when its file is emptied or deleted,
+// and so shows that the cluster has been managed by files.
 //
 // Format    u8 format; a count of names, each with its part.
 // See       Docs/Internals/Secrets.md#parts.
@@ -60,7 +60,7 @@ package struct FileParts: Hashable, Sendable {
     var settings: Set<String> { Set(self.parts.values.flatMap(\.entries).map(\.setting)) }
 
     /// The files that the parts name, each with its path as the key.
-    package var contents: [(key: String, value: [UInt8])] {
+    var contents: [(key: String, value: [UInt8])] {
         self.parts.values.flatMap { Array($0.files) + Array($0.included) }
     }
 
@@ -71,15 +71,17 @@ package struct FileParts: Hashable, Sendable {
         return FileParts(self.parts.mapValues { $0.removing { settings.contains($0.setting) } })
     }
 
-    /// The certificates, keys and secrets that the parts name, sorted by their paths.
-    package var credentials: [(path: String, content: [UInt8])] {
-        var found: FilePart.Contents = [:]
-        for part in self.parts.values {
-            for (key, path) in part.namedFiles where SettingsBundle.isCredential(key: key) {
-                found[path] = part.files[path]
-            }
+    package var namesFiles: Bool {
+        self.parts.values.contains { $0.entries.contains { !$0.namedFiles.isEmpty } }
+    }
+
+    /// The files that the parts name, each with its key. An unreadable file has no content.
+    package var namedFiles: [(key: String, path: String, content: [UInt8]?)] {
+        self.names.flatMap { name in
+            let part = self[name]
+            return part.namedFiles.withoutDuplicates(by: \.path).map { ($0, $1, part.files[$1]) }
+                + part.included.byName.map { ("alias.file", $0, $1) }
         }
-        return found.byName.map { ($0.key, $0.value) }
     }
 
     var usersFile: (path: String, content: [UInt8])? {
@@ -99,44 +101,25 @@ package struct FileParts: Hashable, Sendable {
     }
 
     /// Replaces the content of a file in all parts that have it.
-    package mutating func replace(_ path: String, with content: [UInt8]) {
+    mutating func replace(_ path: String, with content: [UInt8]) {
         for name in self.names where self[name].files[path] != nil {
             self[name].files[path] = content
         }
     }
 
-    /// Counts as submitted each of the given parts that another node has already stored.
-    package mutating func skipChanges(to ours: FileParts, storedIn stored: FileParts) {
-        for name in self.parts.keys.sorted() + ours.names {
-            let own = ours[name]
-            if stored.parts[name] == own.moved(to: own.otherPaths(in: stored[name])) {
-                self[name] = own
-            }
-        }
+    package func hasSameEntries(as other: FileParts?) -> Bool {
+        FileSet(self) == FileSet(other ?? FileParts())
     }
 
-    /// Returns these parts of an earlier version, to be stored after `newest`. The users stay as
-    /// they are now, as those of the commands do, so that no old password works again.
-    ///
-    /// - Parameter renews: an entry that has not changed keeps its newer certificates and secrets.
-    func restored(after newest: FileParts, renews: Bool) -> FileParts {
-        var restored = self
-        let users = newest.usersFile?.content
-        for (name, newer) in newest.parts {
-            var part = self[name]
-            let lasting = renews ? Set(newer.entries) : []
-            let repurposed = part.entries.filter { !lasting.contains($0) }.flatMap(\.namedFiles)
-            let unchanged = Set(repurposed.map(\.path))
-            for (key, path) in part.namedFiles
-            where SettingsBundle.isCredential(key: key) && !unchanged.contains(path) {
-                part.files[path] = newer.files[path]
-            }
-            for (key, path) in part.namedFiles where key == "relay.users" {
-                part.files[path] = users ?? part.files[path]
-            }
-            restored[name] = part
-        }
-        return restored
+    /// Adds the entries of other parts, behind those that these parts have.
+    func adding(_ other: FileParts) -> FileParts {
+        FileParts(
+            self.parts.merging(other.parts) { own, more in
+                FilePart(
+                    entries: own.entries + more.entries,
+                    files: own.files.merging(more.files) { first, _ in first },
+                    included: own.included.merging(more.included) { first, _ in first })
+            })
     }
 
     package var encoded: [UInt8] { self.pieces.reduce(into: []) { $0.append(contentsOf: $1) } }

@@ -16,8 +16,13 @@ package struct NodeFiles: Sendable {
     let hasFolder: Bool
     /// A file that has `[cluster]` makes the node a member, even if all keys there are shared.
     package let isClustered: Bool
-    let access: FileAccess
+    /// The names of the parts that are copies of another node's settings, from `join` of 0.6.0.
+    private(set) var copies = Set(FileParts.joinCopies)
+    package private(set) var access: FileAccess
     private let shared: [String: [PartEntry]]
+
+    /// `join` begins its file with these words.
+    package static let joinMark = "# Written by posthouse join"
 
     /// Fails only if a file cannot be read, or is not TOML.
     package init(_ path: String, _ access: FileAccess = .system) throws(SettingsFaults) {
@@ -37,6 +42,14 @@ package struct NodeFiles: Sendable {
         self.isClustered = documents.contains { $0["cluster"] != nil }
         // Any other failure has been reported above.
         self.hasFolder = (try? access.list(SettingsParser.folder(beside: path))) != nil
+        // An operator may have given the same name to a file.
+        let name = FileParts.joinCopies[0]
+        if shared[name] != nil, let file = FileParts.file(of: name, beside: path),
+            // The file has just been read.
+            (try? access.read(file))?.starts(with: Self.joinMark.utf8) == false
+        {
+            self.copies.remove(name)
+        }
     }
 
     /// The machine's keys of an earlier reading, for a member whose files are now faulty.
@@ -49,10 +62,25 @@ package struct NodeFiles: Sendable {
         self.hasFolder = true
     }
 
-    /// The files that have shared entries, without the copies that `join` of 0.6.0 has made.
-    package var filesWithSharedEntries: [(name: String, path: String)] {
-        self.machine.names.filter { self.shared[$0] != nil && !FileParts.joinCopies.contains($0) }
-            .map { ($0, FileParts.file(of: $0, beside: self.path) ?? self.path) }
+    /// The paths of the files that have shared entries, without the copies.
+    package var filesWithSharedEntries: [String] {
+        self.machine.names.filter { self.shared[$0] != nil && !self.copies.contains($0) }
+            .map { FileParts.file(of: $0, beside: self.path) ?? self.path }
+    }
+
+    /// The paths of all settings files, and of their folder.
+    package var paths: [String] {
+        self.machine.names.map { FileParts.file(of: $0, beside: self.path) ?? self.path }
+            + [SettingsParser.folder(beside: self.path)]
+    }
+
+    package func hasSameSharedEntries(as other: NodeFiles) -> Bool { self.shared == other.shared }
+
+    /// The same entries, whose named files are read in another way.
+    package func reading(through access: FileAccess) -> NodeFiles {
+        var files = self
+        files.access = access.withMemoryFiles
+        return files
     }
 
     /// Reads the files that the shared entries name.

@@ -1,4 +1,4 @@
-// PartEntry.swift - the smallest piece of a settings file that can change by itself.
+// PartEntry.swift - the smallest piece of a settings file that is compared by itself.
 //
 // An entry is one key of a single table, one table of a repeated one, or one element of a list to
 // which several files may add. Such a list also has an entry with no element, because an empty
@@ -77,13 +77,16 @@ struct PartEntry: Hashable, Sendable {
         return Identity(setting: self.setting, values: values)
     }
 
-    func replacingPaths(_ replace: (String) -> String) -> PartEntry {
+    func replacingPaths(_ replace: (_ key: String, _ path: String) -> String) -> PartEntry {
         guard !self.namedFiles.isEmpty else { return self }
-        let value = self.value.replacingHeldTexts(at: self.setting) { _, content, text in
-            content == .file ? replace(text) : text
+        let value = self.value.replacingHeldTexts(at: self.setting) { key, content, text in
+            content == .file ? replace(key, text) : text
         }
         return Self(section: self.section, kind: self.kind, value: value, lines: self.lines)
     }
+
+    /// Equal for entries that differ only in the paths of their files.
+    var shape: PartEntry { self.replacingPaths { _, _ in "-" } }
 
     /// Compares two entries of one identity, whatever their spelling.
     func meansSame(as other: PartEntry) -> Bool {
@@ -98,32 +101,6 @@ struct PartEntry: Hashable, Sendable {
         hasher.combine(self.section)
         hasher.combine(self.kind)
         hasher.combine(self.value)
-    }
-}
-
-// MARK: Merging
-
-extension PartEntry {
-    /// Returns our entries. A table that both sides have edited gets the edited keys of both.
-    static func mergingTables(base: [Self], ours: [Self], theirs: [Self]) -> [Self] {
-        func edits(_ entries: [Self], against others: [Self]) -> [Identity: RawNode] {
-            let known = Set(others)
-            let tables = entries.filter { $0.kind == .table && !known.contains($0) }
-            return Dictionary(tables.map { ($0.identity, $0.value) }) { first, _ in first }
-        }
-        guard theirs != base, theirs != ours else { return ours }
-        let (before, newer) = (edits(base, against: ours), edits(theirs, against: base))
-        return ours.map { entry in
-            guard let old = before[entry.identity], var value = newer[entry.identity] else {
-                return entry
-            }
-            for key in (old.entries + entry.value.entries).map(\.key)
-            where entry.value[key] != old[key] {
-                value[key] = entry.value[key]
-            }
-            let lines = value == entry.value ? entry.lines : [entry.line]
-            return Self(section: entry.section, kind: .table, value: value, lines: lines)
-        }
     }
 }
 

@@ -69,6 +69,9 @@ package struct SettingsBundle: Hashable, Sendable {
 
     init(parts: FileParts) { self.parts = parts }
 
+    /// Unlike a bundle without parts, this one is not converted with a node's files.
+    package static let withoutSettings = SettingsBundle(parts: FileParts())
+
     private static let format: UInt8 = 1
     /// `written` and `parts` are encoded as files that no setting can name.
     private static let writtenName = "\0written"
@@ -224,7 +227,7 @@ package struct SettingsBundle: Hashable, Sendable {
     }
 
     /// - Parameter key: one that names a file.
-    static func isCredential(key: String) -> Bool {
+    package static func isCredential(key: String) -> Bool {
         Self.credentialEndings.contains(where: key.hasSuffix)
     }
 
@@ -237,12 +240,19 @@ package struct SettingsBundle: Hashable, Sendable {
             in: self.parsed(version: nil).reading, path: Self.name(ofVersion: nil))
     }
 
-    /// Returns this earlier version, to be stored again after `newest`.
+    /// Returns the commands' part of this earlier version, with the files' part of the newest.
     ///
-    /// - Parameter renews: see `FileParts.restored`.
-    package func restoringParts(after newest: SettingsBundle, renews: Bool) -> SettingsBundle {
+    /// If that undoes or repeats an adoption, the adopted settings move between the parts as well.
+    package func rolledBack(from newest: SettingsBundle) throws(SettingsFaults) -> SettingsBundle {
         var bundle = self
-        bundle.parts = self.parts?.restored(after: newest.parts ?? FileParts(), renews: renews)
+        bundle.parts = newest.parts
+        guard let old = self.parts, let parts = newest.parts,
+            self.adoptedHashes != newest.adoptedHashes
+        else { return bundle }
+        let returned = try old.adopted(by: newest.adoptedHashes).subtracting(parts.settings)
+        let adopted = try parts.adopted(by: self.adoptedHashes).subtracting(old.settings)
+        bundle.parts = parts.removing(adopted).adding(
+            old.removing(old.settings.subtracting(returned)))
         return bundle
     }
 

@@ -71,8 +71,6 @@ package struct JoinAnswer: Document {
     /// Both are PEM.
     package var authority = ""
     package var certificate = ""
-    /// The names of the files of which the cluster has parts.
-    package var storedFiles: [String]?
     /// For a `tokenID`: SHA-256 of the node's certificate, and the proof for it. Both in base 64.
     package var fingerprint = ""
     package var proof = ""
@@ -98,7 +96,6 @@ package struct JoinAnswer: Document {
         visitor.visit("seeds", &self.seeds)
         visitor.visit("authority", &self.authority)
         visitor.visit("certificate", &self.certificate)
-        visitor.visitIfPresent("stored_files", &self.storedFiles)
         visitor.visit("fingerprint", &self.fingerprint)
         visitor.visit("proof", &self.proof)
         visitor.visit("issuer", &self.issuer)

@@ -44,7 +44,7 @@ extension API {
 
     package static let rollbackConfig = HTTPEndpoint(
         .post, "/v1/config/rollback", name: "rollBackConfig", topic: "Settings",
-        permission: .administer, summary: "Stores an earlier version again, as a new one.",
+        permission: .administer, summary: "Stores the commands' part of an earlier version again.",
         request: ConfigRollbackRequest.self, answer: ConfigChangeDocument.self,
         errors: [.noSuchVersion, .badSettings] + .ofChanging,
         details: "A certificate or secret file that was renewed since keeps its newer content, "
@@ -53,11 +53,11 @@ extension API {
     package static let submitConfig = HTTPEndpoint(
         .post, "/v1/config/submit", name: "submitConfig", topic: "Settings",
         permission: .administer,
-        summary: "Makes this node's settings files count for all nodes, as they are now.",
+        summary: "Makes this node the source, whose files apply on all nodes.",
         request: ConfigSubmitRequest.self, answer: ConfigChangeDocument.self,
         errors: [.badSettings] + .ofChanging,
-        details: "A start or a reload submits only what has changed in the node's files. This "
-            + "also undoes the changes that other nodes have made to files of the same names.")
+        details: "The node's files replace all settings and DKIM keys that files have provided. If "
+            + "the node has no such files, the request needs `force`.")
 
     package static let adoptConfig = HTTPEndpoint(
         .post, "/v1/config/adopt", name: "adoptConfig", topic: "Settings", permission: .administer,

@@ -32,6 +32,8 @@ package struct ClusterDocument: Document {
     package var node = ""
     package var featureLevel: Int?
     package var featureLevelNewest: Int?
+    package var filesSource: String?
+    package var filesNode: String?
     package var local = Local()
     /// Both nil if no node has a zone.
     package var canLoseZone: Bool?
@@ -73,6 +75,11 @@ package struct ClusterDocument: Document {
         visitor.visit("node", &self.node, "The answering node.")
         visitor.visit("feature_level", &self.featureLevel)
         visitor.visit("feature_level_newest", &self.featureLevelNewest)
+        visitor.visitIfPresent(
+            "files_source", &self.filesSource,
+            "Whose [files](../Guides/Files.md) apply: `node` or `majority`. Absent if no files "
+                + "apply by themselves.")
+        visitor.visitIfPresent("files_node", &self.filesNode, "The node, if the source is `node`.")
         visitor.visit("local", &self.local, "What the answering node knows without a quorum.")
     }
 }

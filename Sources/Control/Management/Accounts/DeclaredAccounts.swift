@@ -41,9 +41,7 @@ extension AccountService: DeclaredRows {
         let removed = self.accounts.settings.accounts.filter { !names.contains($0.name) }
         plan.warnings += removed.map(Self.warning(onRemoving:))
         let dedicated = Set(settings.accounts.map(\.options.pool) + others.map(\.pool))
-        let shared = dedicated.compactMap(settings.fault(ofDedicating:)).map {
-            "an account has a pool that is not its own: \($0)"
-        }
+        let shared = dedicated.compactMap { Self.objection(toPool: $0, settings) }
         // With one pool, nobody can expect that other mail has other addresses.
         if settings.pools.count > 1 { plan.conflicts += shared } else { plan.warnings += shared }
         let pools = Set(settings.pools.map(\.name) + [""])
@@ -52,6 +50,30 @@ extension AccountService: DeclaredRows {
             "no [[pool]] is named \(pool), so the default pool sends the mail of \(all[0].name)"
                 + (all.count > 1 ? " and of \(all.count - 1) more accounts" : "")
         }
+    }
+
+    package static func faults(in settings: Settings) -> [DeclarationFault] {
+        DeclarationFault.all(in: settings.accounts, of: "account") { declared throws(APIError) in
+            var row = AccountRow(name: declared.name, createdAt: SystemClock.wallTime())
+            try Self.giveOptions(of: declared, to: &row)
+            if settings.pools.count > 1, let why = Self.objection(toPool: row.pool, settings) {
+                throw .invalid(why)
+            }
+        }
+    }
+
+    private static func objection(toPool name: String, _ settings: Settings) -> String? {
+        settings.fault(ofDedicating: name).map {
+            "an account has a pool that is not its own: \($0)"
+        }
+    }
+
+    private static func giveOptions(of declared: Settings.Account, to row: inout AccountRow)
+        throws(APIError)
+    {
+        guard Self.isName(declared.name) else { throw .invalid("a name needs more than dots") }
+        row.options = declared.options.resolved
+        try row.allow(row.options.senders)
     }
 
     private func plan(
@@ -65,13 +87,11 @@ extension AccountService: DeclaredRows {
             row.keepsSuppressions = false
             if !former.isOwn, old != nil || former.keepsSuppressions { row = former.asOwnSuccessor }
         }
-        row.options = declared.options.resolved
+        try Self.giveOptions(of: declared, to: &row)
         (row.isDeclared, row.isDisabled) = (true, false)
         // Otherwise the platform's limits would change what the settings state.
         row.hasFixedLimits = !row.platform.isEmpty
-        try row.allow(row.options.senders)
         guard row != old else { return }
-        guard Self.isName(name) else { throw APIError.invalid("a name needs more than dots") }
         if let old {
             try await self.check(row, replacing: old)
             if old.isOwn, !row.isOwn {

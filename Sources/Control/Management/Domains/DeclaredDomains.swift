@@ -52,6 +52,23 @@ package struct DeclaredDomains: DeclaredRows {
         }
     }
 
+    package static func faults(in settings: Settings) -> [DeclarationFault] {
+        DeclarationFault.all(in: settings.domains, of: "domain") { domain throws(APIError) in
+            _ = try Self.key(of: domain)
+        }
+    }
+
+    private static func key(of domain: Settings.Domain) throws(APIError) -> RequestedDKIMKey {
+        var request = DomainKeyRequest()
+        request.selector = domain.selector
+        request.privateKey = domain.privateKey
+        request.isVerified = domain.isVerified
+        let wanted = try RequestedDKIMKey(adding: domain.name, request, for: domain.account)
+        // A name that is too long must not fail the batch.
+        _ = try wanted.name(for: .rsa, at: SystemClock.wallTime())
+        return wanted
+    }
+
     private static func subject(_ name: String, of account: String?) -> String {
         "domain \(name)" + (account.map { " of \($0)" } ?? "")
     }
@@ -61,14 +78,8 @@ package struct DeclaredDomains: DeclaredRows {
         _ found: Versioned<SigningDomain>?, to domain: Settings.Domain, _ subject: String,
         _ owners: DeclaredOwners
     ) async throws -> DeclarationPlan.Change {
-        var request = DomainKeyRequest()
-        request.selector = domain.selector
-        request.privateKey = domain.privateKey
-        request.isVerified = domain.isVerified
-        let wanted = try RequestedDKIMKey(adding: domain.name, request, for: domain.account)
+        let wanted = try Self.key(of: domain)
         let old = found?.row ?? SigningDomain(domain.name, account: domain.account ?? "")
-        // A name that is too long must not fail the batch.
-        _ = try wanted.name(for: .rsa, at: SystemClock.wallTime())
         let selector = wanted.name?.selector
         if old.keys.contains(where: { $0.selector == selector && $0.kind != wanted.kind.rawValue })
         {

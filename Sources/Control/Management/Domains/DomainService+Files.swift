@@ -8,6 +8,7 @@
 package import API
 import Cluster
 import DKIM
+package import Directories
 import MailQueue
 import Networking
 import NodeAPI
@@ -15,7 +16,7 @@ import OpenSSL
 import Primitives
 import QueueModel
 package import Settings
-import Tables
+package import Tables
 import Tenants
 
 /// A key that a file provides or has provided.
@@ -51,16 +52,6 @@ extension DomainService {
     /// An adoption changes this many domains in one entry of the log.
     private static let adoptionsPerBatch = 32
     private static let adoptedNamesMax = 5
-
-    /// Call when the node has started, and before it opens its listeners.
-    package func submitKeyFilesAtStart() async {
-        await self.input?.begin()
-        self.watchKeyFiles()
-    }
-
-    package func reloadKeyFiles(_ settings: Settings) async {
-        await self.input?.reload(settings.dkim.keys)
-    }
 
     func keysOfFiles(of account: String?) async -> KeysOfFiles {
         guard account == nil else { return KeysOfFiles() }
@@ -130,7 +121,6 @@ extension DomainService {
     }
 
     private func adoptableKeys(again: Bool) async throws -> [(domain: String, keys: [KnownKey])] {
-        try await self.input?.submit()
         if let fault = await self.input?.files.faults.first {
             throw NodeError.conflict("\(fault); fix or delete it, and run the command again")
         }
@@ -145,4 +135,18 @@ extension DomainService {
             return keys.isEmpty ? nil : (row.name, keys.map(\.key))
         }
     }
+}
+
+extension DomainService: KeyFileSet {
+    package func scanKeyFiles(_ pattern: KeyPattern) async { await self.input?.scan(pattern) }
+
+    package func compareKeyFiles() async throws -> KeyFileComparison {
+        try await self.input?.compare() ?? KeyFileComparison()
+    }
+
+    package func storeKeyFiles(if conditions: TableBatch) async throws {
+        try await self.input?.store(if: conditions)
+    }
+
+    package func expectKeyFiles(_ isExpected: Bool) async { await self.input?.expect(isExpected) }
 }

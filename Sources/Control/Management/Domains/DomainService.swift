@@ -40,7 +40,7 @@ package final class DomainService: SESDomains {
     private struct Parts {
         let resolver: Resolver
         let input: KeyFileInput
-        var tasks: [Task<Void, Never>]
+        let checks: Task<Void, Never>
     }
 
     let node: NodeAccess
@@ -58,24 +58,15 @@ package final class DomainService: SESDomains {
     package func use(_ settings: Settings) { self.settings.withLock { $0 = settings } }
 
     /// Call once, before the node starts.
-    package func start(_ settings: Settings, resolver: Resolver, signer: some KeyFileObserver) async
-    {
+    package func start(_ settings: Settings, resolver: Resolver, signer: some KeyFileObserver) {
         let input = KeyFileInput(self.node, settings, signer: signer)
-        await input.prepare()
         self.parts.withLock {
             $0 = Parts(
-                resolver: resolver, input: input, tasks: [Task { await DomainChecks(self).run() }])
+                resolver: resolver, input: input, checks: Task { await DomainChecks(self).run() })
         }
     }
 
-    func watchKeyFiles() {
-        let task = Task<Void, Never> { await self.input?.run() }
-        self.parts.withLock { $0?.tasks.append(task) }
-    }
-
-    package func stop() {
-        for task in self.parts.withLock({ $0?.tasks }) ?? [] { task.cancel() }
-    }
+    package func stop() { self.parts.withLock { $0?.checks }?.cancel() }
 
     var resolver: Resolver? { self.parts.withLock { $0?.resolver } }
     var input: KeyFileInput? { self.parts.withLock { $0?.input } }

@@ -1,20 +1,18 @@
-// KeyFileInput.swift - stores the changes of this node's DKIM key files in the cluster.
+// KeyFileInput.swift - compares this node's DKIM key files with the cluster, and stores them.
 //
-// The node reads its key files at its start, at each reload, and every 5 seconds. It compares them
-// with its last submission, and changes the rows of the affected domains. For example, an operator
-// runs `dkim new example.com` on one node. Within 5 seconds the domain's row has the key, and all
-// nodes sign with it once its DNS record is published.
+// The keys are a part of the node's set of files, so they are stored only while that set applies.
+// For example, an operator runs `dkim new example.com` on a single node. Within 5 seconds the
+// domain's row has the key, and it signs once its DNS record is published.
 //
-// No mail may leave unsigned while a key is on its way into the cluster:
+// A fault must not make mail leave unsigned. So a stored key whose file cannot be read, or whose
+// folder is missing, still belongs to this node's set. And if the cluster cannot store a key that
+// should apply, the mail that needs it waits.
 //
-// 1. A starting node with key files handles no mail until it has submitted them.
-// 2. The signer learns of each file before the file is submitted. If the cluster cannot store the
-//    key, the mail that needs it waits, and this type tries again after each scan.
-//
-// See       DKIM/KeySubmission.swift, which decides; Docs/Internals/Secrets.md#key-files.
+// See       DKIM/KeySubmission.swift, which changes one row; Docs/Internals/Secrets.md#key-files.
 
 import Cluster
 import DKIM
+import Directories
 import Logging
 import MailQueue
 import Networking
@@ -24,18 +22,16 @@ import QueueModel
 import Settings
 import Tables
 
+/// The caller must make one call at a time.
 actor KeyFileInput {
     private enum Limit {
-        static let scanInterval = Duration.seconds(5)
         /// A batch has room for this many keys of the largest size, and for one more domain.
         static let keysPerBatch = 256
-        /// Other nodes submit the same files, and DNS checks change the same rows.
+        /// Other nodes store the same files, and DNS checks change the same rows.
         static let attempts = 10
-        /// File times come from a coarser clock, so a removal is dated this much earlier.
-        static let clockSlack = Duration.seconds(1)
     }
 
-    /// The state of the cluster that a submission depends on.
+    /// The state of the cluster that a comparison depends on.
     private struct ClusterKeys: Sendable {
         let stored: StoredKeys
         /// What the nodes have announced while they ran release 0.6.0.
@@ -45,107 +41,69 @@ actor KeyFileInput {
     }
 
     private let node: NodeAccess
-    private let data: String
     private let signer: any KeyFileObserver  // existential: the signer lives in Delivery
     private var pattern: KeyPattern
     /// The files as of the last scan.
     private(set) var files = KeyFiles()
     private(set) var filesByDomain: [String: [KeyFile]] = [:]
-    private var scannedAt = SystemClock.wallTime()
-    /// This is nil until the node has submitted a key.
-    private var submitted: SubmittedKeys?
-    private var isStarting = true
-    /// The digests of the cluster's state for which the present files need no submission.
-    private var settled: [UInt64]?
+    private var hasScanned = false
+    /// When this process has seen each file appear. File times would also change with a remount.
+    private var appeared: [KnownKey: WallTime] = [:]
+    /// The last comparison of the present files, and the changes that would store them.
+    private var compared: (digests: [UInt64], result: KeyFileComparison, due: [KeySubmission])?
+    /// What the signer has been told about the present files.
+    private var isExpected: Bool?
     /// For each subject, the sentences that are already in the log.
     private var logged: [String: Set<String>] = [:]
-    private var running: Task<Void, any Error>?
 
     init(_ node: NodeAccess, _ settings: Settings, signer: any KeyFileObserver) {
         self.node = node
-        self.data = settings.node.data
         self.signer = signer
         self.pattern = settings.dkim.keys
     }
 
-    /// Call before the node starts.
-    func prepare() async {
-        let record = await BlockingWork.run { [data] in Result { try SubmittedKeys.read(in: data) }
-        }
-        do {
-            self.submitted = try record.get()
-        } catch {
-            self.log(.error, "the record of submitted DKIM keys cannot be read", ["\(error)"])
-        }
-        await self.scan(self.pattern)
-        let hasKeys = !self.files.files.isEmpty || self.submitted?.keys.isEmpty == false
-        if hasKeys { await self.node.withholdMailForKeys(true) }
-    }
-
-    /// Call when the node has started. Returns when the files are stored or refused.
-    func begin() async {
-        for _ in 0..<Limit.attempts {
-            let error = await self.submitOrLog() as? NodeError
-            guard error == .noQuorum || error == .timedOut || error == .starting else { break }
-        }
-        await self.node.withholdMailForKeys(false)
-    }
-
-    /// Runs until the task is cancelled.
-    func run() async {
-        while await Periodic.wait(Limit.scanInterval) { await self.submitOrLog() }
-    }
-
-    func reload(_ pattern: KeyPattern) async {
-        self.pattern = pattern
-        await self.submitOrLog()
-    }
-
-    /// Reads the files, and stores their changes. Calls run one after the other.
-    func submit() async throws {
-        let task = Task { [earlier = self.running] in
-            _ = await earlier?.result
-            let pattern = self.pattern
-            await self.scan(pattern)
-            try await self.storeChanges(foundBy: pattern)
-        }
-        self.running = task
-        try await task.value
-    }
-
-    @discardableResult
-    private func submitOrLog() async -> (any Error)? {
-        let subject: Logger.Message = "the DKIM key files are not stored yet; their mail waits"
-        do {
-            try await self.submit()
-            self.log(.error, subject, [])
-            return nil
-        } catch {
-            if error as? NodeError != .stopping { self.log(.error, subject, ["\(error)"]) }
-            return error
-        }
-    }
-
     // MARK: The files.
 
-    private func scan(_ pattern: KeyPattern) async {
+    func scan(_ pattern: KeyPattern) async {
         let before = self.files
-        self.scannedAt = SystemClock.wallTime()
-        let (files, hasChanged) = await BlockingWork.run { [signer] in
+        let (files, hasChanged) = await BlockingWork.run {
             var files = before
             files.scan(pattern)
-            let hasChanged = files.keys != before.keys || files.faults != before.faults
-            if hasChanged { signer.expect(files) }
-            return (files, hasChanged)
+            return (files, files.keys != before.keys || files.faults != before.faults)
         }
+        let (isFirst, now) = (!self.hasScanned, SystemClock.wallTime())
+        self.hasScanned = true
         self.files = files
+        self.pattern = pattern
         self.log(.error, "a DKIM key cannot be read", files.faults)
         self.log(.warning, "a DKIM key is unsafe", files.files.flatMap(\.warnings))
+        // A stored key without a file may have gained or lost its folder.
+        let lacksFiles = self.logged["\(Self.missing)"]?.isEmpty == false
+        if lacksFiles && !(self.node.isClustered && files.files.isEmpty)
+            || self.compared?.result.removesKeys == true
+        {
+            self.compared = nil
+        }
         guard hasChanged else { return }
-        self.settled = nil
+        self.compared = nil
+        self.isExpected = nil
+        let known = Set(before.keys.map(\.key))
+        self.appeared = Dictionary(
+            files.keys.map {
+                ($0.key, isFirst || known.contains($0.key) ? self.appeared[$0.key] : now)
+            }
+        ) { first, _ in first }.compactMapValues(\.self)
         self.filesByDomain = Dictionary(grouping: files.files.filter { $0.content != nil }) {
             $0.name?.domain ?? ""
         }
+        self.node.logger.notice("DKIM keys read", metadata: ["count": "\(files.keys.count)"])
+    }
+
+    func expect(_ isExpected: Bool) async {
+        guard isExpected != self.isExpected else { return }
+        self.isExpected = isExpected
+        let files = isExpected ? self.files : self.files.unusable
+        await BlockingWork.run { [signer] in signer.expect(files) }
     }
 
     /// Logs each sentence once, for as long as it holds.
@@ -158,8 +116,9 @@ actor KeyFileInput {
 
     // MARK: The rows.
 
-    private func readCluster() async throws -> ClusterKeys {
-        try await self.node.read { queue, _ in
+    /// An outdated state does no harm, because each change has conditions.
+    private func readCluster() async -> ClusterKeys {
+        await self.node.peek { queue, _ in
             let tables = [SigningDomain.table, AdoptedObject.table, SealKeyringRow.table]
             let digests = tables.map { queue.records.tables.digest(of: $0) }
             return ClusterKeys(
@@ -168,46 +127,58 @@ actor KeyFileInput {
         }
     }
 
-    private func storeChanges(foundBy pattern: KeyPattern) async throws {
-        // Another pattern may be a mistake, so the files that it does not find are not deleted.
-        var earlier = self.submitted?.pattern == pattern.text ? self.submitted?.keys ?? [] : []
-        var cluster = try await self.readCluster()
-        // A removed key whose file is gone is forgotten, so that the file can be put back.
-        let seen = Set(self.files.files.map(\.name))
-        earlier.removeAll {
-            !seen.contains($0.key.name) && $0.key.origin(in: cluster.stored).isRemoved
-        }
-        let keys = self.files.keys(keeping: earlier) + self.overwritten(earlier, cluster.stored)
-        let record = SubmittedKeys(pattern: pattern.text, keys: keys)
-        let hasChanged = self.submitted.map { $0 != record } ?? !record.keys.isEmpty
-        if hasChanged {
-            try await self.node.awaitCurrentState()
-            cluster = try await self.readCluster()
-        }
-        guard hasChanged || cluster.digests != self.settled else { return }
-        let present = Set(record.keys.map(\.key))
-        let deleted = earlier.map(\.key).filter { !present.contains($0) }
-        let due = self.submissions(deleting: deleted, cluster).filter {
-            self.isDue($0, cluster.stored)
-        }
+    func compare() async throws -> KeyFileComparison {
+        var cluster = await self.readCluster()
+        if let compared, compared.digests == cluster.digests { return compared.result }
+        if try await self.convertAnnouncedList(cluster) { cluster = await self.readCluster() }
+        let stored = cluster.stored
+        let earlier = stored.domains.all(prefix: RowKey("")).flatMap(stored.keysFromFiles)
+            .map { DatedKey($0, time: WallTime(milliseconds: 0)) }
+        let counting = self.countingKeys(stored)
+        let kept = self.files.keys(keeping: earlier).dropFirst(self.files.keys.count)
+        let own = Set((counting + kept).map(\.key))
+        let lingering = Set(self.overwritten(earlier, stored).map(\.key))
+        let deleted = earlier.map(\.key).filter { !own.contains($0) && !lingering.contains($0) }
+        var result = KeyFileComparison()
+        let names = own.map { "\($0.name) \(Base64.text($0.fingerprint))\n" }.sorted()
+        result.digest = SHA256.digest(Array(names.joined().utf8))
+        result.isEmpty = counting.isEmpty
+        result.removesKeys = !deleted.isEmpty
+        result.hasStoredKeys = !earlier.isEmpty
+        let added = counting.map(\.key).filter { $0.origin(in: stored) != .file }
+        result.differing =
+            added.map { "the DKIM key \($0.name) (\(self.path(of: $0)))" }
+            + deleted.map { "the DKIM key \($0.name) (missing at \(self.path(of: $0)))" }
+        let due = Self.submissions(of: counting, deleting: deleted, cluster)
+        self.compared = (cluster.digests, result, due.filter { self.isDue($0, stored) })
+        self.logUnusedFiles(counting: counting, kept: kept.map(\.key), stored)
+        return result
+    }
+
+    func store(if conditions: TableBatch) async throws {
+        _ = try await self.compare()
+        guard let due = self.compared?.due, !due.isEmpty else { return }
+        self.compared = nil
+        try await self.store(due, if: conditions)
+    }
+
+    private func store(_ due: [KeySubmission], if conditions: TableBatch) async throws {
         var surplus: [KnownKey] = []
-        for slice in Self.batches(of: due, cluster.stored) {
-            surplus += try await self.store(slice)
+        for slice in Self.batches(of: due, await self.readCluster().stored) {
+            surplus += try await self.store(slice: slice, if: conditions)
         }
-        if !due.isEmpty {
-            await self.node.waitUntilPeersApply()
-            cluster = try await self.readCluster()
-        }
-        if hasChanged {
-            try await BlockingWork.run { [data] in Result { try record.write(in: data) } }.get()
-            self.submitted = record
-            self.node.logger.notice("DKIM keys read", metadata: ["count": "\(present.count)"])
-        }
-        self.isStarting = false
-        try await self.shortenAnnouncedList(cluster)
-        self.settled = cluster.digests
-        self.logUnusedFiles(surplus: surplus, cluster.stored)
-        self.logMissingFiles(of: record, cluster.stored)
+        await self.node.waitUntilPeersApply()
+        self.log(
+            .error, "a domain has too many DKIM keys; delete its old key files",
+            surplus.map { "\($0.name) is not stored" })
+    }
+
+    private func path(of key: KnownKey) -> String {
+        self.pattern.path(domain: key.name.domain, selector: key.name.selector)
+    }
+
+    private func countingKeys(_ stored: StoredKeys) -> [DatedKey] {
+        self.files.keys.filter { $0.key.origin(in: stored).admits(fileOf: self.appeared[$0.key]) }
     }
 
     /// A key whose file now has another key goes on signing until that key's record is published.
@@ -223,25 +194,20 @@ actor KeyFileInput {
         }
     }
 
-    private func submissions(deleting deleted: [KnownKey], _ cluster: ClusterKeys)
-        -> [KeySubmission]
-    {
-        let before = Set(self.submitted?.keys.map(\.key) ?? [])
-        let mayRevive = self.submitted != nil || !self.isStarting
+    private static func submissions(
+        of keys: [DatedKey], deleting deleted: [KnownKey], _ cluster: ClusterKeys
+    ) -> [KeySubmission] {
         var submissions: [String: KeySubmission] = [:]
-        for found in self.files.files {
-            guard let dated = found.content?.dated else { continue }
-            var file = KeySubmission.File(dated)
-            if mayRevive, !before.contains(dated.key) { file.appeared = found.appeared }
+        for dated in keys {
             let domain = dated.key.name.domain
-            submissions[domain, default: KeySubmission(domain)].files.append(file)
+            submissions[domain, default: KeySubmission(domain)].files.append(dated)
         }
         for key in deleted {
             let domain = key.name.domain
             submissions[domain, default: KeySubmission(domain)].deleted.append(key)
         }
         // In release 0.6.0, a key is as old as its oldest file on any node.
-        for dated in cluster.lists.flatMap(DatedKey.announced) where !before.contains(dated.key) {
+        for dated in cluster.lists.flatMap(DatedKey.announced) {
             submissions[dated.key.name.domain]?.backdate(to: dated)
         }
         return submissions.values.sorted { $0.domain < $1.domain }
@@ -274,18 +240,20 @@ actor KeyFileInput {
     }
 
     /// Changes some domains in one entry of the log. Returns the keys that have found no room.
-    private func store(_ submissions: [KeySubmission]) async throws -> [KnownKey] {
+    private func store(slice submissions: [KeySubmission], if conditions: TableBatch) async throws
+        -> [KnownKey]
+    {
         for _ in 0..<Limit.attempts {
             let keyring = try await self.node.seal.keyring()
-            let stored = try await self.readCluster().stored
-            var batch = TableBatch()
+            let stored = await self.readCluster().stored
+            var batch = conditions
             var changes: [KeySubmission.Change] = []
             for submission in submissions where self.isDue(submission, stored) {
                 changes.append(try self.add(submission, to: &batch, stored, keyring))
             }
-            guard !batch.isEmpty else { return changes.flatMap(\.surplus) }
+            guard batch != conditions else { return changes.flatMap(\.surplus) }
             let result = try await self.node.tables.change(batch)
-            if case .conflict = result { continue }
+            if case .conflict(let index) = result, index >= conditions.changes.count { continue }
             guard case .applied = result else { throw NodeError(result) }
             await self.node.updateSigner()
             for key in changes.flatMap(\.removed) {
@@ -316,8 +284,7 @@ actor KeyFileInput {
             batch.put(change.row, if: .unchanged(found))
         }
         for key in change.added { batch.put(key.fileRecord) }
-        let removedAt = self.scannedAt.milliseconds - Int64(Limit.clockSlack.inMilliseconds)
-        for key in change.removed { batch.put(key.removalRecord(at: removedAt)) }
+        for key in change.removed { batch.delete(AdoptedObject.self, key.fileRecord.key) }
         return change
     }
 
@@ -337,46 +304,52 @@ actor KeyFileInput {
         return entry
     }
 
-    /// Removes the stored keys from the list that this node has announced in release 0.6.0. A key
-    /// that is not stored yet stays in the list, so that its mail waits on all nodes.
-    private func shortenAnnouncedList(_ cluster: ClusterKeys) async throws {
+    /// Stores the keys that this node has announced in release 0.6.0, whichever files apply, and
+    /// removes them from its list. A key without a file stays there, so that its mail waits.
+    ///
+    /// - Returns: whether the node has such a list.
+    private func convertAnnouncedList(_ cluster: ClusterKeys) async throws -> Bool {
         let name = await self.node.state().name
-        guard let list = cluster.lists.first(where: { $0.node == name }) else { return }
+        guard let list = cluster.lists.first(where: { $0.node == name }) else { return false }
         let announced = DatedKey.announced(in: list)
+        let listed = Set(announced.map(\.key))
+        let keys = self.countingKeys(cluster.stored).filter { listed.contains($0.key) }
+        try await self.store(Self.submissions(of: keys, deleting: [], cluster), if: TableBatch())
+        let stored = await self.readCluster().stored
         let present = Set(self.files.keys(keeping: announced).map(\.key))
         let kept = announced.filter {
-            $0.key.origin(in: cluster.stored) == .unsubmitted && present.contains($0.key)
+            $0.key.origin(in: stored) == .unsubmitted && present.contains($0.key)
         }
         let unread = Set(kept.map(\.key)).subtracting(self.files.keys.map(\.key))
         self.log(
             .error, "a DKIM key file from before the upgrade is not found; its mail waits",
             unread.map { "\($0.name) is expected at \(self.pattern.text)" }.sorted())
-        guard kept != announced else { return }
-        _ = try await self.node.propose(.announceKeys(DatedKey.encode(kept)))
+        if kept != announced {
+            _ = try await self.node.propose(.announceKeys(DatedKey.encode(kept)))
+        }
+        return true
     }
 
-    private func logUnusedFiles(surplus: [KnownKey], _ stored: StoredKeys) {
-        self.log(
-            .error, "a domain has too many DKIM keys; delete its old key files",
-            surplus.map { "\($0.name) is not stored" })
+    private static let missing: Logger.Message =
+        "a DKIM key file is not found; its key stays in use"
+
+    private func logUnusedFiles(counting: [DatedKey], kept: [KnownKey], _ stored: StoredKeys) {
+        let counted = Set(counting.map(\.key))
         let ignored = self.files.files.filter { file in
-            file.content?.dated.key.origin(in: stored).isRemoved == true
+            guard let key = file.content?.dated.key else { return false }
+            return !counted.contains(key) && key.origin(in: stored).isRemoved
         }
         self.log(
             .warning, "a DKIM key file is ignored",
-            ignored.map { "the key of \($0.path) was removed; delete the file" })
-    }
-
-    private func logMissingFiles(of record: SubmittedKeys, _ stored: StoredKeys) {
+            ignored.map {
+                "the key of \($0.path) was removed; delete the file, or use domain add --key"
+            })
         let seen = Set(self.files.files.map(\.name))
-        let missing = record.keys.map(\.key).filter {
-            !seen.contains($0.name) && $0.origin(in: stored) == .file
-        }
         self.log(
-            .error, "a DKIM key file is not found; its key stays in use",
-            missing.map {
-                let path = self.pattern.path(domain: $0.name.domain, selector: $0.name.selector)
-                return "restore \(path), or run posthouse domain remove \($0.name.domain)"
+            // A node that has joined a cluster has none of its files.
+            self.node.isClustered ? .debug : .error, Self.missing,
+            kept.filter { !seen.contains($0.name) }.map {
+                "restore \(self.path(of: $0)), or run posthouse domain remove \($0.name.domain)"
             })
     }
 }

@@ -53,6 +53,12 @@ package struct DeclaredKeys: DeclaredRows {
         }
     }
 
+    package static func faults(in settings: Settings) -> [DeclarationFault] {
+        DeclarationFault.all(in: settings.apiKeys, of: "key") { key throws(APIError) in
+            try key.check()
+        }
+    }
+
     /// As with `key create`, a caller that is limited to networks grants only parts of them.
     private static func checkNetworks(
         of keys: [Settings.APIKey], since former: [Settings.APIKey], grantedBy caller: APIKey

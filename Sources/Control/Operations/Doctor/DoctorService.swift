@@ -133,7 +133,7 @@ package final class DoctorService: Sendable {
         let current = await self.config.reloader.current
         var settings = current.settings
         do throws(SettingsRefusal) {
-            let files = try await self.config.submitter.read()
+            let files = try await self.config.submitter.readSettings().submission
             let checked = try await BlockingWork.run {
                 Result { () throws(SettingsFaults) in
                     try files.checked(

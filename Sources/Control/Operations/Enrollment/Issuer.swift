@@ -120,7 +120,10 @@ final class Issuer: JoinResponder {
             return JoinAnswer(vouchingFor: certificate, secretHash: hash)
         }
         let (record, state) = try await self.find(node) { JoinToken.id(of: $0.secretHash) == id }
-        return JoinAnswer(vouchingFor: state.certificate, secretHash: record.secretHash)
+        var answer = JoinAnswer(vouchingFor: state.certificate, secretHash: record.secretHash)
+        // Only a repeated `join` needs it, and has other advice without it.
+        answer.authority = (try? await Self.authority(of: node).trusted()) ?? ""
+        return answer
     }
 
     private func find(
@@ -271,7 +274,6 @@ final class Issuer: JoinResponder {
         answer.cluster = state.cluster.name
         answer.seeds = state.seeds
         answer.issuer = "\(state.name)@\(state.address)"
-        answer.storedFiles = state.settings.origins.storedFiles
         return answer
     }
 }

@@ -69,7 +69,11 @@ extension QueueService {
             var filter = row.rule.filter
             filter.heldBy = cause
             let hold = QueueAction(verb: .hold, deliveries: [], reason: "", by: row.agent)
-            _ = try await self.act(hold, on: filter, dryRun: false, progress: nil)
+            do {
+                _ = try await self.act(hold, on: filter, dryRun: false, progress: nil)
+            } catch .noSuchAccount {
+                // The rule has outlived its account, and selects none of this mail.
+            }
         }
     }
 

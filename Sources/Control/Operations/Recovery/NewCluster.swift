@@ -65,7 +65,6 @@ package final class NewCluster {
             defer { new.disk.close() }
             try source(new.restore)
             try new.finish(after: old.header.position.index)
-            try InputRecord(kind: .restoredNode).write(to: replacement.draft, nil)
             try approve(new.lost)
         } catch {
             try replacement.discardDraft()

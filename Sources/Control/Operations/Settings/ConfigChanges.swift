@@ -37,19 +37,22 @@ enum ConfigChange: Sendable {
     case refresh(SettingsBundle)
     /// - Parameter isExact: whether renewed certificates and secrets are reverted too.
     case rollBack(to: UInt64, isExact: Bool)
-    /// - Parameter again: whether to include the objects that were adopted before.
-    case adopt(Submission, again: Bool)
-    /// A node's files change their parts.
+    /// - Parameters:
+    ///   - again: whether to include the objects that were adopted before.
+    ///   - submits: the node's files first replace the files' part.
+    case adopt(Submission, again: Bool, submits: Bool)
+    /// A node's files replace the files' part.
     case submit(Submission)
+    /// The files' part gets newer certificates.
+    case renew(FileParts)
 
     /// It returns to a stored version as that version was.
     fileprivate var isExact: Bool { if case .rollBack(_, true) = self { true } else { false } }
 
-    /// The node's files that the change stores.
-    var submission: Submission? {
+    fileprivate var isOfFiles: Bool {
         switch self {
-        case .adopt(let submission, _), .submit(let submission): submission
-        case .apply, .refresh, .rollBack: nil
+        case .adopt, .submit, .renew: true
+        case .apply, .refresh, .rollBack: false
         }
     }
 }
@@ -68,6 +71,20 @@ struct ConfigPlan: Sendable {
     fileprivate var adoptsAgain: Bool?
     /// What other parts still give to the lists that the change narrows.
     fileprivate(set) var narrowingNotes: [String] = []
+    /// Conditions and changes that are committed together with the version.
+    var rows = TableBatch()
+
+    /// Adds changes that are not in the version.
+    mutating func note(_ keys: [String], as note: String) {
+        for key in keys {
+            var change = ConfigChangeDocument.Change()
+            change.key = key
+            change.note = note
+            self.document.changes.append(change)
+            self.document.isUnchanged = false
+        }
+        if self.summary.isEmpty { self.summary = "files: \(SettingsStatus.list(keys))" }
+    }
 }
 
 extension ConfigService {
@@ -86,7 +103,7 @@ extension ConfigService {
         (plan.document.base, plan.document.version) = (newest?.number ?? 0, newest?.number ?? 0)
         if let seen = options.base, seen != plan.document.base { throw Self.overtaken(by: newest) }
         let present = try newest.map(self.present)
-        if change.submission != nil, present?.isWhole == false,
+        if change.isOfFiles, present?.isWhole == false,
             present?.bundle.refersToFiles == true
         {
             throw APIError(
@@ -94,11 +111,13 @@ extension ConfigService {
                 "the files and secrets of version \(plan.document.base) are lost; give them again "
                     + "with posthouse config apply FILE, and then repeat this command")
         }
-        let old = try await self.withParts(present, plan.earlier)
+        // Only the first version of a node's files may be a conversion.
+        let isFirst = present == nil && !change.isOfFiles
+        let old = isFirst ? .withoutSettings : try await self.withParts(present, plan.earlier)
         let bundle = try await self.bundle(for: change, over: old, &plan)
         if !change.isExact { try Self.checkConditions(of: bundle, over: present?.bundle) }
-        if case .submit(let submission) = change {
-            guard self.isWorthStoring(bundle, of: submission, over: present?.bundle) else {
+        if case .submit = change {
+            guard bundle != present?.bundle else {
                 plan.document.isUnchanged = true
                 return plan
             }
@@ -117,7 +136,9 @@ extension ConfigService {
             try self.checkHeading(of: given.written ?? "", over: present.bundle, plan.earlier)
         }
         try await self.check(bundle, over: present?.bundle, for: change, options, &plan)
-        if case .adopt(_, let again) = change { try await self.planAdoption(again: again, &plan) }
+        if case .adopt(_, let again, _) = change {
+            try await self.planAdoption(again: again, &plan)
+        }
         plan.document.warnings += plan.narrowingNotes
         plan.document.isUnchanged = plan.bundle == nil && plan.document.adopted.isEmpty
         plan.summary = Self.summary(of: change, plan.document)
@@ -141,13 +162,13 @@ extension ConfigService {
             try await self.checkLevel(of: bundle.features(on: own ?? settings), known: inUse)
         }
         // A file may name a table that its node loads next.
-        if let own, !isForced, change.submission == nil {
+        if let own, !isForced, !change.isOfFiles {
             try Self.checkTables(of: own, over: settings)
         }
         if let own, !isForced { try Self.checkNewDomains(of: own, over: settings) }
         plan.document.nodes = try await self.check(
             staged, isFirst: plan.earlier.isEmpty, isForced: isForced,
-            filesOver: change.submission == nil ? nil : present ?? SettingsBundle())
+            filesOver: change.isOfFiles ? present ?? SettingsBundle() : nil)
         if own == nil, !settings.apiKeys.isEmpty || bundle.text.contains("[[key]]") {
             throw APIError(
                 .badSettings,
@@ -222,7 +243,10 @@ extension ConfigService {
     }
 
     private func storeVersion(_ plan: ConfigPlan, by: String, audit: AuditRow) async throws {
-        guard let bundle = plan.bundle, let staged = plan.staged else { return }
+        guard let bundle = plan.bundle, let staged = plan.staged else {
+            if !plan.rows.isEmpty { try await self.node.tables.commit(plan.rows, audit: audit) }
+            return
+        }
         var rest = staged.bundle
         let (number, text) = (plan.document.base + 1, rest.text)
         rest.text = ""
@@ -235,7 +259,8 @@ extension ConfigService {
                 rest.encoded, for: SettingsVersion.table, RowKey(number: number)))
         let batch = try await self.reloader.pages.batch(
             storing: version, staged, after: plan.earlier)
-        guard let batch else { throw Self.overtaken(by: try await self.versions().last) }
+        guard var batch else { throw Self.overtaken(by: try await self.versions().last) }
+        batch.append(plan.rows)
         switch try await self.node.tables.change(batch, audit: audit) {
         case .applied: break
         case .conflict: throw Self.overtaken(by: try await self.versions().last)
@@ -290,18 +315,28 @@ extension ConfigService {
                 bundle = try self.withoutOldCopies(given, over: present, &plan).completed(
                     from: present)
             case .rollBack(let number, let isExact):
-                let old = try await self.restored(
-                    Self.find(number, in: plan.earlier), after: present,
-                    renews: !isExact && plan.document.base > number + 1)
+                let row = try Self.find(number, in: plan.earlier)
+                let old = try await self.restored(row, after: present)
                 bundle = isExact ? old : self.renewing(old, version: number, &plan)
-            case .adopt(let submission, _):
-                let draft = try await self.applying(submission, to: present).adopting(submission)
+                if let then = try self.bundle(of: row).parts, !then.hasSameEntries(as: bundle.parts)
+                {
+                    plan.document.warnings.append(
+                        "the settings from files have changed since version \(number), and stay as "
+                            + "they are; revert those files, and reload the nodes")
+                }
+            case .adopt(let submission, _, let submits):
+                let all = submits ? try await self.applying(submission, to: present) : present
+                let draft = try all.adopting(submission)
                 plan.document.left = draft.left
                 return draft.bundle
             case .submit(let submission):
                 let submitted = try await self.applying(submission, to: present)
-                plan.narrowingNotes = try submission.narrowingNotes(in: submitted)
+                plan.narrowingNotes = try submitted.narrowingNotes(since: present, mainFile: path)
                 return submitted
+            case .renew(let parts):
+                var renewed = present
+                renewed.parts = parts
+                return renewed
             }
             try bundle.refuseContradictions(mainFile: path)
             plan.narrowingNotes = try bundle.narrowingNotes(since: present, mainFile: path)
@@ -416,7 +451,7 @@ extension ConfigService {
             case .refresh: "refresh"
             case .rollBack(let number, _): "rollback to \(number)"
             case .adopt: "adopt"
-            case .submit: "files"
+            case .submit, .renew: "files"
             }
         let keys = found.changes.map { StoredNames.current($0.key) }
         let items = found.adopted.map { "\($0.count) × \($0.kind)" } + keys

@@ -3,7 +3,7 @@
 // A version that release 0.6.0 has stored has no parts, even if it follows one that has some. It
 // must not turn off the nodes' files, so it takes the parts of the last version that has some.
 //
-// See       Conversion.swift; Docs/Internals/Secrets.md#upgrade.
+// See       Conversion.swift; Docs/Internals/Secrets.md#upgrades-and-restores.
 
 import API
 import Cluster
@@ -13,18 +13,6 @@ import QueueModel
 import Settings
 import SettingsFiles
 import Tables
-
-/// An upgraded node differs from other nodes, so it must neither submit its files nor handle mail.
-struct UpgradeRefusal: APIErrorConvertible {
-    let refusal: SettingsRefusal
-
-    init(differing: [String], path: String) {
-        let fault = Submission.fault(ofUpgradeWith: differing)
-        self.refusal = SettingsRefusal(SettingsFaults(path: path, faults: [fault]))
-    }
-
-    var apiError: APIError { APIError(.badSettings, self.refusal.description) }
-}
 
 extension ConfigService {
     /// The result has no parts only if no node has converted its files yet.
@@ -45,7 +33,10 @@ extension ConfigService {
         // A version whose secrets are lost has no parts to take.
         var earlier = versions.reversed().lazy.compactMap { try? self.bundle(of: $0) }
             .first { $0.parts != nil }
-        if earlier == nil, case .lastSubmission = await self.submitter.basis {
+        // The cluster may no longer keep the version whose parts this node uses.
+        if earlier == nil, !versions.isEmpty,
+            await self.reloader.current.version?.bundle.parts != nil
+        {
             earlier = await self.reloader.current.bundle
         }
         guard let earlier, let parts = earlier.parts else { return bundle }
@@ -56,59 +47,35 @@ extension ConfigService {
     func applying(_ submission: Submission, to present: SettingsBundle) async throws
         -> SettingsBundle
     {
-        try await self.refuseDifferences(of: submission, from: present)
-        return try await BlockingWork.run { () -> Result<SettingsBundle, any Error> in
+        try await BlockingWork.run { () -> Result<SettingsBundle, any Error> in
             Result { try submission.checked(over: present, version: nil).bundle }
         }.get()
     }
 
-    /// Throws if a node with the data of 0.6.0 differs from the nodes that were upgraded before it.
-    private func refuseDifferences(of submission: Submission, from present: SettingsBundle)
-        async throws
-    {
-        guard present.parts != nil, submission.basis == .upgradedNode else { return }
-        // An adopted user counts from no file, so the files may differ in it.
-        let adopted = try await self.node.lastKnownRows(AdoptedObject.self)
-        let differing = try await BlockingWork.run { () -> Result<[String], any Error> in
+    /// Makes the checks of a node's files that need no other node.
+    func check(_ submission: Submission, over present: SettingsBundle) async throws {
+        let faults = try await BlockingWork.run { () -> Result<[String], any Error> in
             Result {
-                let haveOtherUsers = try submission.differingUsers(from: present).contains {
-                    adopted[AdoptedObject.key(.user, ClusterUsers.canonical($0))] == nil
-                }
-                return try submission.upgradeDifferences(from: present)
-                    + (haveOtherUsers ? ["relay.users"] : [])
+                let combined = try submission.checked(over: present, version: nil).settings
+                return self.declarations.faults(ofFilesIn: combined.settings)
             }
         }.get()
-        guard differing.isEmpty else {
-            throw UpgradeRefusal(differing: differing, path: submission.files.path)
-        }
+        guard faults.isEmpty else { throw SettingsRefusal(faults: faults) }
+        try await AdoptableUsers(self).refuseEdits(in: submission, since: present)
     }
 
-    /// A cluster without shared settings needs no version. After an upgrade it stores an empty one,
-    /// with which the next upgraded node compares its files.
-    func isWorthStoring(
-        _ bundle: SettingsBundle, of submission: Submission, over stored: SettingsBundle?
-    ) -> Bool {
-        guard stored == nil else { return bundle != stored }
-        return bundle.parts?.isEmpty == false
-            || self.node.isClustered && submission.basis == .upgradedNode
-    }
-
-    /// Returns an earlier version with the parts that it is to have after a rollback.
-    ///
-    /// - Parameter renews: see `FileParts.restored`.
-    func restored(_ row: SettingsVersion, after present: SettingsBundle, renews: Bool) async throws
+    /// Returns the commands' part of an earlier version, with the present files' part.
+    func restored(_ row: SettingsVersion, after present: SettingsBundle) async throws
         -> SettingsBundle
     {
-        var old = try self.bundle(of: row)
-        if old.parts == nil, var parts = present.parts {
-            // The rollback may end an adoption, whose lines are only in the nodes' files.
-            if old.adoptedHashes != present.adoptedHashes,
-                case .lastSubmission(let inputs) = await self.submitter.basis
-            {
-                parts = inputs
-            }
-            old = try old.converted(with: parts)
+        let old = try self.bundle(of: row)
+        guard old.parts == nil, var parts = present.parts else {
+            return try old.rolledBack(from: present)
         }
-        return old.restoringParts(after: present, renews: renews)
+        // The rollback may end an adoption, whose lines are only in the nodes' files.
+        if old.adoptedHashes != present.adoptedHashes, let inputs = await self.submitter.inputs {
+            parts = inputs
+        }
+        return try old.converted(with: parts)
     }
 }

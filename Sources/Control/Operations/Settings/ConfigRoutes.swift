@@ -1,6 +1,7 @@
 // ConfigRoutes.swift - shows and changes the settings that the cluster keeps.
 
 import API
+import Cluster
 package import HTTPServer
 import Hummingbird
 import HummingbirdCore
@@ -38,7 +39,7 @@ extension RouteList<ConfigService> {
                 let bundle = try SettingsBundle(body)
                 let change: ConfigChange =
                     body.isRefresh == true ? .refresh(bundle) : .apply(bundle)
-                return Response(json: try await service.make(call, change, body.options))
+                return Response(json: try await service.apply(call, change, body.options))
             })
         routes.add(API.rollbackConfig) { service, call, input in
             let isExact = input.body.options.force == true
@@ -46,26 +47,74 @@ extension RouteList<ConfigService> {
                 call, .rollBack(to: input.body.version, isExact: isExact), input.body.options)
         }
         routes.add(API.adoptConfig) { service, call, input in
-            let files = try await service.readFiles(basis: nil)
-            return try await service.make(
-                call, .adopt(files, again: input.body.again == true), input.body.options)
+            try await service.adopt(call, again: input.body.again == true, input.body.options)
         }
         routes.add(API.submitConfig) { service, call, input in
-            let files = try await service.readFiles(basis: .operatorsWish)
-            return try await service.make(call, .submit(files), input.body.options)
+            try await service.submit(call, input.body.options)
         }
         return routes
     }
 }
 
 extension ConfigService {
-    /// - Parameter basis: nil for the node's last submission.
-    fileprivate func readFiles(basis: Submission.Basis?) async throws -> Submission {
+    /// Several machines may apply the same file at once, and all of them succeed.
+    fileprivate func apply(
+        _ call: Call, _ change: ConfigChange, _ options: ConfigChangeOptions
+    ) async throws -> ConfigChangeDocument {
         do {
-            var files = try await self.submitter.read()
-            try await AdoptableUsers(self).refuseEdits(in: files)
-            files.basis = basis ?? files.basis
-            return files
+            return try await self.make(call, change, options)
+        } catch NodeError.conflict(let reason) {
+            var anew = options
+            anew.base = nil
+            // Any other result leaves the conflict as the answer.
+            guard let plan = try? await self.plan(change, anew, by: call.caller.keyID),
+                plan.document.isUnchanged
+            else { throw NodeError.conflict(reason) }
+            call.changedNothing()
+            var document = await self.outcome(of: plan)
+            document.isStored = false
+            return document
+        }
+    }
+
+    fileprivate func submit(_ call: Call, _ options: ConfigChangeOptions) async throws
+        -> ConfigChangeDocument
+    {
+        try await self.withFiles(call) { files in
+            var plan = try await self.plan(
+                .submit(files.submission), options, by: call.caller.keyID)
+            try await files.claim(in: &plan, isForced: options.force == true)
+            let document = try await self.carryOut(plan, call, options)
+            if options.dryRun != true { try await self.submitter.note(submitted: files) }
+            return document
+        }
+    }
+
+    fileprivate func adopt(_ call: Call, again: Bool, _ options: ConfigChangeOptions) async throws
+        -> ConfigChangeDocument
+    {
+        try await self.withFiles(call) { files in
+            let submits = try await files.decidesAlone()
+            await self.submitter.review()
+            let change = ConfigChange.adopt(files.submission, again: again, submits: submits)
+            let document = try await self.make(call, change, options)
+            if options.dryRun != true { await self.submitter.note(adopted: files) }
+            return document
+        }
+    }
+
+    /// Reads and checks this node's files. No review of an earlier reading interrupts the job.
+    private func withFiles(
+        _ call: Call, _ job: @escaping @Sendable (FileReview) async throws -> ConfigChangeDocument
+    ) async throws -> ConfigChangeDocument {
+        try Self.refuseDev(call)
+        do {
+            let files = try await self.submitter.read()
+            try await self.node.awaitCurrentState()
+            if let present = try await self.versions().last.map(self.present)?.bundle {
+                try await AdoptableUsers(self).refuseEdits(in: files.submission, since: present)
+            }
+            return try await self.submitter.inTurn { try await job(files) }
         } catch let refusal as SettingsRefusal {
             throw APIError(.badSettings, refusal.description)
         } catch let faults as SettingsFaults {
@@ -73,18 +122,24 @@ extension ConfigService {
         }
     }
 
+    private static func refuseDev(_ call: Call) throws(APIError) {
+        guard call.rules.isDev else { return }
+        throw APIError(.forbidden, "posthouse dev takes no settings, so that no mail can leave")
+    }
+
     fileprivate func make(
         _ call: Call, _ change: ConfigChange, _ options: ConfigChangeOptions
     ) async throws -> ConfigChangeDocument {
-        guard !call.rules.isDev else {
-            throw APIError(.forbidden, "posthouse dev takes no settings, so that no mail can leave")
-        }
+        try Self.refuseDev(call)
         let plan = try await self.plan(change, options, by: call.caller.keyID)
+        return try await self.carryOut(plan, call, options)
+    }
+
+    private func carryOut(_ plan: ConfigPlan, _ call: Call, _ options: ConfigChangeOptions)
+        async throws -> ConfigChangeDocument
+    {
         guard options.dryRun != true, !plan.document.isUnchanged else {
             call.changedNothing()
-            if options.dryRun != true, let files = change.submission {
-                await self.submitter.note(stored: files)
-            }
             return plan.document
         }
         let facts: Logger.Metadata = [
@@ -94,7 +149,6 @@ extension ConfigService {
         try await call.audit("settings changed by an operator", facts) { row in
             try await self.store(plan, by: await call.caller.name, audit: row)
         }
-        if let files = change.submission { await self.submitter.note(stored: files) }
         return await self.outcome(of: plan)
     }
 }

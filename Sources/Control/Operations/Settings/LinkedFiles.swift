@@ -7,7 +7,7 @@
 // 2. The file looks emptied or half written.
 // 3. The nodes refuse the content, or the cluster cannot store it.
 //
-// See       Docs/Internals/Secrets.md#inputs.
+// See       Docs/Internals/Secrets.md#the-files-of-the-nodes.
 
 import API
 import Cluster
@@ -123,15 +123,24 @@ struct LinkedFiles: Sendable {
 
     /// Says why the content looks emptied or half written.
     private static func damage(of content: [UInt8], over stored: [UInt8]) -> String? {
-        let counts = [content, stored].map { bytes in
-            SavedText.entries(of: SavedText.readLeniently(bytes)).count
+        if let loss = FileWatch.loss(in: content, over: stored) { return "the file has \(loss)" }
+        guard FileWatch.isUnfinished(content, over: stored) else { return nil }
+        return "the file's last line has no line end, so it may be half written"
+    }
+
+    /// Links the files that an adoption has moved into the commands' part.
+    func link(adopted inputs: FileParts) async {
+        // Without the version, the files are not linked.
+        guard let row = await self.config.node.managedSettings(),
+            let stored = try? self.config.bundle(of: row, needsParts: false).files
+        else { return }
+        let paths = inputs.namedFiles.filter { $0.content != nil && stored[$0.path] == $0.content }
+            .map(\.path).filter { $0.hasPrefix("/") }
+        await BlockingWork.run {
+            for path in paths {
+                FileLink(version: row.number, name: path, path: path).write(to: self.directory)
+            }
         }
-        if counts[0] * 2 < counts[1] {
-            return "the file has only \(counts[0]) of \(counts[1]) lines"
-        }
-        let lineEnd = UInt8(ascii: "\n")
-        let isCut = stored.last == lineEnd && content.last != lineEnd
-        return isCut ? "the file's last line has no line end, so it may be half written" : nil
     }
 
     private func store(_ edits: [Edit], over newest: SettingsVersion) async throws {

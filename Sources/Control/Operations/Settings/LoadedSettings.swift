@@ -148,9 +148,9 @@ package struct StartingSettings: Sendable {
     package private(set) var refusal: SettingsRefusal?
     /// Those of the node's files. Some concern the permissions of files on this machine.
     package private(set) var warnings: [SettingsFault] = []
-    /// The value is nil if the node submits nothing.
-    private(set) var basis: Submission.Basis?
-    private(set) var record: InputRecord?
+    /// The node has refused its files and has no last version, so it must get one from its peers.
+    package private(set) var needsVersion = false
+    private(set) var record: MachineRecord?
     /// The files as they were read. The value is nil if they could not be read.
     private(set) var submission: Submission?
 
@@ -167,11 +167,10 @@ package struct StartingSettings: Sendable {
         // A faulty file is reported below.
         let machine = try? own.get().machineSettings()
         let saved = SavedSettings(machine: machine, path: path)
-        self.basis = saved.basis
         self.record = saved.record
         self.unused = saved.fault
         do throws(SettingsFaults) {
-            let submission = Submission(try own.get(), basis: saved.basis)
+            let submission = Submission(try own.get())
             self.submission = submission
             let present = saved.version?.bundle ?? SettingsBundle()
             let load = { (bundle: SettingsBundle) in
@@ -193,40 +192,48 @@ package struct StartingSettings: Sendable {
             files.forgetSecrets()
             self.warnings = checked.settings.warnings
             // The saved version may need a listener that the files have given up with their rule.
-            guard let loaded = (present.parts == nil ? nil : load(present)) ?? load(bundle) else {
+            // A member that has worked without a version must not use files that may not apply.
+            let isMember =
+                saved.version == nil && saved.record != nil && submission.files.isClustered
+            let last = isMember ? .withoutSettings : present
+            guard let loaded = (last.parts == nil ? nil : load(last)) ?? load(bundle) else {
                 throw SettingsFaults(
                     path: path,
                     faults: [Place().fault("the files have just changed", "start again")])
             }
             self.loaded = loaded
         } catch {
-            let (loaded, isAlone) = try Self.despite(
-                // If the files cannot be read, `error` says why.
-                SettingsRefusal(error), try? own.get(), files, saved, path)
-            self.loaded = loaded
-            if isAlone {
-                self.unused = saved.fault ?? SettingsRefusal(error)
-            } else {
-                self.refusal = SettingsRefusal(error)
+            // If the files cannot be read, `error` says why.
+            let (refusal, own) = (SettingsRefusal(error), try? own.get())
+            if let (loaded, isAlone) = Self.despiteFaults(of: own, files, saved, path) {
+                self.loaded = loaded
+                if isAlone { self.unused = saved.fault ?? refusal } else { self.refusal = refusal }
+                return
             }
+            // If the machine's keys do not load either, the first faults are the right ones.
+            guard let own, own.isClustered,
+                let bare = try? LoadedSettings(own, files, over: .withoutSettings, of: nil)
+            else { throw refusal }
+            self.loaded = bare
+            self.refusal = refusal
+            self.needsVersion = true
         }
     }
 
     /// A member starts with its last version whatever its files say. A single relay does so unless
     /// its files are faulty by themselves, since no other node would reveal that they do not apply.
     /// If only the files can be used, the node starts with them, votes, and fetches a version.
-    private static func despite(
-        _ refusal: SettingsRefusal, _ own: NodeFiles?, _ files: ReadFiles, _ saved: SavedSettings,
-        _ path: String
-    ) throws(SettingsRefusal) -> (LoadedSettings, isAlone: Bool) {
+    private static func despiteFaults(
+        of own: NodeFiles?, _ files: ReadFiles, _ saved: SavedSettings, _ path: String
+    ) -> (LoadedSettings, isAlone: Bool)? {
         // Each attempt that fails leaves the first faults as the right ones.
         let alone = try? LoadedSettings(alone: path, files: files)
         let recorded = saved.record.flatMap {
             $0.machine.isEmpty ? nil : NodeFiles(path, machine: $0.machine, files.access)
         }
         let isMember = (recorded ?? own)?.isClustered == true
-        let bundle = saved.version?.bundle ?? SettingsBundle()
-        let hasWorked = bundle.parts != nil || saved.record?.inputs?.isEmpty == true
+        let bundle = saved.version?.bundle ?? .withoutSettings
+        let hasWorked = saved.version == nil ? recorded != nil : bundle.parts != nil
         if hasWorked, saved.fault == nil, isMember || alone != nil {
             for machine in [own, recorded].compactMap(\.self) {
                 // The next keys may fit the version.
@@ -234,7 +241,7 @@ package struct StartingSettings: Sendable {
                 if let loaded { return (loaded, false) }
             }
         }
-        guard let alone, saved.version != nil || saved.fault != nil else { throw refusal }
+        guard let alone, saved.version != nil || saved.fault != nil else { return nil }
         return (alone, true)
     }
 }

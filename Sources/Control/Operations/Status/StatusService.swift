@@ -10,6 +10,7 @@ import MailQueue
 import NodeAPI
 import QueueModel
 package import Settings
+import SettingsFiles
 import Synchronization
 
 package final class StatusService: StatusServing {
@@ -53,6 +54,14 @@ package final class StatusService: StatusServing {
         await self.node.report { facts, queue, now in
             var status = facts
             self.judge(&status, queue, ThrottleSnapshot(self.throttle, queue, at: now))
+            let files = Announcements(in: queue, cluster: status.clusterID)
+            switch files.source(among: status.nodes.map(\.name)) {
+            case nil: break
+            case .node(""), .majority: status.document.filesSource = "majority"
+            case .node(let name):
+                status.document.filesSource = "node"
+                status.document.filesNode = name
+            }
             return status
         }
     }

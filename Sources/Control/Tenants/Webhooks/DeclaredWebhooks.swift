@@ -46,32 +46,25 @@ final class DeclaredWebhooks: Sendable {
     /// The settings are nil until the node has loaded them.
     let settings: Settings?
     let entries: [Entry]
-    /// One text for each declaration that is not among `entries`.
-    let faults: [String]
     /// Never iterated.
     private let byName: [String: Entry]
 
     init(_ settings: Settings?, after earlier: DeclaredWebhooks? = nil) {
         var entries: [Entry] = []
-        var faults: [String] = []
         for (index, webhook) in (settings?.webhooks ?? []).enumerated() {
-            do throws(APIError) {
-                let time = earlier?.byName[webhook.name]?.declaredAt ?? SystemClock.wallTime()
-                entries.append(
-                    Entry(
-                        settings: webhook, path: "webhook[\(index)]",
-                        filter: try Self.filter(of: webhook), declaredAt: time))
-            } catch {
-                faults.append("the webhook \(webhook.name): \(error.reason)")
-            }
+            // `WebhookDeclarations.faults` reports a faulty filter.
+            guard let filter = try? Self.filter(of: webhook) else { continue }
+            let time = earlier?.byName[webhook.name]?.declaredAt ?? SystemClock.wallTime()
+            entries.append(
+                Entry(
+                    settings: webhook, path: "webhook[\(index)]", filter: filter, declaredAt: time))
         }
         self.settings = settings
         self.entries = entries
-        self.faults = faults
         self.byName = Dictionary(entries.map { ($0.settings.name, $0) }) { first, _ in first }
     }
 
-    private static func filter(of webhook: Settings.Webhook) throws(APIError) -> WebhookFilter {
+    static func filter(of webhook: Settings.Webhook) throws(APIError) -> WebhookFilter {
         var change = WebhookChange()
         change.tags = webhook.tags
         change.lists = webhook.lists

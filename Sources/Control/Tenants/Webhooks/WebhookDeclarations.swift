@@ -12,6 +12,7 @@
 //
 // See       DeclaredWebhooks; Docs/Internals/History.md#webhooks.
 
+import API
 import Cluster
 package import Directories
 import MailQueue
@@ -36,14 +37,10 @@ package struct WebhookDeclarations: DeclaredRows {
         }
         let removed = rows.all().filter { $0.declaration != nil && declared.entry(of: $0) == nil }
         let accounts = Set(settings.accounts.map(\.name))
-        let policy = WebhookAddressPolicy(settings: settings.accountWebhooks)
-        plan.conflicts += declared.faults
+        plan.conflicts += Self.faults(in: settings).map(\.reason)
         for entry in declared.entries {
             let account = entry.settings.account
             let subject = "the webhook \(entry.settings.name)"
-            if !account.isEmpty, let why = policy.objection(to: entry.settings.url) {
-                plan.conflicts.append("\(subject): \(why); see account_webhooks.allow")
-            }
             guard account.isEmpty || self.service.accounts.row(account) != nil else {
                 if !accounts.contains(account) {
                     plan.conflicts.append("\(subject): no account is named \(account); create it")
@@ -68,6 +65,21 @@ package struct WebhookDeclarations: DeclaredRows {
         }
         // The removals come last, since a new row may need the position of its predecessor.
         plan.changes += removed.compactMap { rows.versioned($0.key).flatMap(self.removal) }
+    }
+
+    package static func faults(in settings: Settings) -> [DeclarationFault] {
+        let policy = WebhookAddressPolicy(settings: settings.accountWebhooks)
+        return DeclarationFault.all(in: settings.webhooks, of: "webhook") { hook throws(APIError) in
+            let subject = "the webhook \(hook.name)"
+            do throws(APIError) {
+                _ = try DeclaredWebhooks.filter(of: hook)
+            } catch {
+                throw .invalid("\(subject): \(error.reason)")
+            }
+            if !hook.account.isEmpty, let why = policy.objection(to: hook.url) {
+                throw .invalid("\(subject): \(why); see account_webhooks.allow")
+            }
+        }
     }
 
     /// Records in the row if this version of the settings changes the URL or a secret.

@@ -57,7 +57,7 @@ extension MemberRetention {
         let stated = self.stated
         let latest = rows.map(\.version).max()
         var last: [Setting: Int] = [:]
-        for row in rows where row.version == latest || row.hasOwnLimits {
+        for row in rows where row.version == latest || row.predatesSharedLimits {
             last.merge(row.stated, uniquingKeysWith: max)
             last.merge(row.inherited, uniquingKeysWith: max)
         }
@@ -70,7 +70,7 @@ extension MemberRetention {
     // MARK: Rows of release 0.6.0, in which each node could have limits of its own.
 
     /// That release also lists settings that do not concern kept content.
-    var hasOwnLimits: Bool { self.values[Setting("history.keep")] != nil }
+    var predatesSharedLimits: Bool { self.values[Setting("history.keep")] != nil }
 
     /// Whether the settings of both rows have the same limits for kept content.
     func hasSameLimits(as other: Self) -> Bool { self.contentLimits == other.contentLimits }

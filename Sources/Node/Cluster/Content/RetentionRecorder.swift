@@ -88,7 +88,7 @@ final class RetentionRecorder {
         let others = Set(inputs.members).subtracting([own.node])
         let known = rows.filter { others.contains($0.node) }
         // A member that has not started since it ran release 0.6.0 may have wider limits.
-        let mayDiffer = known.contains { $0.hasOwnLimits && !$0.hasSameLimits(as: own) }
+        let mayDiffer = known.contains { $0.predatesSharedLimits && !$0.hasSameLimits(as: own) }
         let policies = ContentPolicies(own, isCertain: inputs.isCurrent && !mayDiffer)
         self.policies = policies
         context.shared.contentPolicies.withLock { $0 = policies }

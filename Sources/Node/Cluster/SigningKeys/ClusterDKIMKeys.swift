@@ -30,11 +30,6 @@ extension NodeAccess {
     /// The signer otherwise hears of changed keys only with the next lease, or within a second.
     package func updateSigner() async { await self.onLoop { $0.signingKeys.tellHolder() } }
 
-    /// Closes the gate of a starting node until it has submitted its key files.
-    package func withholdMailForKeys(_ withholds: Bool) async {
-        await self.onLoop { $0.withholdMail(withholds, for: "dkim_files") }
-    }
-
     /// See `KeyHolder.describe`.
     package func signing(of message: QueueID) async throws(NodeError) -> String? {
         let (holder, origin) = try await self.whenReady { node in

@@ -8,6 +8,7 @@ extension ProblemKind {
         .reloadRefused,
         .settingsRefused,
         .filesIgnored,
+        .filesDiffer,
         .restartNeeded,
         .retentionUnstated,
         .tableMissing,
@@ -70,13 +71,23 @@ extension ProblemKind {
         "files_ignored", .note, about: .node,
         meaning: """
             A node's [files](../Guides/Files.md) differ from the cluster's settings, which apply. \
-            Usually another node has submitted a newer file, or another part still has entries \
-            that this node has removed from a list.
+            That is usual while a playbook updates the nodes. The note also names entries that the \
+            commands still give to a list from which the files have removed others.
             """,
-        remedy: """
-            copy the newer files to NODE and reload it, or run `posthouse config submit` on NODE \
-            to make its files count for all nodes
-            """)
+        remedy: Self.remedyOfFiles)
+
+    package static let filesDiffer = ProblemKind(
+        "files_differ", .warning, about: .node, traits: [.needsAttention],
+        meaning: """
+            A node's [files](../Guides/Files.md) have differed from the cluster's settings for ten \
+            minutes. A playbook may have stopped half way, or the machine may have an old image.
+            """,
+        remedy: Self.remedyOfFiles)
+
+    private static let remedyOfFiles = """
+        give all nodes the same files and reload them, or run `posthouse config submit` on NODE to \
+        make its files apply
+        """
 
     package static let restartNeeded = ProblemKind(
         "restart_needed", .note, about: .node, traits: [.warnsInDoctor],

@@ -54,11 +54,12 @@ struct ConfigApplyCommand: CLICommand {
 struct ConfigRollbackCommand: CLICommand {
     static let configuration = CommandConfiguration(
         commandName: "rollback",
-        abstract: "Restore an earlier version of the settings as a new version.",
+        abstract: "Restore the settings that the commands had in an earlier version.",
         discussion: """
-            The version's files and secrets are restored too. A certificate or secret file that \
-            was renewed since keeps its newer content, unless you add --force, or the rollback \
-            undoes only that renewal. Users and the keys of DKIM key files do not change. \
+            Settings from the nodes' files stay as they are; revert those files instead. The files \
+            and secrets that the commands have stored are restored too. A certificate or secret \
+            file that was renewed since keeps its newer content, unless you add --force, or the \
+            rollback undoes only that renewal. Users and DKIM keys do not change. \
             Accounts, API keys, domains and webhooks change only if the settings declare them.
             """)
     @Argument(help: "A version from `config history`.")
@@ -77,26 +78,22 @@ struct ConfigRollbackCommand: CLICommand {
 struct ConfigSubmitCommand: CLICommand {
     static let configuration = CommandConfiguration(
         commandName: "submit",
-        abstract: "Make a node's settings files count for all nodes, as they are now.",
+        abstract: "Make a node the source, whose files apply on all nodes.",
         discussion: """
-            A start or a reload submits only what has changed in the node's files. Use this \
+            The node's files replace all settings and DKIM keys that files have provided. Use this \
             command if the status says that a node's files differ from the cluster's settings, and \
-            the files are right. Files that the node does not have stay as they are.
+            the files are right. When most voters have the same files, the majority decides again.
             """)
     @OptionGroup var change: ConfigChange
 
     func perform(_ terminal: Terminal) throws(CommandFailure) {
-        var request = ConfigSubmitRequest()
-        let result = try self.change.run(terminal) { client, options throws(CommandFailure) in
+        try self.change.run(terminal) { client, options throws(CommandFailure) in
+            var (client, request) = (client, ConfigSubmitRequest())
+            // The node may have to read and seal 10,000 keys.
+            client.silenceMax = .seconds(600)
             request.options = options
             return try client.call(API.submitConfig, body: request)
         }
-        guard result.isUnchanged, !self.change.dryRun else { return }
-        // An upgraded node may be waiting for this decision, even if no version results from it.
-        request.options.dryRun = nil
-        request.options.base = result.base
-        _ = try APISession(self.change.server, terminal).client.call(
-            API.submitConfig, body: request)
     }
 }
 

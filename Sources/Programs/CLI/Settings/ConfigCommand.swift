@@ -42,7 +42,7 @@ extension ConfigCommand: CommandWithExamples {
         CommandExample("List the versions.", "config history"),
         CommandExample("See what version 4 has changed.", "config diff 4"),
         CommandExample("Restore the settings of version 3.", "config rollback 3"),
-        CommandExample("Make this node's files count as they are.", "config submit"),
+        CommandExample("Make this node's files apply on all nodes.", "config submit"),
         CommandExample("Change the files' settings by commands from now on.", "config adopt"),
         CommandExample("Save the settings with their secrets.", "config export /root/settings"),
     ]

@@ -73,6 +73,10 @@ struct StatusPage {
         if let limit = self.status.bottleneck, limit.cause != "nothing" {
             text += "Limit    \(Human.safe(limit.sentence))\n         \(Human.safe(limit.remedy))\n"
         }
+        if !self.isSimple, self.status.filesSource != nil {
+            let whose = self.status.filesNode.map { Human.safe($0) } ?? "most voters"
+            text += "Files    those of \(whose) apply\n"
+        }
         if !self.table.isWide, self.status.possibleDuplicates == 0 { return text }
         text += "Possible duplicates: \(Human.count(self.status.possibleDuplicates))\n"
         return text

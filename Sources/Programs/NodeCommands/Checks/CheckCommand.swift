@@ -5,9 +5,13 @@ import API
 import ArgumentParser
 import CLI
 import CommandIO
+import Directories
+import Management
+import NodeAPI
 import Primitives
 import Settings
 import SettingsFiles
+import Tenants
 
 struct CheckCommand: CommandWithExamples {
     static let configuration = CommandConfiguration(
@@ -19,6 +23,9 @@ struct CheckCommand: CommandWithExamples {
         ])
     static let examples = [
         CommandExample("Check the settings before a reload.", "check config"),
+        CommandExample(
+            "Check an installation file in a pull request.",
+            "check config mail.toml --shared --no-secrets"),
         CommandExample(
             "Test the connection and authentication for mail to a domain.",
             "check route example.org"),
@@ -39,39 +46,87 @@ struct CheckConfigCommand: CLICommand {
             78 if there is an error. Valid but risky settings produce warnings. If the cluster \
             stores settings, the files are checked together with the last version that this node \
             has applied. When run as root, the command also checks that the relay's user can read \
-            each file.
+            each file. With --shared, it checks installation files or files for posthouse.d \
+            together, and needs no node.
             """
     )
+    @Argument(help: ArgumentHelp("The files to check with --shared.", valueName: "file"))
+    var files: [String] = []
+    @Flag(help: "The files have shared settings, and say nothing about a machine.")
+    var shared = false
+    @Flag(help: "With --shared: secrets, certificates and the users file may be missing.")
+    var noSecrets = false
     @Option(help: "The settings file. \(SetupFiles.defaultsText)")
     var config: String?
     @Flag(help: "Check only the local files, as `serve` reads them with the same option.")
     var withoutClusterSettings = false
 
+    private static let declarations: [any DeclaredRows.Type] = [
+        AccountService.self, DeclaredKeys.self, WebhookDeclarations.self, DeclaredDomains.self,
+    ]
+
+    func validate() throws {
+        if self.shared, self.files.isEmpty, self.config == nil {
+            throw ValidationError("--shared needs the files to check")
+        }
+        if !self.shared, self.noSecrets || self.files.count + self.config.asArray.count > 1 {
+            throw ValidationError("--no-secrets and several files need --shared")
+        }
+    }
+
     func perform(_ terminal: Terminal) throws(CommandFailure) {
-        let file = self.config ?? terminal.settingsFile
+        let files = self.files + self.config.asArray
+        guard !self.shared else { return try self.checkShared(files, terminal) }
+        try self.checkNode(files.first ?? terminal.settingsFile, terminal)
+    }
+
+    private func checkShared(_ files: [String], _ terminal: Terminal) throws(CommandFailure) {
+        let settings: Settings
+        do {
+            settings = try SharedFiles.checked(files, needsSecrets: !self.noSecrets)
+        } catch {
+            terminal.tell(error.description)
+            throw CommandFailure(.configuration)
+        }
+        var portable = settings
+        portable.cluster = nil
+        let certificates =
+            self.noSecrets ? [] : CertificateCheck(portable, now: terminal.wallTime).faults
+        try Self.fail(with: certificates.map { $0.text(in: files[0]) }, of: settings, terminal)
+        // The other warnings are about the machine.
+        for warning in settings.warnings where warning.file != nil {
+            terminal.tell(warning.text(in: files[0], note: "warning: "))
+        }
+        terminal.write("\(files.joined(separator: ", ")): no faults\n")
+    }
+
+    /// Adds the faults of the declarations, and ends the command if there is any fault.
+    private static func fail(with faults: [String], of settings: Settings, _ terminal: Terminal)
+        throws(CommandFailure)
+    {
+        let all = faults + Declarations.faults(ofFilesIn: settings, kinds: Self.declarations)
+        for fault in all { terminal.tell(fault) }
+        if !all.isEmpty { throw CommandFailure(.configuration) }
+    }
+
+    private func checkNode(_ file: String, _ terminal: Terminal) throws(CommandFailure) {
         let (node, access) = try NodeSettings.forCheck(
             file, withCluster: !self.withoutClusterSettings, terminal)
         let check = ConfigCheck(node.settings, now: terminal.wallTime)
         let certificates = check.certificates
         node.settings.lookups.attach(RemoteTables(config: file))
         let running = AdminClient.running(file)
+        let files = FilesCheck(node, running: running)
         let faults =
             access.faults + certificates.faults + self.closingFaults(of: node.combined, in: file)
-            + UpgradeCheck.faults(running: running)
-        for fault in faults { terminal.tell(fault.text(in: file)) }
-        if !faults.isEmpty { throw CommandFailure(.configuration) }
+            + UpgradeCheck.faults(running: running) + files.faults
+        try Self.fail(with: faults.map { $0.text(in: file) }, of: node.settings, terminal)
         // Without a node, there is no status that would show the waiting mail.
         let unverified = running == nil ? VerificationCheck.faults(node.settings) : []
         for warning in access.warnings + check.warnings + certificates.warnings + unverified {
             terminal.tell(warning.text(in: file, note: "warning: "))
         }
-        for text in node.narrowingNotes { terminal.tell("\(file): warning: \(text)") }
-        if !node.differing.isEmpty {
-            terminal.tell(
-                "\(file): warning: the cluster's settings apply where the files differ in "
-                    + "\(node.differing.joined(separator: ", ")); copy the newer files to this "
-                    + "node, or run posthouse config submit to make these files count")
-        }
+        for remark in files.remarks { terminal.tell("\(file): \(remark)") }
         for note in node.combined.overrides {
             terminal.tell("\(note.place): note: \(note.key) replaces the cluster's")
         }

@@ -80,6 +80,9 @@ struct DKIMNew: CLICommand {
         }
         KeyFileOptions.warnOfOwner(settings, terminal)
         terminal.tell("if that name already has a record, keep it and use another --selector")
+        if settings.isClustered {
+            terminal.tell("copy the file to all other nodes that have settings files")
+        }
         terminal.tell("then run: posthouse domain check \(domain)\(self.options.words)")
     }
 }

@@ -37,6 +37,14 @@ struct JoinClient {
         }
     }
 
+    /// Whether the token is of the cluster that has this certificate authority, given as PEM.
+    func isOfCluster(trusting authority: String) throws(CommandFailure) -> Bool {
+        var question = JoinRequest()
+        question.tokenID = JoinToken.id(of: SHA256.shortHex(self.secret))
+        let theirs = try self.send(question, pin: self.provenFingerprint())?.authority ?? ""
+        return !theirs.isEmpty && (theirs.contains(authority) || authority.contains(theirs))
+    }
+
     /// Asks whoever answers. Only a node that knows the token can vouch for a certificate.
     private func provenFingerprint() throws(CommandFailure) -> [UInt8] {
         var question = JoinRequest()

@@ -67,7 +67,7 @@ struct JoinCommand: CLICommand {
                 let state =
                     "this machine is already node \(machine.settings.node.name) of cluster "
                     + cluster.name
-                if try SetupFiles.read(machine.dropIn)?.hasPrefix(Self.heading(client)) == true {
+                if try Self.hasJoined(machine, client, data) {
                     terminal.tell("\(state); nothing changed")
                     try self.writeIdentity(machine, terminal)
                     return try self.start(service, client, machine.file, terminal)
@@ -83,11 +83,23 @@ struct JoinCommand: CLICommand {
         }
     }
 
-    static let mark = "# Written by posthouse join"
+    /// A playbook may repeat the command with a new token.
+    private static func hasJoined(
+        _ machine: Installation, _ client: JoinClient, _ data: DataDirectory
+    ) throws(CommandFailure) -> Bool {
+        if try SetupFiles.read(machine.dropIn)?.hasPrefix(Self.heading(client)) == true {
+            return true
+        }
+        guard data.hasIdentity, let file = machine.settings.cluster?.ca,
+            let authority = try SetupFiles.read(file)
+        else { return false }
+        // If the token's cluster does not answer, the caller says what this machine is.
+        return (try? client.isOfCluster(trusting: authority)) == true
+    }
 
     /// By this line a repeated command recognizes its own work.
     private static func heading(_ client: JoinClient) -> String {
-        "\(Self.mark), token \(SHA256.shortHex(client.secret).prefix(12))."
+        "\(NodeFiles.joinMark), token \(SHA256.shortHex(client.secret).prefix(12))."
     }
 
     private func join(
@@ -115,27 +127,19 @@ struct JoinCommand: CLICommand {
                 terminal.tell(
                     "\(node.name) at \(node.address) is set up for cluster "
                         + Human.safe(answer.cluster))
-                Self.tellOfSharedSettings(in: machine, answer, terminal)
+                Self.tellOfSharedSettings(in: machine, terminal)
             }
         }
         terminal.tell("it gets its other settings from the cluster")
         try self.start(service, client, machine.file, terminal)
     }
 
-    /// A new node submits only the files whose names the cluster lacks.
-    private static func tellOfSharedSettings(
-        in machine: Installation, _ answer: JoinAnswer, _ terminal: Terminal
-    ) {
+    private static func tellOfSharedSettings(in machine: Installation, _ terminal: Terminal) {
         // `try?`: the files have just been loaded.
-        guard let stored = answer.storedFiles, let files = try? NodeFiles(machine.file) else {
-            return
-        }
-        for (name, path) in files.filesWithSharedEntries {
-            let effect =
-                stored.contains(name)
-                ? "ignored, because the cluster already has a file of that name"
-                : "added for all nodes when this node starts"
-            terminal.tell("the shared settings in \(path) will be \(effect)")
+        for path in (try? NodeFiles(machine.file).filesWithSharedEntries) ?? [] {
+            terminal.tell(
+                "\(path) has shared settings; they will apply on all nodes if no other node has "
+                    + "such files, or if most voters have the same")
         }
     }
 

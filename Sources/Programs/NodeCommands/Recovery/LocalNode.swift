@@ -9,6 +9,7 @@ import Operations
 import PeerProtocol
 import Primitives
 import Settings
+import SettingsFiles
 import Storage
 
 struct LocalNode {
@@ -19,7 +20,7 @@ struct LocalNode {
     init(config: String, _ terminal: Terminal) throws(CommandFailure) {
         self.settings = try NodeSettings.loadForRecovery(config, terminal)
         let dropIn = try SetupFiles.read(Installation(config, terminal).dropIn)
-        self.hasJoined = dropIn?.hasPrefix(JoinCommand.mark) == true
+        self.hasJoined = dropIn?.hasPrefix(NodeFiles.joinMark) == true
     }
 
     /// Opens the directory as the relay's user, so that root leaves no files of its own there.

@@ -106,6 +106,7 @@ struct NewClusterOptions: ParsableArguments {
         if !restored.lostSecrets.isEmpty {
             steps.append("Give the lost secrets again; posthouse seal status lists them")
         }
+        steps.append("If this node's settings files are newer, run: posthouse config submit")
         if let cluster = settings.cluster {
             let meanwhile =
                 cluster.copies ?? cluster.seeds.count > 1

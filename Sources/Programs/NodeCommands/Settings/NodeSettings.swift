@@ -1,6 +1,6 @@
 // NodeSettings.swift - a node's settings after its next reload, for commands that need no node.
 //
-// Takes     the node's files; the last version and the last submission in its data directory.
+// Takes     the node's files; the last version in its data directory.
 
 import CommandIO
 import Glibc
@@ -14,29 +14,22 @@ struct NodeSettings {
     let version: UInt64?
     /// The newest version that the node has applied.
     let newest: UInt64?
-    /// The settings in which the files differ from the cluster's, and would not be submitted.
-    let differing: [String]
-    /// What other parts still give to the lists that the files narrow.
-    let narrowingNotes: [String]
     let submission: Submission
-    /// The bundle of `newest`, or an empty one.
-    let present: SettingsBundle
+    let saved: SavedSettings
+    /// The version in which the files apply.
+    let bundle: SettingsBundle
 
     var settings: Settings { self.combined.settings }
 
     private init(_ path: String, over saved: SavedSettings, _ access: FileAccess)
         throws(SettingsFaults)
     {
-        let submission = Submission(try NodeFiles(path, access), basis: saved.basis)
-        let (bundle, combined) = try submission.checked(
+        self.submission = Submission(try NodeFiles(path, access))
+        (self.bundle, self.combined) = try self.submission.checked(
             over: saved.bundle ?? SettingsBundle(), version: saved.number)
-        self.combined = combined
-        self.submission = submission
-        self.present = saved.bundle ?? SettingsBundle()
+        self.saved = saved
         self.version = saved.bundle?.text.isEmpty == false ? saved.number : nil
         self.newest = saved.number
-        self.differing = try submission.differences(from: bundle)
-        self.narrowingNotes = try submission.narrowingNotes(in: bundle)
     }
 
     /// Faults go to standard error.

@@ -44,10 +44,20 @@ enum SignInExchange {
 
 extension SessionHandler {
     /// The reply is temporary, so that the client keeps its message and logs in again.
-    static let revoked = Reply(421, EnhancedCode(4, 7, 0), "Credentials changed, sign in again")
+    private static let revoked = Reply(
+        421, EnhancedCode(4, 7, 0), "Credentials changed, sign in again")
 
-    /// The session's user was removed or has a new password, or its API key is no longer valid.
-    var isRevoked: Bool { self.credential.map(self.shared.currentRules.signIn.revokes) ?? false }
+    private static let untrusted = Reply(
+        421, EnhancedCode(4, 7, 0), "Access has changed, connect again")
+
+    /// The reply that ends the session if its user was removed or has a new password, its API key
+    /// is no longer valid, or its network may no longer relay.
+    var revocation: Reply? {
+        let current = self.shared.currentRules
+        if let credential, current.signIn.revokes(credential) { return Self.revoked }
+        guard current !== self.rules, self.session.isTrusted else { return nil }
+        return current.trusts(self.caller) ? nil : Self.untrusted
+    }
 
     /// Whether this client could relay in the same way if it connected again. That cannot be
     /// checked for a certificate, or for a client that Dovecot or a front has vouched for.

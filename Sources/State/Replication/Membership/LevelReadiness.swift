@@ -100,7 +100,7 @@ extension NodeMachine {
     }
 
     /// The node name for a disk that has no link.
-    private func name(of disk: Incarnation, _ founders: [BootstrapRecord.Member]) -> NodeName {
+    package func name(of disk: Incarnation, _ founders: [BootstrapRecord.Member]) -> NodeName {
         let view = self.queue.roster.memberViews.first { view in
             view.incarnation == disk || view.disks.contains { $0.incarnation == disk }
                 || view.retired.contains(disk)

@@ -95,7 +95,7 @@ def test_two_zones(rig: ZoneRig) -> None:
     with rig.case("a pool has addresses in one zone only"):
         b2.settings["pool"] = [{"name": "news", "addresses": ["192.0.2.1"]}]
         b2.settings["delivery"] |= {"source": ["127.0.0.1"], "source_pool": "news"}
-        b2.reload()
+        b2.submit()
         rig.until("the note", lambda status: status["can_lose_zone"] is False and said(
             status, "zone_at_risk").startswith("zone c must stay up: only its nodes have an"))
 

@@ -391,7 +391,7 @@ def test_cluster(rig: Rig) -> None:
     node = wait_for("a new leader", lambda: [
         one for one in rig.running if one.get("/v1/cluster").get("leader") == one.name])[0]
     del node.settings["route"]
-    node.reload()
+    node.submit()
     node.command("config", "apply", str(path), "--yes")
     shown = node.command("config", "show")
     rig.check("the fallback without its password",

@@ -54,7 +54,9 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
         covered = folders_of([item for item in items if is_listed(item, listed)])
         faults += [f"No test of {folder} is listed; add the feature's main path."
                    for folder in sorted(folders_of(items) - covered)]
-    items[:] = [item for item in items if is_listed(item, entries)]
+    # CI has run the basic tests already, on the same program.
+    done = BASIC if config.option.ci else []
+    items[:] = [item for item in items if is_listed(item, entries) and not is_listed(item, done)]
     if faults:
         config.hook.pytest_collectreport(report=pytest.CollectReport(
             f"Tests/{name}.toml", "failed", "\n".join(faults), []))

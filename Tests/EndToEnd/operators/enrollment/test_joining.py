@@ -166,6 +166,8 @@ def test_refusals_leave_the_token_valid(rig: MachineRig) -> None:
     rig.exits(join(c, a, second, "--node", "b"), 65, "taken")
     b.start()
     rig.exits(init(b), 65, "already node b")
+    rig.exits(join(b, a, second), 0, "nothing changed")
+    rig.exits(join(b, other, other.token()), 65, "already node b")
     a.command("token", "revoke")
     rig.exits(join(c, a, second), 77, "not known")
 
@@ -220,11 +222,9 @@ def test_files_of_a_joining_machine(rig: MachineRig) -> None:
     a.found()
     token = a.token()
     rig.exits(join(b, a, token, "--own-routes"), 64, "same routes", "config add")
-    rig.exits(join(b, a, token), 0, f"{b.path} will be ignored",
-              f"{extra} will be added for all nodes")
+    rig.exits(join(b, a, token), 0, f"{b.path} has shared settings", f"{extra} has shared")
     b.start()
-    wait_for("the added setting", lambda: "max_recipients = 177" in a.command(
-        "config", "show", "--effective"))
+    wait_for("the note", lambda: "only the files of a apply" in a.notes("files_ignored"))
     b.send(to := rig.recipient())
     rig.host.wait_for([to])
 

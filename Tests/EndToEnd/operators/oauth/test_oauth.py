@@ -272,7 +272,8 @@ def test_quorum(rig: OAuthRig) -> None:
         trusted = node.environment.pop("SSL_CERT_FILE")
         node.restart()
         node.environment["SSL_CERT_FILE"] = trusted
-    a.settings["route"] = [rig.route(first := provider.consent())]
+    a.settings["route"] = others[0].settings["route"] = [rig.route(first := provider.consent())]
+    others[0].reload()
     with rig.held_answer() as reached:
         a.reload()
         wait_for("the request", reached.is_set)
@@ -405,16 +406,18 @@ def test_secret_files(rig: OAuthRig) -> None:
     rig.start()
     node.send(waiting := rig.recipient())
     wait_for("the deferral", lambda: node.attempts(waiting))
-    node.path.write_text(node.path.read_text().replace('"jo"', '"unfinished edit"'))
-    with rig.case("waiting mail leaves, and an empty or missing file changes nothing"):
-        publish(oauth=provider.secret, password="")
+    with rig.case("waiting mail leaves, and a missing file changes nothing"):
+        publish(oauth=provider.secret)
         rig.arrived(waiting)
-        wait_for("two warnings", lambda: len(node.daemon.find("secret not read again")) >= 2)
+        node.wait_for_log("secret not read again", "/token")
+    with rig.case("an empty file changes nothing"):
+        publish(oauth=provider.secret, password="")
+        node.wait_for_log("this node's files are not stored", "password is empty")
         rig.equal("the sign-in", login(), "jo:first")
         rig.equal("the old token gets", node.request("/v1/queue").status, 200)
     # The version that stores the password reads the token too, and logs nothing about it.
     publish(oauth=provider.secret, password="second", token=TOKEN[::-1])
-    wait_for("the password", lambda: node.logged("secret read again", "/password"))
+    wait_for("the password", lambda: login() == "jo:second")
     wait_for("the end of the first token", lambda: node.request("/v1/queue").status == 401)
     count = len(node.logged("secret read again", "/token"))
     publish(oauth=provider.secret, password="second", token=TOKEN)

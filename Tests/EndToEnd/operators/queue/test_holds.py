@@ -105,6 +105,19 @@ def test_overlapping_rules(rig: Rig) -> None:
     rig.equal("its count", node.ask(f"queue drop --held-by {spam['id']} --yes")["recipients"], 2)
 
 
+def test_rule_of_a_deleted_account_blocks_no_release(rig: Rig) -> None:
+    node = start(rig)
+    rig.customer()
+    node.ask("queue hold --account shop --for 2h --yes")
+    node.command("account", "delete", "shop", "--yes")
+    wait_for("the end of the account",
+             lambda: node.call("queue retry --account shop --yes").returncode == 66)
+    spam = node.ask(f"queue hold --from {SPAMMER} --for 2h --yes")["rule"]
+    node.send("held@x.test", sender=SPAMMER)
+    end_pause(node, spam)
+    rig.arrived("held@x.test")
+
+
 def test_hold_of_an_account_during_a_rule(rig: Rig) -> None:
     """The account's hold outlasts a pause. It cannot take mail from a rule against that account."""
     node = start(rig)

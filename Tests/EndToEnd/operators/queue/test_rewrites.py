@@ -182,7 +182,7 @@ def test_flowing_mail(rig: Rig) -> None:
         relay.send(recipient, sender=OLD)
     relay.command("queue", "rule", "cancel", rule["id"])
     relay.settings["rewrite"] = REWRITE
-    relay.reload()
+    relay.submit()
     for line in ("move --all --to-route other", "limit --all --rate 10/s --for 1h",
                  f"release --domain {recipients[0].split('@')[1]}", "rewrite --all",
                  "release --to held@one.test"):

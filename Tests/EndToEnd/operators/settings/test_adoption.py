@@ -11,7 +11,7 @@ import pytest
 from kit.certificates import Certificate
 from kit.dkim_key import Key
 from kit.messages import MESSAGE, PASSWORD, USER
-from kit.node import Node
+from kit.node import Node, reload_all
 from kit.smtp_client import Client
 from kit.system import Failure, in_background, run, wait_for, write_secret
 from operators.settings.settings_rig import (
@@ -38,10 +38,10 @@ class Files:
             node.settings |= route(rig.host)
             node.settings["relay"]["users"] = str(self.users)
             node.settings["relay"]["max_messages_per_user_per_hour"] = 1_000_000
-            node.settings["dkim"] = {"check_dns": False}
+            node.settings["dkim"] = {
+                "check_dns": False, "keys": f"{self.keys}/{{domain}}/{{selector}}.pem"}
             self.ports[node.name] = node.add_listener(
                 mode="submission", tls="starttls", certificate=pem, key=pem)
-        rig.relay.settings["dkim"]["keys"] = f"{self.keys}/{{domain}}/{{selector}}.pem"
 
     def submit(self, node: Node, user: str = USER, password: str = PASSWORD) -> str:
         to = self.rig.recipient()
@@ -116,7 +116,7 @@ def test_adoption(rig: SettingsRig) -> None:
         line = files.users.read_text().splitlines()[0]
         with files.users.open("a") as users:
             users.writelines(line.replace(USER, f"late{number}") + "\n" for number in range(3_000))
-        a.reload()
+        reload_all(rig.relays)
         told = "\n".join(change(a, ADOPT, {"dry_run": True})["warnings"])
         rig.check("both clashes", "has for: late0" in told and "users: late1" in told, told)
 

@@ -1,11 +1,11 @@
-"""A node's files are inputs of the cluster's settings, which all nodes obey."""
+"""The files of one node, or of most voters, are inputs of the settings that all nodes obey."""
 
 import shutil
 import signal
 from pathlib import Path
 
 from kit.messages import PASSWORD
-from kit.node import Node, Table, start_all, stop_all, toml
+from kit.node import Node, Table, form_cluster, start_all, stop_all, toml
 from kit.smtp_client import Client, encoded
 from kit.system import LOOPBACK, wait_for
 
@@ -32,6 +32,14 @@ class InputsRig(SettingsRig):
         self.start()
         return self.relays
 
+    def has_source(self, name: str | None) -> None:
+        """`name` is a node, "majority", or None."""
+        def source(node: Node) -> str | None:
+            document = node.get("/v1/cluster")
+            return document.get("files_node") or document.get("files_source")
+
+        wait_for(f"the source {name}", lambda: all(source(node) == name for node in self.running))
+
     def blocks(self, *names: str, among: str = "old one two three") -> None:
         """Every running node refuses exactly these senders."""
         def refused(node: Node) -> set[str] | None:
@@ -54,69 +62,103 @@ def drop_in(node: Node, name: str) -> Path:
     return node.path.with_name("posthouse.d") / name
 
 
-def test_old_files_undo_nothing(rig: InputsRig) -> None:
+def edit(node: Node, *names: str, outcome: str = "settings reloaded") -> None:
+    node.settings["access"] = block(*names)
+    node.reload(outcome)
+
+
+def test_most_voters_decide(rig: InputsRig) -> None:
     a, b, c = rig.start_cluster(access=block("old"))
-    with rig.case("one node's file"):
+    rig.has_source("majority")
+    rig.contains("the status", a.command("cluster", "status"), "those of most voters apply")
+    with rig.case("one node's edit waits"):
         a.settings["access"] = block("one")
+        rig.exits(a.offline("check", "config"), 0, "once most voters have them")
         a.reload()
-        rig.blocks("one")
-        rig.says(a, "files_ignored", "the files of b differ", "access")
-    with rig.case("a restart with the old file"):
-        b.restart()
-        rig.blocks("one")
-    with rig.case("another edit of the old file"):
-        b.settings["access"] = block("old", "two")
-        b.reload()
-        rig.blocks("one", "two")
-    with rig.case("a node without its last submission"):
-        c.stop()
-        (c.data / "inputs").write_bytes(b"damaged")
-        c.start()
-        rig.blocks("one", "two")
-    with rig.case("a deliberate return to the old file"):
-        a.settings["access"] = block("old")
-        a.reload()
-        rig.blocks("old", "two")
-    with rig.case("config submit"):
-        rig.contains("the change", c.command("config", "submit", "--yes"), "two.test",
-                     "# posthouse.toml")
+        a.wait_for_log("do not apply yet", "1 more voter needs")
+        rig.says(b, "files_ignored", "the files of a differ", "posthouse.toml:")
+        rig.equal("its readiness", a.request("/readyz").status, 200)
         rig.blocks("old")
-        b.settings["access"] = block("old")
-        b.reload()
+    with rig.case("a stopped node counts with its last files"):
+        a.stop()
+        edit(b, "one")
+        b.wait_for_log("this node's files apply")
+        rig.blocks("one")
+        a.start()
+    with rig.case("an old system disk undoes nothing"):
+        edit(c, "one")
+        c.settings["access"] = block("old")
+        c.restart()
+        rig.blocks("one")
+    with rig.case("a rollback leaves the files"):
+        rig.contains("the answer", a.command("config", "rollback", "1", "--yes"), "revert")
+        rig.blocks("one")
+    with rig.case("config submit"):
+        rig.contains("the change", c.command("config", "submit", "--yes"), "old.test", "now c")
+        rig.has_source("c")
+        rig.blocks("old")
+        edit(b, "old")
+        rig.has_source("majority")
+        edit(a, "old")
         wait_for("the end of the notes", lambda: "files_ignored" not in status(a))
 
 
-def test_start_repeats_no_edit_that_was_undone(rig: InputsRig) -> None:
-    a, b, _ = rig.start_cluster()
-    for node in (a, b):
-        node.settings["access"] = block("one")
-    a.reload()
-    a.command("config", "rollback", "1", "--yes")
-    b.restart()
-    rig.blocks()
-
-
-def test_deleted_file_stays_deleted(rig: InputsRig) -> None:
+def test_only_the_source_has_files(rig: InputsRig) -> None:
     rig.cluster()
-    a, b, _ = rig.relays
-    for node in rig.relays:
-        drop_in(node, "old.toml").write_text(toml({"access": block("old")}))
+    a, b, c = rig.relays
+    for node in b, c:
+        node.drop_shared_settings()
     rig.start()
-    with rig.case("a missing folder removes nothing"):
-        shutil.rmtree(drop_in(a, ""))
-        a.reload(REFUSED)
-        rig.says(a, "reload_refused", "posthouse.d", "does not exist")
-        rig.blocks("old")
-    with rig.case("a deleted file"):
-        drop_in(a, "").mkdir()
-        a.reload()
-        rig.blocks()
-    with rig.case("a node without its last submission has the file, and a further one"):
-        b.stop()
-        (b.data / "inputs").write_bytes(b"damaged")
-        drop_in(b, "two.toml").write_text(toml({"access": block("two")}))
-        b.start()
-        rig.blocks("two")
+    rig.has_source("a")
+    edit(a, "one")
+    rig.blocks("one")
+    with rig.case("another node's edit fails"):
+        b.settings["access"] = block("two")
+        rig.exits(b.offline("check", "config"), 78, "only the files of a apply")
+        b.reload(REFUSED)
+        rig.says(c, "reload_refused", "only the files of a apply")
+        rig.exits(b.run("config", "adopt", "--yes"), 78, "differ")
+        b.restart()
+        rig.blocks("one")
+    with rig.case("a source that has lost its files removes nothing"):
+        a.drop_shared_settings()
+        a.restart()
+        rig.says(c, "files_ignored", "never apply by themselves")
+        rig.exits(a.run("config", "submit", "--yes"), 78, "--force")
+        rig.blocks("one")
+
+
+def test_machines_from_a_new_image(rig: InputsRig) -> None:
+    for node, applied in zip(rig.start_cluster(access=block("old")), ("old", "one", "one"),
+                             strict=True):
+        node.stop()
+        shutil.rmtree(node.data)
+        node.settings["access"] = block("one")
+        node.start()
+        rig.wait_until_healthy()
+        rig.blocks(applied)
+
+
+def test_the_first_file_joins_what_commands_have_stored(rig: InputsRig) -> None:
+    node = rig.relay
+    node.drop_shared_settings()
+    node.start()
+    node.command("config", "add", "-", content=toml({"access": block("one")}))
+    edit(node, "two")
+    rig.blocks("one", "two")
+
+
+def test_missing_folder_removes_nothing(rig: InputsRig) -> None:
+    node = rig.relay
+    drop_in(node, "old.toml").write_text(toml({"access": block("old")}))
+    node.start()
+    shutil.rmtree(drop_in(node, ""))
+    node.reload(REFUSED)
+    rig.says(node, "reload_refused", "posthouse.d", "does not exist")
+    rig.blocks("old")
+    drop_in(node, "").mkdir()
+    node.reload()
+    rig.blocks()
 
 
 def test_files_and_commands_combine(rig: InputsRig) -> None:
@@ -179,6 +221,20 @@ def test_faulty_files_stop_no_member(rig: InputsRig) -> None:
         drop_in(a, "half.toml").unlink()
         a.reload()
         wait_for("the end of the problem", lambda: "reload_refused" not in status(a))
+    with rig.case("a new disk"):
+        a.stop()
+        shutil.rmtree(a.data)
+        a.settings = good | faults["a bad value"]
+        a.start()
+        rig.says(a, "reload_refused", "a has refused", "posthouse.toml:")
+        rig.blocks("old")
+
+
+def test_faulty_files_found_no_cluster(rig: InputsRig) -> None:
+    node = rig.relay
+    form_cluster([node], rig.folder)
+    node.settings["access"] = [{"do": "explode"}]
+    rig.exits(node.offline("serve"), 78, "posthouse.toml:", "no other node has provided")
 
 
 def test_starting_node_delivers_by_its_new_files(rig: InputsRig) -> None:
@@ -197,6 +253,7 @@ def test_starting_node_delivers_by_its_new_files(rig: InputsRig) -> None:
 
 def test_change_without_a_quorum(rig: InputsRig) -> None:
     a, b, c = rig.start_cluster(access=block("old"))
+    edit(b, "one")
     stop_all([b, c])
     a.settings["access"] = block("one")
     a.reload("this node's files are not stored")
@@ -217,17 +274,20 @@ def test_named_files_are_inputs(rig: InputsRig) -> None:
     drop_in(a, "lists.toml").write_text(toml({
         "access": [{"from_file": str(etc / "blocked"), "do": "refuse"}],
         "alias": [{"file": str(etc / "aliases")}]}))
+    for node in b, c:
+        node.drop_shared_settings()
     rig.start()
     rig.blocks("old")
     with rig.case("the other nodes never read these files"):
+        a.stop()
         (etc / "blocked").write_text("*@one.test\n")
         (etc / "team").write_text(f"{other}\n")
         b.restart()
         rig.blocks("old")
         b.send("team@dest.test")
         rig.arrived(to)
-    with rig.case("a reload submits them"):
-        a.reload()
+    with rig.case("a start submits them"):
+        a.start()
         rig.blocks("one")
         c.send("team@dest.test")
         rig.arrived(other)
@@ -248,23 +308,24 @@ def test_named_files_are_inputs(rig: InputsRig) -> None:
 
 def test_users_of_an_old_file_do_not_return(rig: InputsRig) -> None:
     rig.cluster()
-    a, b, _ = rig.relays
-    users = rig.folder / "users"
+    a, b, c = rig.relays
     for name in ("ann", "bob"):
         a.add_user(name)
     old = a.path.with_name("users").read_text()
     ports = {node.name: node.add_listener(plain_auth_clients=[LOOPBACK]) for node in rig.relays}
     for node in rig.relays:
-        node.settings["relay"]["users"] = str(users)
-    users.write_text(old)
+        node.settings["relay"]["users"] = "users"
+        node.path.with_name("users").write_text(old)
     rig.start()
     ann, bob = old.splitlines(keepends=True)
-    users.write_text(ann)
-    a.reload()
-    users.write_text(old + bob.replace("bob:", "eve:"))
-    b.reload()
+    # No node is reloaded.
+    c.path.with_name("users").write_text(old + bob.replace("bob:", "eve:"))
+    for node in a, b:
+        node.path.with_name("users").write_text(ann)
+    wait_for("the new users", lambda: "bob" not in c.command("user", "list"))
+    rig.says(a, "files_ignored", "the files of c differ", str(c.path.with_name("users")))
     rig.blocks()
-    for name, code in {"ann": 235, "bob": 535, "eve": 235}.items():
+    for name, code in {"ann": 235, "bob": 535, "eve": 535}.items():
         for port in ports.values():
             with Client(port) as client:
                 client.hello()
@@ -285,6 +346,7 @@ def test_faulty_keys_of_the_machine_are_not_recorded(rig: InputsRig) -> None:
 
 def test_reload_while_waiting_for_a_quorum(rig: InputsRig) -> None:
     a, b, c = rig.start_cluster(access=block("old"))
+    edit(b, "one")
     stop_all([a, b, c])
     a.launch()
     a.wait_for_log("listening admin")
@@ -297,7 +359,8 @@ def test_reload_while_waiting_for_a_quorum(rig: InputsRig) -> None:
 
 
 def test_edit_of_a_node_that_fetches_the_seal_key(rig: InputsRig) -> None:
-    _, _, c = rig.start_cluster(access=block("old"))
+    a, _, c = rig.start_cluster(access=block("old"))
+    edit(a, "one")
     c.stop()
     (c.data / "seal.key").unlink()
     c.settings["access"] = block("one")
@@ -323,6 +386,10 @@ def test_restore(rig: InputsRig) -> None:
         node.settings["access"] = block("two")
         node.reload()
         restore()
+        rig.has_source(None)
+        rig.says(node, "files_ignored", "since the upgrade or restore")
+        rig.blocks("one", "old")
+        node.command("config", "submit", "--yes")
         rig.blocks("one", "two")
     with rig.case("the seal key is lost"):
         restore("seal.key")

@@ -79,6 +79,8 @@ def test_three_nodes(rig: LargeRig) -> None:
     rig.cluster()
     a, b, c = rig.relays
     drop_in(a, "large.toml").write_text(toml(rig.large_settings()))
+    for node in b, c:
+        node.drop_shared_settings()
     rig.start()
     rig.blocks("old")
     rig.signs_in()
@@ -88,8 +90,8 @@ def test_three_nodes(rig: LargeRig) -> None:
         rig.equal("the tables", b.get("/v1/tables")["tables"], [])
         rig.check("no removal", b.run("table", "remove", "(settings)", "--yes").returncode != 0, "")
     with rig.case("small changes keep the pages"):
-        b.settings["access"] = block("one")
-        b.reload()
+        a.settings["access"] = block("one")
+        a.reload()
         c.command("config", "add", "-", content=toml({"access": block("two")}))
         rig.blocks("old", "one", "two")
         rig.equal("the pages", saved_pages(b) == first, True)
@@ -108,12 +110,12 @@ def test_three_nodes(rig: LargeRig) -> None:
         rig.blocks("old", "one", "two")
         rig.signs_in()
         rig.equal("the pages", saved_pages(b) == first, True)
-    with rig.case("another list, and a rollback"):
-        before = a.get("/v1/config")["version"]
+    with rig.case("another list, and the first one again"):
         rig.write_list("three", seed=2)
         a.reload()
         rig.blocks("three", "one", "two")
-        c.command("config", "rollback", str(before), "--yes")
+        rig.write_list("old")
+        a.reload()
         rig.blocks("old", "one", "two")
         rig.equal("the pages", saved_pages(b) == first, True)
 

@@ -113,7 +113,7 @@ def test_a_reader_cannot_repeat_logins(rig: StartRig):
     for node in (a, a, b):
         assert logins_after_a_run(node, reader) == ["me:old"] * 3
     b.settings["route"][0]["password"] = "new"
-    b.reload()
+    b.submit()
     wait_for("the new password on all nodes",
              lambda: all(node.get("/v1/config/effective")["version"] == 2 for node in rig.relays))
     assert logins_after_a_run(a, reader) == ["me:new"] * 3 + ["me:old"] * 3

@@ -343,7 +343,7 @@ def test_all_nodes_agree(rig: FlowRig) -> None:
     wait_for("the exit code 10", lambda: is_named() and b.run("cluster", "health").returncode == 10)
     rig.check("its symptom", "node_refusing" in b.get("/v1/cluster")["nodes"][2]["symptoms"])
     c.filters.clear()
-    c.reload()
+    c.submit()
     wait_for("c to accept", lambda: rig.offer(c.port) == 250)
     rig.wait_until_empty()
     rig.host.close()
@@ -378,7 +378,7 @@ def test_one_node_shuts_mail_out(rig: FlowRig) -> None:
     wait_for("b to be named", lambda: "b does not pick up" in a.notes("drop_stuck"))
     moved.rename(folder)
     del c.settings["access"]
-    c.reload()
+    c.submit()
     wait_for("c to accept", lambda: rig.offer(c.port) == 250)
     wait_for("the end of both", lambda: flow(a) == "flowing"
              and not a.notes("node_failing") + a.notes("drop_stuck"))

@@ -202,7 +202,7 @@ def test_adoption(rig: Rig) -> None:
     add_everywhere(c, "ann", "of the cluster")
     add_to_file(a, "ann", "of a")
     add_to_file(a, "jörg", "slow", "--hash", "scrypt")
-    a.reload()
+    a.submit()
     wait_for("the file's users on all nodes",
              lambda: all(sources(node).get("jörg") == "file" for node in rig.relays))
     with rig.case("a file wins"):

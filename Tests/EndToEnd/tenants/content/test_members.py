@@ -65,6 +65,7 @@ def test_removed_time_outlasts_restarts_and_elections(rig: ContentRig) -> None:
     c.stop()
     remove_time(a, b, c)
     a.reload()
+    b.reload()
     wait_for("the note", lambda: "keep_content = 7d" in b.notes("retention_unstated"))
     b.send(DISCARDED)
     rig.wait_until_empty()
@@ -74,7 +75,7 @@ def test_removed_time_outlasts_restarts_and_elections(rig: ContentRig) -> None:
     check_sweep(rig, c, kept)
     rig.equal("the kept messages", sorted(listed(c)), sorted(kept))
     c.settings["history"]["keep_content"] = "0s"
-    c.reload()
+    c.submit()
     b.wait_for_metric("kept_messages", 0)
 
 

@@ -3,6 +3,8 @@
 import datetime
 import os
 
+import pytest
+
 from kit.dkim_key import Key
 from kit.name_server import Fault
 from kit.node import Node
@@ -25,11 +27,12 @@ def wait_for_checks(rig: DomainRig, name: str) -> None:
     wait_for("the leader's checks", lambda: rig.dns.queries.count((name, "TXT")) >= count + LOOKUPS)
 
 
-def test_rotation(rig: DomainRig) -> None:
+@pytest.mark.parametrize("checks_dns", [True, False])
+def test_rotation(rig: DomainRig, checks_dns: bool) -> None:
     rig.cluster()
     for relay in rig.relays:
         # A node that may not look at the DNS must not switch early either.
-        relay.settings["dkim"]["check_dns"] = relay.name == "a"
+        relay.settings["dkim"]["check_dns"] = checks_dns
         relay.settings["cluster"]["hold_down"] = "1s"
     rig.start()
     rig.publish(rig.relay.ask(f"domain add {DOMAIN} --selector old")["records"][0])
@@ -75,13 +78,16 @@ def test_adoption(rig: DomainRig) -> None:
     a, b, c = rig.relays
     key = Key()
     os.utime(rig.add_file(a, DOMAIN, "z", Key()), (1, 1))
-    paths = [rig.add_file(relay, DOMAIN, "s", key) for relay in (a, b)]
-    sole = rig.add_file(b, "b.example", "s", Key())
+    paths = [rig.add_file(a, DOMAIN, "s", key)]
+    sole = rig.add_file(a, "b.example", "s", Key())
+    for relay in b, c:
+        relay.drop_shared_settings()
     rig.start()
+    paths.append(rig.add_file(b, DOMAIN, "s", key))
     rig.ends(c.call("domain add b.example"), 77, "b.example/s on another node")
     with rig.case("one key"):
-        b.ask(f"domain add b.example --key {sole} --selector s")
-        rig.ends(b.call("domain show b.example"), 0, f"{sole}; adopted")
+        a.ask(f"domain add b.example --key {sole} --selector s")
+        rig.ends(a.call("domain show b.example"), 0, f"{sole}; adopted")
     with rig.traffic(c, DOMAIN) as recipients:
         a.command("config", "adopt", "--yes")
         wait_for("the check", lambda: c.ask(f"domain show {DOMAIN}") and selectors(c) == ["s"])
@@ -98,7 +104,7 @@ def test_adoption(rig: DomainRig) -> None:
         rig.ends(b.call(f"domain show {DOMAIN}"), 0, f"{paths[1]}; adopted")
         c.ask("domain remove b.example --yes")
         rig.equal("signatures", rig.signed(b, "b.example"), [])
-        rig.ends(rig.local(b, "domain", "check", "b.example"), 66, "domain add")
+        rig.ends(rig.local(a, "domain", "check", "b.example"), 66, "domain add")
     with rig.case("a new file wins"):
         path = rig.add_file(a, DOMAIN, "u", Key())
         os.utime(path, (1, 1))
@@ -107,5 +113,5 @@ def test_adoption(rig: DomainRig) -> None:
         rig.ends(a.call(f"domain show {DOMAIN}"), 0, path)
         rig.ends(a.call(f"domain rotate {DOMAIN}"), 77, path)
         os.remove(path)
-        a.reload()
+        a.submit()
         rig.all_sign(rig.relays, DOMAIN, "t")

@@ -20,6 +20,8 @@ def test_all_nodes_sign_without_the_node_that_has_the_file(rig: DomainRig) -> No
     rig.cluster()
     a, b, c = rig.relays
     rig.add_file(a, DOMAIN, "s", Key())
+    for relay in b, c:
+        relay.drop_shared_settings()
     rig.start()
     a.kill()
     rig.all_sign([b, c], DOMAIN, "s")
@@ -31,48 +33,37 @@ def test_all_nodes_sign_without_the_node_that_has_the_file(rig: DomainRig) -> No
         rig.all_sign(rig.relays, DOMAIN, None)
 
 
-def test_old_files_undo_no_change(rig: DomainRig) -> None:
+def test_most_voters_decide(rig: DomainRig) -> None:
     rig.cluster()
     a, b, c = rig.relays
-    old = Key()
-    paths = [rig.add_file(relay, DOMAIN, "old", old) for relay in (a, b)]
+    old, new = Key(), Key()
+    paths = {relay: rig.add_file(relay, DOMAIN, "old", old) for relay in rig.relays}
     rig.start()
-    rig.all_sign(rig.relays, DOMAIN, "old")
-    new = rig.add_file(a, DOMAIN, "new", Key())
-    a.reload()
-    rig.all_sign(rig.relays, DOMAIN, "new")
-    with rig.case("a new copy of the old file"):
-        os.utime(paths[1], (time.time() + 60,) * 2)
-        b.reload()
+    with rig.case("one node's new key waits, and holds up no mail"):
+        rig.add_file(a, DOMAIN, "new", new)
+        a.reload()
+        rig.contains("the note", a.notes("files_ignored"), f"{DOMAIN}/new", "1 more voter")
+        for _ in range(3):
+            rig.all_sign(rig.relays, DOMAIN, "old")
+    with rig.case("a rotation on most voters"):
+        rig.add_file(b, DOMAIN, "new", new)
+        for relay in a, b:
+            os.remove(paths[relay])
+            relay.reload()
         rig.all_sign(rig.relays, DOMAIN, "new")
-    for path in (paths[0], new):
-        os.remove(path)
-    a.reload()
-    rig.all_sign(rig.relays, DOMAIN, None)
-    with rig.case("a restart, also with a newer file time"):
-        os.utime(paths[1])
-        b.restart()
-        b.wait_for_log("a DKIM key file is ignored", paths[1])
-        rig.all_sign(rig.relays, DOMAIN, None)
-        rig.ends(rig.local(b, "domain", "check", DOMAIN), 66, "domain add")
-    with rig.case("a node with an old image submits only what the cluster has never had"):
-        c.stop()
-        rig.add_file(c, DOMAIN, "old", old)
-        rig.add_file(c, "b.example", "s", Key())
-        c.start()
-        rig.all_sign(rig.relays, "b.example", "s")
-        rig.all_sign(rig.relays, DOMAIN, None)
-    with rig.case("a file that is put back on purpose"):
-        rig.add_file(a, DOMAIN, "old", old)
-        a.reload()
+    with rig.case("an old image neither deletes the new key nor brings the old one back"):
+        os.utime(paths[c])
+        c.restart()
+        rig.all_sign(rig.relays, DOMAIN, "new")
+    with rig.case("config submit"):
+        rig.contains("the change", c.command("config", "submit", "--yes"),
+                     f"{DOMAIN}/old", f"{DOMAIN}/new (missing")
+        rig.settle()
         rig.all_sign(rig.relays, DOMAIN, "old")
-    with rig.case("only a command that names the file brings an ignored key back"):
-        os.remove(paths[0])
-        a.reload()
-        rig.all_sign(rig.relays, DOMAIN, None)
-        b.command("config", "submit", "--yes")
-        rig.all_sign(rig.relays, DOMAIN, None)
-        b.command("domain", "add", DOMAIN, "--key", paths[1], "--selector", "old")
+    with rig.case("keys alone remove no settings"):
+        c.drop_shared_settings()
+        c.restart()
+        rig.contains("the note", c.notes("files_ignored"), "never apply by themselves")
         rig.all_sign(rig.relays, DOMAIN, "old")
 
 
@@ -177,12 +168,12 @@ def test_mail_waits_for_a_key_that_cannot_be_stored(rig: DomainRig) -> None:
     rig.add_file(relay, DOMAIN, "s", Key())
     relay.settings["node"]["seal_key"] = str(folder / "seal.key")
     rig.start()
-    relay.wait_for_log("the DKIM key files are not stored yet")
+    relay.wait_for_log("this node's files are not stored")
     recipient = rig.send(relay, DOMAIN)
     rig.contains("the deferral", relay.deferral(recipient), "no node has stored yet")
     rig.all_sign([relay], "other.example", None)
     folder.mkdir()
-    relay.wait_for_log("DKIM keys read")
+    wait_for("the stored key", lambda: count_stored(relay))
     relay.retry()
     rig.equal("signatures", rig.signers(recipient), [f"{DOMAIN}/s"])
 
@@ -221,7 +212,7 @@ def test_many_files(rig: DomainRig) -> None:
         rig.dns.put(f"s._domainkey.d{number}.example", "TXT", record)
         (folder := rig.keys(a) / f"d{number}.example").mkdir(parents=True)
         write_secret(folder / "s.pem", private.encode())
-    b.settings["dkim"] = a.settings["dkim"]
+    b.settings["dkim"] = c.settings["dkim"] = a.settings["dkim"]
     begin = time.monotonic()
     rig.start()
     started = time.monotonic()

@@ -72,6 +72,8 @@ def entries(app: Application, **query: object) -> list[tuple[str, str | None, st
 def test_cluster(rig: AccountRig) -> None:
     rig.cluster()
     port = rig.relay.add_submission()
+    for node in rig.relays:
+        node.settings["relay"]["users"] = rig.relay.settings["relay"]["users"]
     rig.start()
     shop, club = rig.application("shop"), rig.application("club")
     everyone = ["all@far.test", "lists@far.test", "news@far.test", "ok@far.test"]

@@ -105,7 +105,7 @@ import Testing
         for old in [stated, inherited] {
             #expect(self.seconds(try self.row(version: 1, after: [old, upgraded])) == [5, 5])
         }
-        #expect(!upgraded.hasOwnLimits && inherited.hasSameLimits(as: upgraded))
+        #expect(!upgraded.predatesSharedLimits && inherited.hasSameLimits(as: upgraded))
         #expect(!stated.hasSameLimits(as: upgraded))
     }
 }
