@@ -275,7 +275,7 @@ let package = Package(
                 "Primitives", "API", "Cluster", "DKIM", "Directories", "Feedback",
                 "HTTPServer", "History", "QueueModel", "MailQueue", "Networking",
                 "OpenSSL", "Raft", "ReportReader", "SMTP", "Settings", "Tables", "Tenants", logging,
-                nio, "NodeAPI", "Storage",
+                nio, "NodeAPI",
             ]),
         library(
             "Control/Operations", optimization: .off,

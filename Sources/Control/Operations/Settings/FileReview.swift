@@ -58,6 +58,7 @@ actor FileReview {
     /// No review of this reading has come to an end yet.
     private var isFresh = true
     private var hasDeletedRows = false
+    private var keyring: (row: SealKeyringRow?, opened: SealKeyring)?
     /// The source as of the last review.
     private(set) var source: FileSource?
     /// What the commands still give to the lists that the files have narrowed in this version.
@@ -208,7 +209,7 @@ actor FileReview {
         var digest: UInt64? = isEmpty ? nil : 0
         if digest != nil, members.count > 1 {
             let both = compared.digest.bytes + keys.digest.bytes
-            digest = try await self.node.seal.keyring().digest(of: both).prefix(8)
+            digest = try await self.currentKeyring().digest(of: both).prefix(8)
                 .reduce(0) { $0 << 8 | UInt64($1) }
         }
         var candidate = FileElection.Candidate(
@@ -216,6 +217,15 @@ actor FileReview {
             isStored: compared.result.differing.isEmpty && keys.differing.isEmpty)
         candidate.wasStored = compared.wasStored && !keys.removesKeys
         return (election, candidate)
+    }
+
+    /// A node that has lost its quorum, and has nothing to store, must not fail here.
+    private func currentKeyring() async throws(NodeError) -> SealKeyring {
+        let row = self.node.seal.keyringRow
+        if let keyring, keyring.row == row { return keyring.opened }
+        let opened = try await self.node.seal.keyring()
+        self.keyring = (row ?? self.node.seal.keyringRow, opened)
+        return opened
     }
 
     /// A node that is alone has nobody to tell.

@@ -8,7 +8,6 @@
 // Threads   all calls block on file I/O.
 // See       Docs/Guides/Files.md.
 
-import Glibc
 import Primitives
 import Settings
 import SettingsFiles
@@ -25,7 +24,7 @@ struct FileWatch: Sendable {
     /// Counted in intervals. A file that has lost its final line end may still be being written.
     private static let quiet = (usual: 5, unfinished: 15)
 
-    private var stamps: [[Int]] = []
+    private var stamps: [FileStamp?] = []
     private var quietIntervals = 0
 
     /// Call once in each `interval`. Returns nil if there is nothing new to say.
@@ -34,7 +33,7 @@ struct FileWatch: Sendable {
     mutating func look(at files: NodeFiles, using parts: FileParts) -> Change? {
         let named = parts.namedFiles.withoutDuplicates(by: \.path)
         guard !named.isEmpty else { return nil }
-        let stamps = (named.map(\.path) + files.paths).map(Self.stamp)
+        let stamps = (named.map(\.path) + files.paths).map(FileStamp.init)
         self.quietIntervals = stamps == self.stamps ? self.quietIntervals + 1 : 0
         self.stamps = stamps
         guard [Self.quiet.usual, Self.quiet.unfinished].contains(self.quietIntervals) else {
@@ -86,15 +85,5 @@ struct FileWatch: Sendable {
     static func isUnfinished(_ content: [UInt8], over stored: [UInt8]) -> Bool {
         let lineEnd = UInt8(ascii: "\n")
         return stored.last == lineEnd && !content.isEmpty && content.last != lineEnd
-    }
-
-    /// The stamp changes with the file, and with any link on the way to it.
-    private static func stamp(of path: String) -> [Int] {
-        var facts = stat()
-        guard stat(path, &facts) == 0 else { return [] }
-        return [
-            Int(truncatingIfNeeded: facts.st_ino), facts.st_size, facts.st_ctim.tv_sec,
-            facts.st_ctim.tv_nsec,
-        ]
     }
 }

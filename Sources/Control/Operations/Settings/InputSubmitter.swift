@@ -301,9 +301,9 @@ package actor InputSubmitter {
         case .reviewed: return true
         case .lacksVersion: return false
         case .refused:
-            // The node needs a last version, which an unconverted one is not. A version that cannot
-            // be opened is reported by `SettingsStatus`.
+            // The node needs a last version, which an unconverted one is not.
             guard let row = await self.node.managedSettings() else { return self.record != nil }
+            // A version that cannot be opened is reported by `SettingsStatus`.
             return (try? self.config.bundle(of: row))?.parts != nil
         case .notStored:
             // Without a quorum, nothing is gained by releasing the mail.

@@ -130,8 +130,8 @@ struct LinkedFiles: Sendable {
 
     /// Links the files that an adoption has moved into the commands' part.
     func link(adopted inputs: FileParts) async {
-        // Without the version, the files are not linked.
         guard let row = await self.config.node.managedSettings(),
+            // Without the version, the files are not linked.
             let stored = try? self.config.bundle(of: row, needsParts: false).files
         else { return }
         let paths = inputs.namedFiles.filter { $0.content != nil && stored[$0.path] == $0.content }

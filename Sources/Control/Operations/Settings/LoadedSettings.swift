@@ -210,8 +210,8 @@ package struct StartingSettings: Sendable {
                 if isAlone { self.unused = saved.fault ?? refusal } else { self.refusal = refusal }
                 return
             }
-            // If the machine's keys do not load either, the first faults are the right ones.
             guard let own, own.isClustered,
+                // If the machine's keys do not load either, the first faults are the right ones.
                 let bare = try? LoadedSettings(own, files, over: .withoutSettings, of: nil)
             else { throw refusal }
             self.loaded = bare

@@ -17,17 +17,18 @@ struct FilesCheck {
 
     init(_ node: NodeSettings, running: AdminClient?) {
         let path = node.submission.files.path
-        // The same files and version have just been loaded.
         guard let present = node.saved.bundle, present.parts != nil,
+            // The same files and version have just been loaded.
             let comparison = try? node.submission.comparison(with: present),
+            // The same holds here.
             let narrowed = try? node.bundle.narrowingNotes(since: present, mainFile: path),
             !comparison.differing.isEmpty
         else { return }
         let what =
             "the files differ from the cluster's settings in "
             + comparison.differing.joined(separator: ", ")
-        // Without the status, the next step is a start, which never fails for a difference.
         let isCurrent = running?.runsRelease(before: Version.text) == false
+        // Without the status, the next step is a start, which never fails for a difference.
         let status = isCurrent ? (try? running?.call(API.clusterStatus))?.value : nil
         let standing =
             status.map { Self.standing(of: comparison, in: $0) }

@@ -208,6 +208,9 @@ def test_problems_cross_releases(rig: Rig) -> None:
     for node in rig.relays:
         node.settings["route"].insert(0, route)
     rig.start()
+    # Only the old node can store the files, and the others then fetch the seal key.
+    wait_for("the stored files", lambda: new.get("/v1/config/effective")["version"])
+    rig.settle()
     for port in ports:
         rig.attempt(port)
     for node in rig.relays:
