@@ -28,7 +28,8 @@ def switch(rig: InputsRig, program: str, *nodes: Node) -> None:
         rig.wait_until_healthy()
 
 
-def test_rolling_upgrade_with_an_edit(rig: InputsRig) -> None:
+@pytest.mark.parametrize("last", ["one", "old"])
+def test_rolling_upgrade_with_an_edit(rig: InputsRig, last: str) -> None:
     rig.cluster()
     a, b, c = start_old(rig)
     switch(rig, rig.program, a, b)
@@ -36,7 +37,7 @@ def test_rolling_upgrade_with_an_edit(rig: InputsRig) -> None:
         edit(node, "one")
         node.wait_for_log("do not apply yet", "until c is upgraded")
     rig.blocks("old")
-    c.settings["access"] = block("one")
+    c.settings["access"] = block(last)
     switch(rig, rig.program, c)
     rig.has_source("majority")
     rig.blocks("one")

@@ -47,7 +47,7 @@ private func standing(
     }
 
     @Test func `after the source has left, only the stored set or a majority takes over`() {
-        #expect(standing("y--", stored: "x", source: .node("gone")) == .needs(voters: 1))
+        #expect(standing("y--", stored: "x", source: .node("gone")) == .noSource)
         #expect(standing("yy-", stored: "x", source: .node("gone")) == .applies(.majority))
         #expect(standing("x--", stored: "x", source: .node("gone")) == self.own)
         #expect(standing("-", stored: "x", source: .node("gone")) == .idle)
@@ -75,6 +75,9 @@ private func standing(
     @Test func `an edit that comes with the upgrade applies if it needs no other node`() {
         #expect(standing("y", stored: "x", source: nil, wasStored: true) == self.own)
         #expect(standing("yy-", stored: "x", source: nil, wasStored: true) == .applies(.majority))
+        #expect(
+            standing("yyx", stored: "x", source: .node("c"), wasStored: true) == .applies(.majority)
+        )
         #expect(standing("y--", stored: "x", source: nil, wasStored: true) == .noSource)
     }
 
@@ -206,7 +209,8 @@ private struct Model {
             writes.append(self.cluster.writes)
         }
         if writes[5] != writes[11] { self.faults.append("the nodes take turns") }
-        let wanted = self.sourceNode.map(\.files) ?? self.majority
+        let isLone = self.voters.count == 1 && self.cluster.source != .majority
+        let wanted = self.sourceNode.map(\.files) ?? (isLone ? nil : self.majority)
         if let wanted, wanted != self.cluster.stored { self.faults.append("not the source's set") }
     }
 }

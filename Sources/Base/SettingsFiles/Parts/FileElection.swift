@@ -45,7 +45,8 @@ package struct FileElection: Equatable, Sendable {
         case idle
         case needs(voters: Int)
         case otherSource(NodeName)
-        /// The cluster was upgraded or restored, and no node's set has matched the stored one.
+        /// The cluster was upgraded or restored, or has lost the source's disk. Since then, no
+        /// node's set has matched the stored one.
         case noSource
         /// The stored set would be replaced by nothing.
         case empty
@@ -66,7 +67,7 @@ package struct FileElection: Equatable, Sendable {
             case .needs(let count):
                 "\(count) more \(count == 1 ? "voter needs" : "voters need") the same files"
             case .otherSource(let name): "only the files of \(name) apply"
-            case .noSource: "no node's files have applied since the upgrade or restore"
+            case .noSource: "no files have applied since the upgrade, restore or loss of their node"
             case .empty: "files without shared settings never apply by themselves"
             case .upgrading(let names):
                 "no upgraded node's files apply until \(names.joined(separator: ", ")) "
@@ -107,10 +108,12 @@ package struct FileElection: Equatable, Sendable {
             return node.isStored || isEdit || !self.hasHadFiles ? claim : .noSource
         case .node(node.name): return claim
         case .node(let name) where self.members.contains(name):
+            // Most voters had the stored set before their upgrade, so the majority was the source.
+            if node.wasStored, isShared, !node.isStored { return claim }
             guard node.isStored else { return .otherSource(name) }
             // The source may be in the middle of storing another set.
             return isShared && self.announced[name] == node.digest ? claim : .idle
-        case .node: return node.isStored || needed <= 0 ? claim : .needs(voters: needed)
+        case .node: return node.isStored || isShared ? claim : .noSource
         case .majority:
             if needed <= 0 { return .applies(.majority) }
             return node.isStored ? .idle : .needs(voters: needed)

@@ -5,7 +5,7 @@
 // id, so a restored cluster has no announcements and no source.
 //
 // Format    "files/CLUSTER/NODE" has the digest of the node's set, and is absent for an empty set.
-//           "files/CLUSTER" has the hash of the source's name, or 0 for the majority.
+//           "files/CLUSTER" has the hash of the source's name and disk, or 0 for the majority.
 // See       FileElection; Docs/Internals/Secrets.md#the-files-of-the-nodes.
 
 import Cluster
@@ -22,10 +22,14 @@ struct Announcements: Equatable, Sendable {
     private let sourceName: String
     /// By their names. The rows of former clusters are among them.
     private let rows: [String: Versioned<AdoptedObject>]
+    /// A rebuilt machine may have any old files, so it does not inherit the role of the source.
+    private let disks: [NodeName: UInt64]
 
     /// - Parameter cluster: the cluster's id as text.
     init(in queue: borrowing MailQueue, cluster: String) {
         self.sourceName = Self.prefix + cluster
+        let disks = queue.roster.memberViews.map { ($0.name, $0.incarnation?.raw ?? 0) }
+        self.disks = Dictionary(disks) { first, _ in first }
         let table = queue.records.rows(AdoptedObject.self)
         let own = table.all(prefix: RowKey(Self.kind.rawValue))
             .filter { $0.name.hasPrefix(Self.prefix) }
@@ -41,11 +45,11 @@ struct Announcements: Equatable, Sendable {
 
     subscript(node: NodeName) -> UInt64? { self.rows[self.name(of: node)]?.row.digest }
 
-    /// A source that is no member any more has the empty name.
+    /// A source that is no member any more, or has a new disk, has the empty name.
     func source(among members: [NodeName]) -> FileSource? {
         guard let digest = self.rows[self.sourceName]?.row.digest else { return nil }
         let sources = [FileSource.majority] + members.map(FileSource.node)
-        return sources.first { Self.digest(of: $0) == digest } ?? .node("")
+        return sources.first { self.digest(of: $0) == digest } ?? .node("")
     }
 
     /// Replaces a node's announcement, and deletes those that count for nobody.
@@ -80,15 +84,16 @@ struct Announcements: Equatable, Sendable {
     }
 
     func row(for source: FileSource) -> AdoptedObject {
-        AdoptedObject(Self.kind, self.sourceName, digest: Self.digest(of: source))
+        AdoptedObject(Self.kind, self.sourceName, digest: self.digest(of: source))
     }
 
     private func name(of node: NodeName) -> String { "\(self.sourceName)/\(node)" }
 
-    private static func digest(of source: FileSource) -> UInt64 {
+    private func digest(of source: FileSource) -> UInt64 {
         guard case .node(let name) = source else { return 0 }
         var hash = StableHash()
         hash.add(name)
+        hash.add(self.disks[name] ?? 0)
         return hash.value | 1
     }
 }

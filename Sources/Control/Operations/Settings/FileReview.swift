@@ -51,7 +51,8 @@ actor FileReview {
     let submission: Submission
     private let config: ConfigService
     private let keys: any KeyFileSet  // `any`: the domains' service is in another target
-    private let formerInputs: FileParts?
+    /// What the node has last submitted before its upgrade, until the majority is the source.
+    private var formerInputs: FileParts?
     private var node: NodeAccess { self.config.node }
     private var name: NodeName { self.config.reloader.started.node.name }
     private var compared: Compared?
@@ -108,6 +109,7 @@ actor FileReview {
         let keys = try await self.keys.compareKeyFiles()
         let (election, candidate) = try await self.election(view, compared, keys)
         self.source = election.source
+        if election.source == .majority { self.formerInputs = nil }
         if election.source == .node(self.name) {
             try self.submission.refuseMissingFolder(over: compared.present)
         }
@@ -215,7 +217,7 @@ actor FileReview {
         var candidate = FileElection.Candidate(
             name: self.name, digest: digest,
             isStored: compared.result.differing.isEmpty && keys.differing.isEmpty)
-        candidate.wasStored = compared.wasStored && !keys.removesKeys
+        candidate.wasStored = compared.wasStored && self.formerInputs != nil && !keys.removesKeys
         return (election, candidate)
     }
 

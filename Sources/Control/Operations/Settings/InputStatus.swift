@@ -81,7 +81,9 @@ struct FileProblems {
         problems += differences.map {
             StatusReason(
                 isLate ? .filesDiffer : .filesIgnored,
-                "the files of \(self.name) differ from the cluster's settings, which apply: \($0)")
+                "the files of \(self.name) differ from the cluster's settings, which apply: \($0)",
+                remedy: "give all nodes the same files, and reload them; only if the files of "
+                    + "\(self.name) are the right ones, run posthouse config submit there")
         }
         return problems
             + narrowed.map {

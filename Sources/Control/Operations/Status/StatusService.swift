@@ -56,8 +56,8 @@ package final class StatusService: StatusServing {
             self.judge(&status, queue, ThrottleSnapshot(self.throttle, queue, at: now))
             let files = Announcements(in: queue, cluster: status.clusterID)
             switch files.source(among: status.nodes.map(\.name)) {
-            case nil: break
-            case .node(""), .majority: status.document.filesSource = "majority"
+            case nil, .node(""): break
+            case .majority: status.document.filesSource = "majority"
             case .node(let name):
                 status.document.filesSource = "node"
                 status.document.filesNode = name
