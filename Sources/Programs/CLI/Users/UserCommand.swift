@@ -142,8 +142,8 @@ struct UserAdd: CLICommand {
         commandName: "add", abstract: "Add a user, or change a user's password.",
         discussion: """
             The password is read from the terminal, standard input or a file. With --cluster, the \
-            change applies to all nodes immediately. A users file applies within seconds on a single \
-            node; in a cluster, copy it to all nodes that have settings files.
+            change applies to all nodes immediately. A users file applies within seconds on a \
+            single node; in a cluster, copy it to all nodes that have settings files.
             """)
     @Argument(help: "The user's name.") var name: String
     @OptionGroup var place: UserStoreOptions
