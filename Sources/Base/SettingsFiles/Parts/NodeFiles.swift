@@ -76,7 +76,7 @@ package struct NodeFiles: Sendable {
 
     package func hasSameSharedEntries(as other: NodeFiles) -> Bool { self.shared == other.shared }
 
-    /// The same entries, whose named files are read in another way.
+    /// Returns a copy that reads the named files through `access`.
     package func reading(through access: FileAccess) -> NodeFiles {
         var files = self
         files.access = access.withMemoryFiles
