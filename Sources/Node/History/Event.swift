@@ -81,6 +81,7 @@ extension EventDocument {
             self.account = Self.known(event.message.account.name)
             self.domain = Self.known(event.domain)
             self.expiresAt = event.message.timing?.end?.rfc3339
+            self.stream = event.message.streamMark.map { _ in event.message.stream.rawValue }
             return
         }
         self.describeMessage(of: event)

@@ -24,6 +24,10 @@ package enum FeatureLevel {
     /// The lowest at which a node opens a session, and so handles mail. A cluster below it raises
     /// itself to it. Only `apply`, the codecs and the checkpoints know lower levels.
     package static let oldestServed: UInt8 = 7
+
+    /// The brake counts and pauses each stream by itself, and compares an account's refusals for
+    /// spam with the results of all nodes.
+    package static let streamPauses: UInt8 = 8
 }
 
 extension Command {

@@ -68,7 +68,7 @@ def prepare(rig: ConsoleRig) -> None:
     send(rig, OWN, readers[:2])
     send(rig, BAD, readers, list="bought")
     wait_for("the brake", lambda: rig.relay.get(f"/v1/accounts/{BAD}")["state"] == "paused")
-    send(rig, BAD, ["late@s-far.test"])
+    send(rig, BAD, ["late@s-far.test"], list="bought")
 
 
 def confirm(page: Browser, verb: str) -> None:
@@ -82,11 +82,12 @@ def bad_list(rig: ConsoleRig) -> None:
         page = rig.open("", "read")
         if first:
             page.choose(*first)
-            page.shows("#accounts tbody tr:first-child", BAD, "paused", "reported", "20 %")
+            page.shows("#accounts tbody tr:first-child", BAD, "bulk paused", "reported", "20 %")
             page.shows("#accounts tbody tr:nth-child(2)", OWN, "50 %")
             page.check_looks("senders-accounts")
         page.use(f"main a[href='#/senders/account/{BAD}']", Keys.ENTER)
-        page.shows("#alarm", "Paused by brake", "bad mailboxes: 20 of 100")
+        page.shows("#alarm", "Paused by brake", "bad mailboxes: 20 of 100",
+                   "Only bulk mail is held", "50 recipients a day")
         page.shows("main", "20 of 100 today; warning at 5 %")
         page.shows("#failures", "@s-far.test", "list bought", "No such user", MARKUP)
     rig.equal("buttons for the role read", page.count(".heading button"), 0)

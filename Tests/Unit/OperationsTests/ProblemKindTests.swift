@@ -93,7 +93,7 @@ import Testing
 
     @Test func `an account that is paused for its bounces is one problem with one figure`() {
         let reported = StatusReason(.accountReported, "33%").about(.account, "shop")
-        let paused = StatusReason.paused(account: "shop", reason: "28%")
+        let paused = StatusReason.paused(account: "shop").quoting("28%")
         let held = StatusReason(.accountFailing, "held", remedy: DeliveryOutage.heldRemedy)
             .about(.account, "shop").quoting("28%").advising(pausedAccounts: ["shop"])
         let shown = StatusReason.linkingCauses([reported, paused, held]).filter { $0.cause == nil }

@@ -179,7 +179,7 @@ extension ReportReceipt: SampledRow {
 extension BrakeRecord: SampledRow {
     package static func sample(_ number: Int, _ generator: inout Generator) -> Self {
         var row = Self(.own("sample \(number)"))
-        row.days = [Day(number: 1, answered: UInt64(generator.below(1000)))]
+        row.transactional = BrakeDays([.init(number: 1, answered: UInt64(generator.below(1000)))])
         row.reporters = [Reporter(id: UInt32(generator.below(1000)), day: 1)]
         row.keptUntil = .zero + .seconds(1 + generator.below(120))
         return row

@@ -233,6 +233,7 @@ package struct AccountDocument: Document {
             package var days = 0
             package var isEnough = false
             package var limit: Double?
+            package var stream: String?
 
             package init() {}
 
@@ -243,6 +244,9 @@ package struct AccountDocument: Document {
                 visitor.visit("days", &self.days, "The worst span that ends today; at most 7.")
                 visitor.visit("enough", &self.isEnough, "The recipients reach the minimum.")
                 visitor.visit("limit", &self.limit, "The rate that is too high. Null: none is.")
+                visitor.visit(
+                    "stream", &self.stream,
+                    "The stream that is counted here, because its rate is worse. Null: all mail.")
             }
         }
     }
@@ -251,6 +255,8 @@ package struct AccountDocument: Document {
         package var reason = ""
         package var by: String?
         package var time = ""
+        package var stream: String?
+        package var dailyAllowance: Int?
 
         package init() {}
 
@@ -258,6 +264,12 @@ package struct AccountDocument: Document {
             visitor.visit("reason", &self.reason)
             visitor.visit("by", &self.by, "Who has set it. Null for the account's own keys.")
             visitor.visit("time", &self.time)
+            visitor.visit(
+                "stream", &self.stream,
+                "`bulk` or `transactional` if only that stream is paused. Null: all mail is.")
+            visitor.visit(
+                "daily_allowance", &self.dailyAllowance,
+                "The recipients a day to which the stream that is not paused is limited.")
         }
     }
 }

@@ -119,6 +119,7 @@ extension Call {
             account.queuedMessages = 0
             account.queuedBytes = 0
             account.pause?.reason = ""
+            account.pause?.dailyAllowance = nil
         }
         return account
     }

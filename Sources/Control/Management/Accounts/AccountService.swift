@@ -291,6 +291,11 @@ package final class AccountService: Sendable {
             reason: reason, by: String(String.UnicodeScalarView(by.unicodeScalars.prefix(200))),
             at: SystemClock.wallTime())
         return try await self.edit(name, of: platform, audit) { account, platform in
+            if platform != nil, account.pause?.stream != nil {
+                // The pause stays the brake's, so that the platform cannot end it.
+                account.pause?.stream = nil
+                return
+            }
             try platform?.refuseForeignPause(of: account)
             account.pause = pause
             account.pause?.isByPlatform = platform != nil
@@ -380,6 +385,8 @@ extension AccountDocument {
         self.pause = row.pause.map {
             var pause = Pause()
             (pause.reason, pause.by, pause.time) = ($0.reason, $0.by, $0.at.rfc3339)
+            pause.stream = $0.stream?.rawValue
+            pause.dailyAllowance = $0.allowance?.recipients
             return pause
         }
     }

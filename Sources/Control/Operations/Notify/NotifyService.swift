@@ -55,6 +55,7 @@ package actor NotifyService {
     private var network: (resolver: Resolver, loop: any EventLoop)?
     private var settings = Settings.Notify()
     private var watch = ProblemWatch(at: SystemClock.bootTime())
+    private var pauses = AutomaticPauses()
     private var channels: [String: Channel] = [:]
     private var reported: [StatusReason] = []
     private var ticker: Task<Void, Never>?
@@ -105,8 +106,9 @@ package actor NotifyService {
         // An operator has removed or stopped this node, so its peers' absence is no news.
         guard !status.hasOwn(.removed), status.own?.vitals?.phase != .stopping else { return }
         let silent = status.nodes.filter { $0.state == .unreachable || $0.state == .starting }
+        self.pauses = AutomaticPauses(of: await self.node.peekRows(AccountRow.self))
         self.watch.look(
-            at: status.reasons + status.warnings, silent: silent.map(\.name),
+            at: status.reasons + status.warnings + self.pauses.problems, silent: silent.map(\.name),
             isBlindToMail: status.isBlindToMail, SystemClock.bootTime())
         for name in sender.channels where self.channels[name]?.isBusy != true {
             // A channel that hangs must not delay the other channels.
@@ -166,7 +168,8 @@ package actor NotifyService {
         let begun = self.watch.beginnings(of: lasting, for: name, told: told)
         let known = Set((told.filter(\.isOpen) + begun.map(\.row)).map(\.identity))
         let missed = channel.missed.filter { !known.contains($0.row.identity) }
-        return begun + missed + (hasQuorum ? self.watch.ends(of: told) : [])
+        let ended = self.watch.ends(of: told.filter { !self.pauses.continues($0) })
+        return begun + missed + (hasQuorum ? ended : [])
     }
 
     /// Returns the node that sends the messages while the cluster has a quorum.

@@ -233,7 +233,7 @@ extension Explanation {
         }
         for account in self.accounts {
             guard let pause = account.pause else { continue }
-            let note = StatusReason.paused(account: account.name, reason: pause.reason)
+            let note = StatusReason.paused(account: account.name, pause)
             reasons.append(ReasonDocument(note.label.rawValue, note.sentence, note.remedy))
         }
         if document.queue.held > 0,
@@ -299,6 +299,7 @@ extension Explanation {
     }
 
     private var accountRateReasons: [ReasonDocument] {
+        // The reason for a pause also states the limit of the stream that goes on.
         let paused = Set(self.accounts.filter { $0.pause != nil }.map(\.name))
         let rated = self.senders.filter(\.hasRate).map(\.name).withoutDuplicates
         var reasons: [ReasonDocument] = []

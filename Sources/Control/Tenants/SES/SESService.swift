@@ -38,7 +38,10 @@ package final class SESService: Sendable {
         self.stats = stats
     }
 
-    func isPaused(_ call: Call) -> Bool { self.accounts.row(call.ownAccount)?.pause != nil }
+    /// SES has one flag for all mail, and a pause of bulk mail must not stop password resets.
+    func isPaused(_ call: Call) -> Bool {
+        self.accounts.row(call.ownAccount)?.pause?.stops(.transactional) == true
+    }
 
     func showAccount(_ call: Call) async throws -> JSON {
         let account = self.accounts.row(call.ownAccount)

@@ -17,6 +17,9 @@ package enum MailStream: String, Sendable, CaseIterable {
     package init(isBulk: Bool, simulation: Simulation?) {
         self = simulation == .all ? .test : isBulk ? .bulk : .transactional
     }
+
+    /// The other stream of real mail.
+    package var other: MailStream { self == .bulk ? .transactional : .bulk }
 }
 
 /// The stream that a message or its sender has stated, or that its header suggests. Mail without a

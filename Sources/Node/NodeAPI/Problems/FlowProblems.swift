@@ -155,8 +155,8 @@ extension ProblemKind {
         "account_paused", .note, about: .account, traits: [.affectsFlow],
         causes: [.accountReported], step: .resumeAccount,
         meaning: """
-            An [account](../Guides/Accounts.md#pause-an-account) is paused, and has mail in the \
-            queue.
+            An [account](../Guides/Accounts.md#pause-an-account) or one of its streams is \
+            paused, and has mail in the queue. `[notify]` reports every automatic pause.
             """,
         remedy: """
             `posthouse account show ACCOUNT`; drop any unwanted mail in the queue, then run \

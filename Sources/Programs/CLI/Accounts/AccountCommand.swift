@@ -195,7 +195,7 @@ struct AccountList: APICommand {
             table.rows = list.accounts.map { account -> [String] in
                 let options = account.options
                 let texts = [
-                    account.name, account.state, options.rate?.text ?? "-",
+                    account.name, account.stateText, options.rate?.text ?? "-",
                     options.pool.isEmpty ? "-" : options.pool, options.priority.label,
                 ]
                 let quota = options.messagesMax.map { Human.count($0) } ?? "-"
@@ -343,12 +343,18 @@ struct AccountDelete: APICommand {
 }
 
 extension AccountDocument {
+    /// Such as `active`, or `paused:bulk`. It is one word, so that scripts can split the list.
+    fileprivate var stateText: String {
+        guard self.state == "paused", let stream = self.pause?.stream else { return self.state }
+        return "paused:\(stream)"
+    }
+
     fileprivate var description: String {
         let options = self.options
         let messages = options.messagesMax.map { " of \(Human.count($0))" } ?? ""
         let bytes = options.bytesMax.map { " of \(Human.bytes(UInt64($0)))" } ?? ""
         var lines = [
-            "Account   \(self.name)", "State     \(self.state)", "Created   \(self.created)",
+            "Account   \(self.name)", "State     \(self.stateText)", "Created   \(self.created)",
             "Kind      \(options.isOwn ? "your own" : "a customer")"
                 + (self.isDeclared ? ", declared in the settings" : ""),
             "Rate      \(options.rate?.text ?? "no limit")",
@@ -371,6 +377,11 @@ extension AccountDocument {
         if let pause = self.pause {
             let reason = pause.reason.isEmpty ? "" : ": \(pause.reason)"
             lines.insert("Paused    \(pause.time) by \(pause.by ?? "-")\(reason)", at: 2)
+            if let stream = pause.stream, let allowance = pause.dailyAllowance {
+                lines.insert(
+                    "          only \(stream) mail is held; other mail is limited to "
+                        + "\(Human.count(allowance)) recipients a day", at: 3)
+            }
         }
         return Human.lines(lines)
     }
@@ -412,6 +423,7 @@ extension AccountDocument.Results.Share {
         self.rate.map {
             "\(Human.count(self.count)) of \(Human.count(self.recipients)) (\(Human.percent($0))) "
                 + (self.days <= 1 ? "today" : "in \(self.days) days")
+                + (self.stream.map { ", in \($0) mail" } ?? "")
                 + (self.isEnough ? "" : "; too little mail to judge")
         }
     }

@@ -32,9 +32,9 @@ struct Narrator {
                 "inboxly has lifted its block. End the pause: Resume, in the console's Providers."
             ),
             (
-                has("account_reported", "; it is paused"),
-                "club mails a bought list. Posthouse has paused that account to protect\n"
-                    + "  the addresses; its mail is held, not lost. (Console: Senders)"
+                has("account_reported", " is paused"),
+                "club mails a bought list. Posthouse has paused that mail to protect\n"
+                    + "  the addresses; it is held, not lost. (Console: Senders)"
             ),
             (
                 (totals?.bounced ?? 0) > 0,

@@ -85,8 +85,10 @@ struct RelayReport {
                 + ", priority \(options.priority.label)"
             if let stream = options.stream { text += ", stream \(stream.rawValue)" }
             if !options.pool.isEmpty { text += ", pool \(options.pool)" }
-            text +=
-                self.stored?.document.pause == nil ? "\n" : "; it is paused, so its mail is held\n"
+            if let pause = self.stored?.document.pause {
+                text += "; it is paused, so its \(pause.stream.map { "\($0) " } ?? "")mail is held"
+            }
+            text += "\n"
         }
         guard !self.settings.filters.isEmpty else { return text }
         let names = self.filters.joined(separator: ", ")

@@ -16,7 +16,11 @@ import Tables
 
 /// What events tell of a domain or an account.
 enum ReportedState {
-    case unverified, verified, inGrace, running, paused
+    case unverified, verified, inGrace, running, partlyPaused, paused
+
+    fileprivate init(pause: AccountRow.Pause?) {
+        self = pause.map { $0.stream == nil ? .paused : .partlyPaused } ?? .running
+    }
 
     fileprivate init(domain: SigningDomain?) {
         guard let domain, domain.isVerified else {
@@ -52,7 +56,7 @@ extension EventRecorder {
                 states.append((change.key, ReportedState(domain: row)))
             } else if change.table == AccountRow.table.id {
                 let row = records.row(AccountRow.self, change.key)
-                states.append((change.key, row?.pause == nil ? .running : .paused))
+                states.append((change.key, ReportedState(pause: row?.pause)))
             }
         }
         return states
@@ -63,13 +67,15 @@ extension EventRecorder {
         for (key, old) in states {
             switch old {
             case .paused: continue
-            case .running:
+            case .running, .partlyPaused:
                 guard let account = records.row(AccountRow.self, key),
-                    let pause = account.pause
+                    let pause = account.pause, ReportedState(pause: pause) != old
                 else { continue }
-                self.add(
-                    .accountPaused, EventDetails(reason: pause.reason),
-                    of: SentCopy(about: account.id, sender: ""))
+                var subject = SentCopy(about: account.id, sender: "")
+                subject.message.streamMark = pause.stream.map {
+                    $0 == .bulk ? .bulk : .transactional
+                }
+                self.add(.accountPaused, EventDetails(reason: pause.reason), of: subject)
             case .unverified, .verified, .inGrace:
                 guard let domain = records.row(SigningDomain.self, key),
                     ReportedState(domain: domain) != old

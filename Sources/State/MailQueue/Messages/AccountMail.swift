@@ -117,9 +117,17 @@ extension MailQueue {
     func pauseReply(of delivery: UInt32) -> Reply {
         let sender = self.core.senderSlot(of: delivery)
         let name = self.core.turns.senders[sender].sender.name
-        let reason = self.records.accountRow(name)?.pause?.reason ?? "it is being deleted"
-        let text = "Account \(name) is paused" + (reason.isEmpty ? "" : ": \(reason)")
+        let pause = self.records.accountRow(name)?.pause
+        let reason = pause?.reason ?? "it is being deleted"
+        let subject = pause?.stream.map { "The \($0.rawValue) mail of account" } ?? "Account"
+        let text = "\(subject) \(name) is paused" + (reason.isEmpty ? "" : ": \(reason)")
         return Reply(451, EnhancedCode(4, 7, 1), text)
+    }
+
+    /// Returns the pause of the account's other stream, which limits this sender's mail.
+    func pause(limiting sender: UInt32) -> AccountRow.Pause? {
+        guard self.core.turns.senders[sender].hasAllowance else { return nil }
+        return self.records.accountRow(self.core.turns.senders[sender].sender.name)?.pause
     }
 
     /// The lane's deliveries that a pause holds: those that would be due without it, and those
@@ -132,13 +140,13 @@ extension MailQueue {
         return isDue ? (Int(lane.ready), 0) : (0, Int(lane.ready))
     }
 
-    /// The paused accounts that have mail, the fullest first.
+    /// The paused accounts whose pause holds mail, with that mail, the fullest first.
     package var pausedAccounts: [(account: AccountRow, load: AccountLoad)] {
         guard self.core.turns.pausedSenders > 0 else { return [] }
         let rows = self.core.turns.senders.unordered.map { self.core.turns.senders[$0] }.filter(
             \.isPaused)
         return Set(rows.map(\.sender.name)).compactMap { self.records.activeAccount(named: $0) }
-            .map { ($0, self.load(of: $0)) }
+            .map { ($0, self.load(of: $0, $0.pause?.stream)) }
             .sorted { ($1.1.messages, $0.0.name) < ($0.1.messages, $1.0.name) }
     }
 
@@ -151,29 +159,43 @@ extension MailQueue {
         guard !self.statistics.brake.due.isEmpty else { return }
         let due = self.statistics.brake.due
         self.statistics.brake.due = []
+        guard let now = self.records.wallTime else { return }
+        let streams: [MailStream?] =
+            self.level >= FeatureLevel.streamPauses ? [.bulk, .transactional] : [nil]
         for owner in due {
-            guard let now = self.records.wallTime,
-                case let finding = self.statistics.brake.brakeFinding(
-                    of: owner, at: now, in: self.records), finding.pauses
-            else { continue }
-            self.pauseByBrake(owner, reason: finding.text, at: now)
+            for stream in streams {
+                let finding = self.statistics.brake.brakeFinding(
+                    of: owner, stream ?? .transactional, at: now, in: self.records)
+                guard finding.pauses else { continue }
+                self.pauseByBrake(owner, stream, reason: finding.text, at: now)
+            }
         }
     }
 
-    /// Pauses a customer, unless an operator or the brake has paused the account already.
-    mutating func pauseByBrake(
-        _ owner: AccountID, reason: String, at now: WallTime
+    /// Pauses a customer's mail, unless an operator or the brake has paused that mail already.
+    ///
+    /// - Parameter stream: nil pauses all mail. So does a pause that replaces another one, since it
+    ///   must release nothing.
+    private mutating func pauseByBrake(
+        _ owner: AccountID, _ stream: MailStream?, reason: String, at now: WallTime
     ) {
-        guard owner.isCustomer, var account = self.records.activeAccount(owner),
-            account.pause?.isByPlatform ?? true
-        else { return }
-        account.pause = AccountRow.Pause(reason: reason, by: Self.brakeName, at: now)
+        guard owner.isCustomer, var account = self.records.activeAccount(owner) else { return }
+        var pause = AccountRow.Pause(reason: reason, by: Self.brakeName, at: now)
+        if let old = account.pause {
+            guard old.isByPlatform || old.stream != nil && old.stream != stream else { return }
+        } else if let stream {
+            let record = self.statistics.brake.brakeRecord(of: owner, in: self.records)
+            pause.stream = stream
+            pause.earlierVolume = Int(clamping: record.busiestDay(of: stream.other, at: now))
+        }
+        account.pause = pause
         guard case .applied = self.change(TableBatch(put: account)) else { return }
         self.statistics.brake.warn(of: owner, reason, hasPaused: true, in: &self.records)
+        var facts = ["account": owner.name, "reason": reason]
+        facts["stream"] = pause.stream?.rawValue
         let audit = AuditRow(
             time: now, serial: owner.storedIndex, node: "", action: "pauseAccount",
-            summary: "account paused", by: Self.brakeName,
-            facts: ["account": owner.name, "reason": reason])
+            summary: "account paused", by: Self.brakeName, facts: facts)
         _ = self.change(TableBatch(put: audit))
     }
 
@@ -187,7 +209,7 @@ extension MailQueue {
                 let account = self.records.activeAccount(named: key.account)
             else { continue }
             let reason = "the key \(key.id) has sent to \(surge.text)"
-            self.pauseByBrake(account.id, reason: reason, at: surge.since)
+            self.pauseByBrake(account.id, nil, reason: reason, at: surge.since)
         }
     }
 }
@@ -227,6 +249,7 @@ extension QueueCore {
         // The mail of a user with the account's name may remain.
         self.turns.senders[slot].sender = self.turns.senders[slot].key
         self.turns.senders[slot].rate = nil
+        self.turns.senders[slot].hasAllowance = false
         self.updateRing(sender: slot)
     }
 
@@ -247,12 +270,14 @@ extension QueueCore {
         let account = records.accountRow(of: row.sender)
         row.sender.pool = account?.pool ?? row.key.pool
         row.sender.priority = account?.options.priority ?? row.key.priority
-        row.sender.hasRate = account.map { $0.rate != nil } ?? row.key.hasRate
+        row.hasAllowance = account?.pause?.allowance?.stream == row.key.stream
+        row.sender.hasRate = row.hasAllowance || account.map { $0.rate != nil } ?? row.key.hasRate
         row.rate = account?.rate
         row.isParked = false
         self.turns.senders[slot] = row
         self.turns.setPlatform(account?.platform ?? "", of: slot)
-        self.setPaused(slot, account.map { $0.pause != nil || $0.life != .active } ?? false)
+        let isPaused = account.map { $0.pause?.stops(row.key.stream) == true || $0.life != .active }
+        self.setPaused(slot, isPaused ?? false)
         self.updateRing(sender: slot)
     }
 

@@ -86,7 +86,7 @@ package struct WaitPlace: Equatable, Sendable {
         }
         return WaitPlace(
             provider: provider.name, sources: Set(sources).sorted(), account: sender.sender.name,
-            accountRate: sender.rate,
+            accountRate: queue.pause(limiting: lane.sender)?.allowedRate ?? sender.rate,
             aheadAtProvider: Int(provider.providerLeases) + rank + atProvider,
             aheadInAccount: rank + inAccount, limitedUntil: ends.max() ?? now)
     }

@@ -35,10 +35,12 @@ struct SenderRow {
     let serial: UInt64
     var use = SenderUse()
     var leases = LeaseTally()
-    /// The next three properties apply to an account; see AccountMail.swift.
+    /// The next four properties apply to an account; see AccountMail.swift.
     var load = AccountLoad()
     var rate: AccountRate?
     var isPaused = false
+    /// The account's other stream is paused, so this one is limited to `Pause.allowance`.
+    var hasAllowance = false
     /// The platform of an account, or an empty text. Only `Turns.setPlatform` changes it.
     var platform = ""
     /// A sender's transactional row and its bulk row name each other; see Streams.swift.

@@ -35,7 +35,7 @@ extension Turns {
         if sender.stream == .bulk { self.bulkSenders += 1 }
         guard self.bulkSenders > 0, sender.stream != .test else { return slot }
         var other = sender
-        other.stream = sender.stream == .bulk ? .transactional : .bulk
+        other.stream = sender.stream.other
         if let sibling = self.senders.find(other) {
             self.senders[slot].sibling = sibling
             self.senders[sibling].sibling = slot
@@ -70,7 +70,8 @@ extension Turns {
     /// The row of the sender's other stream, if that stream has mail that can be granted.
     func waitingSibling(of slot: UInt32) -> UInt32? {
         let sibling = self.senders[slot].sibling
-        return sibling != Slot.none && self.senders[sibling].firstFlow != Slot.none ? sibling : nil
+        guard sibling != Slot.none, !self.senders[sibling].isPaused else { return nil }
+        return self.senders[sibling].firstFlow != Slot.none ? sibling : nil
     }
 }
 

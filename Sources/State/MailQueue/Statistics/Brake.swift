@@ -10,15 +10,18 @@
 // log entry whose refusal reaches the threshold also pauses the account and writes an audit row, so
 // no node has to watch the counts. When the account is resumed, its counts start from zero.
 //
+// Transactional and bulk mail have shares of their own, and only the stream that reaches a
+// threshold is paused. So a bad newsletter does not stop password resets.
+//
 // The brake never counts test mail, deferrals, blocks or expired mail. It pauses only customers,
 // and not the operator's own accounts.
 //
-// See       Tables/BrakeRecord, Tables/BrakeRows, OutageDetector;
+// See       Tables/BrakeRecord, Tables/BrakeRows, OutageDetector, SpamEvidence;
 //           Docs/Guides/AutomaticPause.md.
 
 package import Primitives
 package import QueueModel
-import SMTP
+package import SMTP
 import Tables
 
 package struct BrakeState: Sendable {
@@ -28,6 +31,7 @@ package struct BrakeState: Sendable {
     fileprivate var places: [AccountID: Int] = [:]
     fileprivate var outages = OutageDetector()
     var keys = KeyCounts()
+    fileprivate var spam = SpamEvidence()
     /// The last provider that has sent a complaint without being a reporting provider, and that
     /// day.
     fileprivate var unlisted = (provider: "", day: Int64(0))
@@ -58,7 +62,8 @@ package struct BrakeState: Sendable {
         self.outages.encode(into: &writer)
         writer.string(self.unlisted.provider)
         writer.varint(UInt64(self.unlisted.day))
-        self.keys.encode(into: &writer)
+        self.keys.encode(into: &writer, isLast: self.spam.isEmpty)
+        self.spam.encode(into: &writer)
     }
 
     init(from reader: inout ByteReader) throws(CodecError) {
@@ -70,6 +75,7 @@ package struct BrakeState: Sendable {
         self.outages = try OutageDetector(from: &reader)
         self.unlisted = (try reader.string(), Int64(try reader.count(atMost: .max)))
         self.keys = try KeyCounts(from: &reader)
+        self.spam = try SpamEvidence(from: &reader)
     }
 
     package func brakeRecord(of owner: AccountID, in records: ClusterRecords) -> BrakeRecord {
@@ -77,10 +83,12 @@ package struct BrakeState: Sendable {
             ?? records.row(BrakeRecord.self, owner.rowKey) ?? BrakeRecord(owner)
     }
 
-    package func brakeFinding(of owner: AccountID, at now: WallTime, in records: ClusterRecords)
-        -> BrakeFinding
-    {
-        BrakeFinding(self.brakeRecord(of: owner, in: records), records.brakePolicy, at: now)
+    /// - Parameter stream: nil takes each share from the stream in which it is worse.
+    package func brakeFinding(
+        of owner: AccountID, _ stream: MailStream? = nil, at now: WallTime,
+        in records: ClusterRecords
+    ) -> BrakeFinding {
+        BrakeFinding(self.brakeRecord(of: owner, in: records), stream, records.brakePolicy, at: now)
     }
 
     /// The accounts that are above a share now, by name.
@@ -129,26 +137,56 @@ package struct BrakeState: Sendable {
         }
         guard !event.owner.name.isEmpty else { return }
         let place = self.brakePlace(of: event.owner, in: records)
-        self.records[place].add(event, isDoubtful: isDoubtful, at: now)
-        self.testBrakeRecord(place, policy, at: now, in: &records)
+        var stream = MailStream.transactional
+        if records.level >= FeatureLevel.streamPauses {
+            stream =
+                event.isStreamKnown
+                ? event.stream : self.records[place].busierStream(around: event.since)
+            if event.isSpamRefusal { self.spam.addRefusal(event, at: records.time) }
+        }
+        self.records[place].add(event, to: stream, isDoubtful: isDoubtful, at: now)
+        self.testBrakeRecord(place, stream, policy, at: now, in: &records)
+    }
+
+    /// A provider has accepted real mail, which may explain its refusals for spam.
+    mutating func compareSpamRefusals(
+        with delivery: CountedEvent, at now: WallTime, in records: inout ClusterRecords
+    ) {
+        for decision in self.spam.addDelivery(delivery, at: records.time) {
+            self.apply(decision, at: now, in: &records)
+        }
     }
 
     /// Applies the judge's rulings that a final verdict carries. They can concern any account.
     mutating func applySpamRulings(
-        of verdict: Verdict, at now: WallTime, in records: inout ClusterRecords
+        of verdict: Verdict, from provider: String, at now: WallTime,
+        in records: inout ClusterRecords
     ) {
         guard records.entryLevel >= FeatureLevel.stolenKeys else { return }
         for ruling in verdict.spamRulings {
             let name = String(decoding: ruling.account.utf8.map(Syntax.lower), as: UTF8.self)
             guard !name.isEmpty else { continue }
-            if self.records.count >= StatisticsBatch.keysMax {
-                self.saveBrakeRecords(in: &records)
+            if records.level < FeatureLevel.streamPauses {
+                let owner = records.activeAccount(named: name)?.id ?? .own(name)
+                let decision = SpamEvidence.Decision(
+                    owner: owner, stream: .transactional, ruling: ruling)
+                self.apply(decision, at: now, in: &records)
+            } else if !ruling.isConfirmed {
+                let decisions = self.spam.excuse(
+                    ruling.recipients, of: name, at: provider, records.time)
+                for decision in decisions { self.apply(decision, at: now, in: &records) }
             }
-            let owner = records.activeAccount(named: name)?.id ?? .own(name)
-            let place = self.brakePlace(of: owner, in: records)
-            self.records[place].add(ruling)
-            self.testBrakeRecord(place, self.cachedBrakePolicy(in: records), at: now, in: &records)
         }
+    }
+
+    private mutating func apply(
+        _ decision: SpamEvidence.Decision, at now: WallTime, in records: inout ClusterRecords
+    ) {
+        if self.records.count >= StatisticsBatch.keysMax { self.saveBrakeRecords(in: &records) }
+        let place = self.brakePlace(of: decision.owner, in: records)
+        self.records[place].add(decision.ruling, to: decision.stream)
+        let policy = self.cachedBrakePolicy(in: records)
+        self.testBrakeRecord(place, decision.stream, policy, at: now, in: &records)
     }
 
     mutating func cachedBrakePolicy(in records: ClusterRecords) -> BrakePolicy {
@@ -166,12 +204,13 @@ package struct BrakeState: Sendable {
 
     /// Reports the record's account if a share is too high, and notes that a pause is due.
     private mutating func testBrakeRecord(
-        _ place: Int, _ policy: BrakePolicy, at now: WallTime, in records: inout ClusterRecords
+        _ place: Int, _ stream: MailStream, _ policy: BrakePolicy, at now: WallTime,
+        in records: inout ClusterRecords
     ) {
-        guard !self.records[place].isClean else { return }
+        guard !self.records[place].isClean(stream) else { return }
         let owner = self.records[place].owner
         let today = Resolution.day.period(of: now)
-        let finding = BrakeFinding(self.records[place], policy, at: now)
+        let finding = BrakeFinding(self.records[place], stream, policy, at: now)
         guard finding.isReported else { return }
         if finding.pauses, self.due.last != owner {
             self.due.append(owner)
@@ -199,12 +238,17 @@ package struct BrakeState: Sendable {
         (self.records, self.places) = ([], [:])
         self.saveKeyCounts(in: &records)
         self.outages.forgetQuietProviders(at: records.time)
+        self.spam.forgetOld(at: records.time)
     }
 
     /// The account's pause has ended, so its count begins anew.
     mutating func releaseBrake(of owner: AccountID, in records: inout ClusterRecords) {
         guard let now = records.wallTime else { return }
-        var record = BrakeRecord(owner, resumedAt: now)
+        var record =
+            records.level >= FeatureLevel.streamPauses
+            ? self.brakeRecord(of: owner, in: records).resumed(at: now)
+            : BrakeRecord(owner, resumedAt: now)
+        self.spam.forget(owner)
         record.keptUntil = records.time + BrakeRecord.lifetime
         records.tables.put(record, ignoringLimit: true)
         records.tables.delete(from: BrakeWarning.table, owner.rowKey)
@@ -229,15 +273,18 @@ package struct BrakeFinding: Sendable {
     package let spamLimit: BrakePolicy.Limit
     package let limits: (badMailboxes: BrakePolicy.Limit, complaints: BrakePolicy.Limit)
 
-    init(_ record: BrakeRecord, _ policy: BrakePolicy, at now: WallTime) {
+    init(_ record: BrakeRecord, _ stream: MailStream?, _ policy: BrakePolicy, at now: WallTime) {
         let minimum = policy.badMailboxes.minimum
-        self.badMailboxes = record.badMailboxes(minimum: minimum, onlySure: false, at: now)
-        self.sureBadMailboxes = record.badMailboxes(minimum: minimum, onlySure: true, at: now)
-        self.complaints = record.complaints(minimum: policy.complaints.minimum, at: now)
+        self.badMailboxes = record.badMailboxes(
+            of: stream, minimum: minimum, onlySure: false, at: now)
+        self.sureBadMailboxes = record.badMailboxes(
+            of: stream, minimum: minimum, onlySure: true, at: now)
+        self.complaints = record.complaints(of: stream, minimum: policy.complaints.minimum, at: now)
         self.limits = (policy.badMailboxes, policy.complaints)
-        self.spamRefusals = record.spamRefusals(minimum: minimum, onlyConfirmed: false, at: now)
+        self.spamRefusals = record.spamRefusals(
+            of: stream, minimum: minimum, onlyConfirmed: false, at: now)
         self.confirmedSpamRefusals = record.spamRefusals(
-            minimum: minimum, onlyConfirmed: true, at: now)
+            of: stream, minimum: minimum, onlyConfirmed: true, at: now)
         self.spamLimit = policy.spamRefusals
     }
 

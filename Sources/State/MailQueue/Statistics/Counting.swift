@@ -127,9 +127,13 @@ extension Statistics {
         if event.isAnswer, details.verdict?.facts.has(.spamRulings) == true,
             let verdict = details.verdict
         {
-            self.brake.applySpamRulings(of: verdict, at: now, in: &records)
+            self.brake.applySpamRulings(of: verdict, from: event.provider, at: now, in: &records)
         }
         guard !event.isTest, !isCopy else { return }
+        // The account chooses where the reports about its mail go, and strangers where theirs goes.
+        if event.measure == .delivered, !event.isIncoming, !head.sender.isEmpty {
+            self.brake.compareSpamRefusals(with: event, at: now, in: &records)
+        }
         if event.measure == .accepted, !head.user.isEmpty {
             blob.withUnsafeBytes {
                 self.brake.countRecipient(ofUser: $0.part(head.user), at: now, in: &records)
@@ -174,6 +178,7 @@ extension Statistics {
         }
         event.isIncoming = message.isIncoming
         event.stream = message.stream
+        event.isStreamKnown = message.recipients > 0 || message.isBulk
         Array(message.list.utf8).withUnsafeBytes {
             self.count(&event, attempt: copy.attempt, list: $0, at: now, in: &records)
         }

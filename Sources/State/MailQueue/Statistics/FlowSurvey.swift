@@ -188,7 +188,7 @@ package struct FlowSurvey: Sendable {
         } else if isSuspended || row.state == .deferred && row.payload > now.milliseconds {
             sample.state = .deferred
         } else if row.state != .leased,
-            queue.isLimited(slot)
+            queue.isLimited(slot) || queue.pause(limiting: queue.core.senderSlot(of: slot)) != nil
                 || queue.records.activeAccount(named: sample.account)?.rate != nil
         {
             sample.state = .throttled

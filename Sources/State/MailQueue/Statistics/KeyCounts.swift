@@ -38,8 +38,9 @@ struct KeyCounts: Sendable {
         return hash.value
     }
 
-    func encode(into writer: inout ByteWriter) {
-        guard !self.counts.isEmpty else { return }
+    /// - Parameter isLast: nothing follows, so an empty list can be left out.
+    func encode(into writer: inout ByteWriter, isLast: Bool) {
+        guard !self.counts.isEmpty || !isLast else { return }
         writer.varint(self.counts.count)
         for count in self.counts {
             writer.string(count.id)

@@ -10,6 +10,8 @@ package struct CountedEvent {
     package var isTest = false
     package var isIncoming = false
     package var stream = MailStream.transactional
+    /// This is false for a late event whose message the history does not have.
+    package var isStreamKnown = true
     /// A next host has given the verdict.
     package var isAnswer = false
     package var isBadMailbox = false
@@ -22,6 +24,8 @@ package struct CountedEvent {
     package var since: WallTime?
     /// Identifies the reader behind a late event; see `BrakeRecord.Reporter`.
     package var reporter: UInt32 = 0
+
+    package var isLate: Bool { self.measure == .bounced || self.measure == .complained }
 
     package init?(
         _ kind: EventKind, _ verdict: borrowing Verdict?, _ attempt: borrowing Facts<AttemptFact>

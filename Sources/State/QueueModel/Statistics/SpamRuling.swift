@@ -5,7 +5,8 @@
 // the verdict for that reply, so the ruling reaches the log without a command of its own.
 //
 // Format    for each ruling: the account as a string, bool is confirmed, varint recipients.
-// See       NodeJudge+Spam.swift, which decides; BrakeRecord, which counts.
+// See       NodeJudge+Spam.swift, which decides; BrakeRecord, which counts; SpamEvidence, which
+//           confirms refusals in the judge's place from `FeatureLevel.streamPauses` on.
 
 import Primitives
 package import SMTP

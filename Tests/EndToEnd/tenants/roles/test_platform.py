@@ -180,4 +180,8 @@ def test_pauses(rig: StatsRig) -> None:
               (resumed["state"], resumed["results"]["bad_mailboxes"]["count"]), ("active", 2))
     rig.send(shop, *["ok", "gone"] * 8)
     rig.equal("who has paused", node.get(SHOP)["pause"]["by"], "brake")
+    rig.refused(mall.call("POST", f"{SHOP}/resume"), 403, "only the operator")
+    rig.equal("the paused stream", node.get(SHOP)["pause"]["stream"], "transactional")
+    rig.equal("the pause after the platform has stopped the other stream too",
+              mall.call("POST", f"{SHOP}/pause").json["pause"]["stream"], None)
     check_pause_holds()

@@ -12,11 +12,12 @@ extension Truth {
     /// Call after each command, with its effects.
     func checkAccounts(_ command: Command, _ result: CommandResult) {
         for case .leased(let id, _) in self.effects {
-            guard let name = self.queue.core.envelope(id.message)?.facts[text: .account] else {
-                continue
-            }
+            guard let facts = self.queue.core.envelope(id.message)?.facts,
+                let name = facts[text: .account]
+            else { continue }
+            let pause = self.queue.records.activeAccount(named: name)?.pause
             self.check(
-                16, self.queue.records.activeAccount(named: name)?.pause == nil,
+                16, pause?.stops(facts.queuedStream) != true,
                 "\(id.message.text) is leased while \(name) is paused")
         }
         guard case .enqueue(let message) = command.action,

@@ -11,13 +11,14 @@ import Testing
 final class StatisticsRig {
     enum Result { case delivered, gone, blocked, spam }
 
-    let rig = Rig()
+    let rig: Rig
     private let session: SessionID
 
-    init() {
+    init(level: UInt8 = FeatureLevel.newest) {
+        self.rig = Rig(level: level)
         // 23:58 UTC.
         self.rig.wall = WallTime(milliseconds: 20_000 * 86_400_000 - 120_000)
-        self.session = self.rig.open("a")
+        self.session = self.rig.open("a", credit: 1000)
     }
 
     var now: WallTime { self.rig.wall ?? WallTime(milliseconds: 0) }
@@ -50,20 +51,33 @@ final class StatisticsRig {
             of: self.account(name).id, at: self.now, in: self.rig.queue.records)
     }
 
+    /// Queues one message, without an attempt.
+    @discardableResult
+    func enqueue(
+        _ name: String, recipients: Int = 1, domain: String = "x.test", user: String? = nil,
+        mark: StreamMark? = nil
+    ) -> QueueID {
+        var message = Rig.message(
+            "a@\(domain)", (0..<recipients).map { "r\($0)@there.example" }, .never)
+        message.acceptedAt = self.now
+        if let user { message.envelope.user = user }
+        message.envelope.facts.account = self.account(name).id
+        message.envelope.facts.streamMark = mark
+        self.rig.send(self.session, .enqueue(message))
+        return QueueID(session: self.session, sequence: self.rig.sequences[self.session] ?? 0)
+    }
+
     /// One message with a recipient for each result, and its attempt.
     ///
     /// - Parameter rulings: the first verdict carries them.
     func send(
         _ name: String, _ results: [Result], provider: String = "far", domain: String = "x.test",
-        user: String? = nil, rulings: [SpamRuling] = []
+        user: String? = nil, rulings: [SpamRuling] = [], mark: StreamMark? = nil
     ) {
-        var message = Rig.message(
-            "a@\(domain)", results.indices.map { "r\($0)@there.example" }, .never)
-        message.acceptedAt = self.now
-        if let user { message.envelope.user = user }
-        message.envelope.facts.account = self.account(name).id
-        self.rig.send(self.session, .enqueue(message))
-        let queued = QueueID(session: self.session, sequence: self.rig.sequences[self.session] ?? 0)
+        let queued = self.enqueue(
+            name, recipients: results.count, domain: domain, user: user, mark: mark)
+        // Mail under a rate gets its lease from the leader.
+        if self.rig.state(queued) == .queued { self.rig.dispatch() }
         let lines = results.enumerated().map { index, result in
             var verdict = Verdict(.failed, Rig.unknown, remoteHost: "mx.example")
             if result == .delivered {
@@ -81,15 +95,19 @@ final class StatisticsRig {
         #expect(self.rig.send(self.session, .outcome(outcome)) == .done)
     }
 
-    /// - Parameter reader: nil for a new one.
+    /// - Parameters:
+    ///   - reader: nil for a new one.
+    ///   - mark: nil if the history does not have the message.
     func report(
         _ kind: EventKind, _ name: String, sent: WallTime?, provider: String = "far",
-        reader: String? = nil
+        reader: String? = nil, mark: StreamMark? = nil
     ) {
         let id = QueueID(session: self.session, sequence: 1)
         var copy = SentCopy(id: id, recipient: 0, reference: self.rig.index)
         copy.message.account = self.account(name).id
         copy.address = reader ?? "late\(self.rig.index)@there.example"
+        copy.message.streamMark = mark
+        copy.message.recipients = mark == nil ? 0 : 1
         copy.attempt[text: .provider] = provider
         if let sent { copy.deliveredAt = sent }
         var event = LateEvent(kind, of: copy)

@@ -1,4 +1,4 @@
-// StolenKeyTests.swift - refusals for spam, the volume of API keys, and selecting a key's mail.
+// StolenKeyTests.swift - the volume of API keys, and selecting a key's mail.
 
 import Primitives
 import SMTP
@@ -16,8 +16,6 @@ import Testing
 
     init() {
         var policy = BrakePolicy()
-        policy.badMailboxes = .init(minimum: 50, report: 50_000, pause: nil)
-        policy.abuse.pauseSpam = 100_000
         policy.abuse.pauseVolume = 10
         policy.abuse.minKeyRecipients = 20
         self.mail.store(policy)
@@ -50,33 +48,6 @@ import Testing
         }
     }
 
-    private func rule(isConfirmed: Bool, _ recipients: UInt64) {
-        let ruling = SpamRuling(account: "shop", isConfirmed: isConfirmed, recipients: recipients)
-        self.mail.send("club", [isConfirmed ? .delivered : .spam], rulings: [ruling])
-    }
-
-    @Test func `open refusals for spam warn, and only confirmed ones pause`() throws {
-        self.mail.send("shop", .of(60, .spam))
-        #expect(self.mail.finding("shop").isReported && !self.mail.isPaused("shop"))
-        try self.mail.restart()
-        self.rule(isConfirmed: true, 9)
-        #expect(!self.mail.isPaused("shop"))
-        self.rule(isConfirmed: true, 1)
-        #expect(
-            self.mail.account("shop").pause?.reason
-                == "refusals for spam: 10 of 60 recipients (16.66%) today")
-        self.mail.resume("shop")
-        self.mail.send("shop", .of(60, .delivered))
-        self.rule(isConfirmed: true, 50)
-        #expect(!self.mail.isPaused("shop") && !self.mail.finding("shop").isReported)
-    }
-
-    @Test func `excused refusals for spam do not count`() {
-        self.mail.send("shop", .of(60, .spam))
-        self.rule(isConfirmed: false, 60)
-        #expect(!self.mail.finding("shop").isReported)
-    }
-
     @Test func `a key is reported and paused at its thresholds, also over a restart`() throws {
         self.sendDaily([10, 10, 10, 0, 0, 0, 0, 0])
         self.send(30)
@@ -90,6 +61,7 @@ import Testing
         #expect(!self.mail.isPaused("shop"))
         self.send(1)
         #expect(self.mail.account("shop").pause?.reason.contains("100 recipients") == true)
+        #expect(self.mail.account("shop").pause?.stream == nil)
         self.mail.resume("shop")
         self.send(100)
         #expect(self.surging.isEmpty && !self.mail.isPaused("shop"))

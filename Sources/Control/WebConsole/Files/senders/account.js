@@ -3,7 +3,7 @@
 import { path, session } from "../core/api.js";
 import { fill, h, update } from "../core/dom.js";
 import { NOTHING, ago, bytes, count, counted, percent, sentence, span, time, stateTitle } from "../core/format.js";
-import { card, empty, facts, link, meter, notice, stateBadge, table, tiles } from "../core/parts.js";
+import { badge, card, empty, facts, link, meter, notice, stateBadge, table, tiles } from "../core/parts.js";
 import { trafficCard } from "../core/traffic.js";
 import { url } from "../core/view.js";
 import { PAGE_ROWS, SLOW_MS } from "./owner.js";
@@ -37,7 +37,8 @@ export const shareCell = share => share.rate === null ? h("span.quiet", NOTHING)
 
 /** @param {any} account */
 export const accountBadges = account => h("span.row",
-  (account.state !== "active" || !account.results.reported) && stateBadge(account.state),
+  account.state === "paused" && account.pause?.stream ? badge(`${account.pause.stream} paused`, "warn")
+    : (account.state !== "active" || !account.results.reported) && stateBadge(account.state),
   account.results.reported && stateBadge("reported"));
 
 /**
@@ -99,7 +100,8 @@ function alarmNotice({ name, pause, results, queued_messages: queued }) {
   return notice(results.reported ? "bad" : "warn", h("div.senders-lines", { id: "alarm" },
     pause && [h("p", h("b", "Paused"), pause.by && ` by ${pause.by}`, " since ", time(pause.time),
       pause.reason ? `: ${pause.reason}` : "."),
-    h("p", "New mail is accepted, and is held with the rest. ",
+    h("p", pause.stream ? `Only ${pause.stream} mail is held. ` : "New mail is accepted, and is held with the rest. ",
+      pause.daily_allowance && `Other mail is limited to ${counted(pause.daily_allowance, "recipient")} a day. `,
       isOwn && "Only the operator can end the pause.")],
     causes.map(([noun, share]) => h("p", h("b", `Too many ${noun}: `),
       `${percent(share.rate)}, ${shareText(share)}. The limit is ${percent(share.limit)}.`)),
@@ -149,6 +151,7 @@ function shareCards({ bad_mailboxes: bad, complaints, spam_refusals: spam, doubt
       share.limit ? meter(share.rate / share.limit,
         `${shareText(share)}; warning at ${percent(share.limit)}`, shareTone(share)) : shareText(share),
       !share.enough && h("small.quiet", "Too little mail to calculate a rate.")],
+    share.stream && share.rate !== null && h("small.quiet", `Counted in ${share.stream} mail.`),
     more ? h("small.quiet", more) : null,
     resumed && h("small.quiet", "Counted since the account was resumed, ", ago(resumed), "."));
   return [

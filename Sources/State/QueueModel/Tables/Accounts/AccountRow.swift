@@ -5,7 +5,7 @@
 // See       Messages/AccountMail; Docs/Internals/Access.md#accounts.
 
 package import Primitives
-import SMTP
+package import SMTP
 package import Settings
 package import Tables
 
@@ -41,15 +41,30 @@ package struct AccountRow: Equatable, Sendable {
     }
 
     package struct Pause: Equatable, Sendable {
+        /// An account without earlier mail can still send this many password resets a day.
+        private static let allowanceLeast = 50
+
         package var reason: String
         /// An operator, or the part of the cluster that has set it.
         package var by: String
         package var at: WallTime
         /// Only such a pause can be ended by a platform. Its end does not release the brake.
         package var isByPlatform = false
+        /// The brake has paused only this stream. Nil means that all mail is paused.
+        package var stream: MailStream?
+        /// The recipients of the other stream on its busiest day in the week before the pause.
+        package var earlierVolume = 0
 
         package init(reason: String, by: String, at: WallTime) {
             (self.reason, self.by, self.at) = (reason, by, at)
+        }
+
+        package func stops(_ stream: MailStream) -> Bool { self.stream ?? stream == stream }
+
+        /// The stream that goes on, and the recipients a day to which it is limited. Without the
+        /// limit, a sender could evade the pause by marking its mail as that stream.
+        package var allowance: (stream: MailStream, recipients: Int)? {
+            self.stream.map { ($0.other, max(Self.allowanceLeast, self.earlierVolume)) }
         }
     }
 
@@ -120,6 +135,7 @@ extension AccountRow: TableRow {
         static let createdIndex: UInt8 = 1, createdAt: UInt8 = 2, life: UInt8 = 3
         static let pauseReason: UInt8 = 11, pauseBy: UInt8 = 12, pauseAt: UInt8 = 13
         static let expiry: UInt8 = 15, pauseIsByPlatform: UInt8 = 41
+        static let pauseStream: UInt8 = 53, pauseEarlierVolume: UInt8 = 54
         static let flags: [(UInt8, any WritableKeyPath<AccountRow, Bool> & Sendable)] = [
             (4, \.dropsMail), (40, \.hasFixedLimits), (42, \.keepsSuppressions),
             (43, \.isMadeByPlatform), (45, \.hasHadSenders), (51, \.isDeclared), (52, \.isDisabled),
@@ -148,6 +164,10 @@ extension AccountRow: TableRow {
         fields[text: Tag.pauseBy] = self.pause?.by
         fields[number: Tag.pauseAt] = self.pause.map { Int($0.at.milliseconds) }
         fields[number: Tag.pauseIsByPlatform] = self.pause?.isByPlatform == true ? 1 : nil
+        if let pause = self.pause, let stream = pause.stream {
+            fields[text: Tag.pauseStream] = stream.rawValue
+            fields[number: Tag.pauseEarlierVolume] = pause.earlierVolume
+        }
         fields[number: Tag.expiry] = self.expiry.map { Int(clamping: $0.milliseconds) }
         for (tag, path) in Tag.flags where self[keyPath: path] { fields[number: tag] = 1 }
         for option in AccountOption.all { option.store(self.options, &fields) }
@@ -173,6 +193,8 @@ extension AccountRow: TableRow {
         if fields.has(Tag.pauseAt) {
             self.pause = Pause(reason: reason, by: by, at: time(Tag.pauseAt))
             self.pause?.isByPlatform = fields.has(Tag.pauseIsByPlatform)
+            self.pause?.stream = fields[text: Tag.pauseStream].flatMap(MailStream.init(rawValue:))
+            self.pause?.earlierVolume = fields[number: Tag.pauseEarlierVolume] ?? 0
         }
         self.expiry = fields[number: Tag.expiry].map { QueueTime(milliseconds: UInt64($0)) }
         for (tag, path) in Tag.flags { self[keyPath: path] = fields.has(tag) }

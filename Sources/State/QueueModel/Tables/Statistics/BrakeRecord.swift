@@ -1,14 +1,12 @@
 // BrakeRecord.swift - the table of each account's recent results, for the automatic pause.
 //
 // A record counts an account's recipients, bad mailboxes, complaints and refusals as spam for each
-// of the last seven days. A late bounce or a complaint is counted on the day on which its mail
-// left.
+// of the last seven days (see BrakeDays). A late bounce or a complaint is counted on the day on
+// which its mail left.
 //
-// An average over the week would let much good mail hide a bad list, but a single day may have too
-// little mail to judge. So the share is computed for today, for the last two days, and so on. The
-// result is the worst share among the spans that have the minimum of mail. For example, with a
-// minimum of 500, 100 bad mailboxes among today's 500 recipients give 20 %, even after a million
-// good deliveries yesterday.
+// Transactional and bulk mail are counted separately, so that neither hides the results of the
+// other, or is paused for them. Below `FeatureLevel.streamPauses`, all mail counts as
+// transactional.
 //
 // Any recipient can write reports with the tokens of the mail that it has received. The record
 // therefore remembers the last 32 reporters, and does not count their repeated reports.
@@ -16,6 +14,7 @@
 // See       Statistics/Brake; Docs/Guides/AutomaticPause.md.
 
 package import Primitives
+package import SMTP
 package import Tables
 
 /// A number of bad results, such as complaints, among the recipients of a span of days.
@@ -25,10 +24,24 @@ package struct BrakeShare: Equatable, Sendable {
     package var days = 0
     /// This is false if `recipients` is below the minimum.
     package var isEnough = false
+    package var stream = MailStream.transactional
 
     /// - Parameter millionths: 0 is never reached.
     package func reaches(_ millionths: UInt64) -> Bool {
         self.isEnough && millionths > 0 && self.count * 1_000_000 >= millionths * self.recipients
+    }
+
+    func isHigher(than other: Self) -> Bool {
+        self.count.multipliedFullWidth(by: other.recipients)
+            > other.count.multipliedFullWidth(by: self.recipients)
+    }
+
+    /// A share that has the minimum of mail comes before one that does not.
+    fileprivate func isWorse(than other: Self) -> Bool {
+        guard self.isEnough == other.isEnough else { return self.isEnough }
+        if self.isEnough, self.isHigher(than: other) { return true }
+        if self.isEnough, other.isHigher(than: self) { return false }
+        return (self.count, self.recipients) > (other.count, other.recipients)
     }
 
     /// Such as "bad mailboxes: 61 of 500 recipients (12.2%) today".
@@ -44,23 +57,9 @@ package struct BrakeShare: Equatable, Sendable {
 
 package struct BrakeRecord: Equatable, Sendable {
     package static let daysMax: Int64 = 7
-    /// This bit of the stored number of days says that each day ends with its refusals for spam.
-    private static let hasSpamBit = 8
+    /// This bit of the stored number of days says that the record ends with its bulk days.
+    private static let hasBulkBit = BrakeDays.headerLimit
     package static let lifetime = Duration.seconds((Self.daysMax + 1) * 86_400)
-
-    struct Day: Equatable, Sendable {
-        let number: Int64
-        var answered: UInt64 = 0
-        var badMailboxes: UInt64 = 0
-        /// An outage of their provider may explain this many of `badMailboxes`.
-        var doubtful: UInt64 = 0
-        var reportable: UInt64 = 0
-        var complaints: UInt64 = 0
-        /// The refusals for spam that the judge has not excused.
-        var spam: UInt64 = 0
-        /// The judge has found the account at fault for this many of `spam`.
-        var confirmedSpam: UInt64 = 0
-    }
 
     /// A reader whose bounce or complaint has counted, and the day on which it has.
     package struct Reporter: Equatable, Sendable {
@@ -83,8 +82,8 @@ package struct BrakeRecord: Equatable, Sendable {
     }
 
     package let owner: AccountID
-    /// The days are in ascending order.
-    var days: [Day] = []
+    var transactional = BrakeDays()
+    var bulk = BrakeDays()
     /// The oldest reporter comes first.
     var reporters: [Reporter] = []
     /// Mail that was sent before this time is not counted.
@@ -97,37 +96,47 @@ package struct BrakeRecord: Equatable, Sendable {
         (self.owner, self.resumedAt) = (owner, resumedAt)
     }
 
-    package mutating func add(_ event: CountedEvent, isDoubtful: Bool, at now: WallTime) {
-        let isLate = event.measure == .bounced || event.measure == .complained
-        guard let index = isLate ? self.day(ofMailSent: event.since, now) : self.today(now) else {
-            return
-        }
-        if isLate {
+    /// Returns the record with which the count begins anew. It remembers only the busiest days.
+    package func resumed(at now: WallTime) -> Self {
+        var record = Self(self.owner, resumedAt: now)
+        record.transactional = self.transactional.resumed(at: now)
+        record.bulk = self.bulk.resumed(at: now)
+        return record
+    }
+
+    private func days(of stream: MailStream) -> BrakeDays {
+        stream == .bulk ? self.bulk : self.transactional
+    }
+
+    private mutating func change<Result>(
+        _ stream: MailStream, _ body: (inout BrakeDays) -> Result
+    ) -> Result {
+        stream == .bulk ? body(&self.bulk) : body(&self.transactional)
+    }
+
+    /// Returns the stream of the mail that has left at this time, if nothing else tells it.
+    package func busierStream(around sent: WallTime?) -> MailStream {
+        self.bulk.volume(around: sent) > self.transactional.volume(around: sent)
+            ? .bulk : .transactional
+    }
+
+    package mutating func add(
+        _ event: CountedEvent, to stream: MailStream, isDoubtful: Bool, at now: WallTime
+    ) {
+        let index =
+            event.isLate
+            ? self.day(ofMailSent: event.since, in: stream, now)
+            : self.change(stream) { $0.today(now) }
+        guard let index else { return }
+        if event.isLate {
             guard event.isBadMailbox || event.isReporting, self.admit(event.reporter, at: now)
             else { return }
         }
-        if event.isAnswer { self.days[index].answered += 1 }
-        if event.isBadMailbox { self.days[index].badMailboxes += 1 }
-        if event.isSpamRefusal { self.days[index].spam += 1 }
-        if isDoubtful { self.days[index].doubtful += 1 }
-        guard event.isReporting else { return }
-        if isLate { self.days[index].complaints += 1 } else { self.days[index].reportable += 1 }
+        self.change(stream) { $0.add(event, isDoubtful: isDoubtful, to: index) }
     }
 
-    /// Confirms or excuses open refusals for spam, the newest first. Refusals from before a resume
-    /// are no longer open, so a late ruling cannot pause the account again.
-    package mutating func add(_ ruling: SpamRuling) {
-        var rest = ruling.recipients
-        for index in self.days.indices.reversed() {
-            let day = self.days[index]
-            let count = min(rest, day.spam - min(day.spam, day.confirmedSpam))
-            rest -= count
-            if ruling.isConfirmed {
-                self.days[index].confirmedSpam += count
-            } else {
-                self.days[index].spam -= count
-            }
-        }
+    package mutating func add(_ ruling: SpamRuling, to stream: MailStream) {
+        self.change(stream) { $0.add(ruling) }
     }
 
     /// Returns false if this reader was already counted within `daysMax`.
@@ -140,42 +149,35 @@ package struct BrakeRecord: Equatable, Sendable {
         return true
     }
 
-    private mutating func today(_ now: WallTime) -> Int {
-        let today = Resolution.day.period(of: now)
-        if self.days.last?.number != today {
-            // Later days are those of a clock that was wrong.
-            self.days.removeAll { $0.number > today || $0.number <= today - Self.daysMax }
-            if self.days.last?.number != today { self.days.append(Day(number: today)) }
-        }
-        return self.days.count - 1
-    }
-
     /// Returns nil if the mail is too old, or was sent before the account was resumed.
-    private func day(ofMailSent sent: WallTime?, _ now: WallTime) -> Int? {
+    private func day(ofMailSent sent: WallTime?, in stream: MailStream, _ now: WallTime) -> Int? {
         let oldest = Resolution.day.start(of: Resolution.day.period(of: now) - Self.daysMax + 1)
-        guard let sent else {
-            return (self.resumedAt ?? oldest) > oldest ? nil : self.days.indices.last
-        }
-        guard sent >= max(oldest, self.resumedAt ?? oldest) else { return nil }
-        return self.days.firstIndex { $0.number >= Resolution.day.period(of: sent) }
+        guard sent ?? oldest >= max(oldest, self.resumedAt ?? oldest) else { return nil }
+        return self.days(of: stream).day(ofMailSent: sent)
     }
 
     // MARK: Shares.
 
-    package var isClean: Bool {
-        self.days.allSatisfy { $0.badMailboxes == 0 && $0.complaints == 0 && $0.spam == 0 }
+    package func isClean(_ stream: MailStream) -> Bool { self.days(of: stream).isClean }
+
+    /// Returns the recipients of the stream's busiest day among the last seven.
+    package func busiestDay(of stream: MailStream, at now: WallTime) -> UInt64 {
+        self.days(of: stream).peak(at: now)?.answered ?? 0
     }
 
-    package func spamRefusals(minimum: UInt64, onlyConfirmed: Bool, at now: WallTime) -> BrakeShare
-    {
-        self.worst(minimum: minimum, at: now) {
+    package func spamRefusals(
+        of stream: MailStream?, minimum: UInt64, onlyConfirmed: Bool, at now: WallTime
+    ) -> BrakeShare {
+        self.worst(of: stream, minimum: minimum, at: now) {
             (onlyConfirmed ? $0.confirmedSpam : $0.spam, $0.answered)
         }
     }
 
     /// - Parameter onlySure: leaves out the doubtful ones, also from the recipients.
-    package func badMailboxes(minimum: UInt64, onlySure: Bool, at now: WallTime) -> BrakeShare {
-        self.worst(minimum: minimum, at: now) { day in
+    package func badMailboxes(
+        of stream: MailStream?, minimum: UInt64, onlySure: Bool, at now: WallTime
+    ) -> BrakeShare {
+        self.worst(of: stream, minimum: minimum, at: now) { day in
             let left = onlySure ? day.doubtful : 0
             return (
                 day.badMailboxes - min(day.badMailboxes, left),
@@ -184,46 +186,31 @@ package struct BrakeRecord: Equatable, Sendable {
         }
     }
 
-    package func complaints(minimum: UInt64, at now: WallTime) -> BrakeShare {
-        self.worst(minimum: minimum, at: now) { ($0.complaints, $0.reportable) }
+    package func complaints(of stream: MailStream?, minimum: UInt64, at now: WallTime) -> BrakeShare
+    {
+        self.worst(of: stream, minimum: minimum, at: now) { ($0.complaints, $0.reportable) }
     }
 
-    /// How many bad mailboxes of the last `days` days an outage of their provider may explain.
-    package func doubtful(days: Int, at now: WallTime) -> UInt64 {
-        let today = Resolution.day.period(of: now)
-        return self.days.filter { (0..<Int64(days)).contains(today - $0.number) }
-            .reduce(0) { $0 + $1.doubtful }
+    /// Returns how many of the share's bad mailboxes an outage of their provider may explain.
+    package func doubtful(in share: BrakeShare, at now: WallTime) -> UInt64 {
+        self.days(of: share.stream).sum(ofLast: share.days, at: now) { $0.doubtful }
     }
 
-    /// Returns how many refusals for spam of the last `days` days the judge has confirmed.
-    package func confirmedSpam(days: Int, at now: WallTime) -> UInt64 {
-        let today = Resolution.day.period(of: now)
-        return self.days.filter { (0..<Int64(days)).contains(today - $0.number) }
-            .reduce(0) { $0 + $1.confirmedSpam }
+    /// Returns how many of the share's refusals for spam are confirmed.
+    package func confirmedSpam(in share: BrakeShare, at now: WallTime) -> UInt64 {
+        self.days(of: share.stream).sum(ofLast: share.days, at: now) { $0.confirmedSpam }
     }
 
-    /// Returns the worst span that has the minimum of mail, or else the longest span.
+    /// - Parameter stream: nil selects the stream whose share is worse.
     private func worst(
-        minimum: UInt64, at now: WallTime, _ numbers: (Day) -> (count: UInt64, of: UInt64)
+        of stream: MailStream?, minimum: UInt64, at now: WallTime,
+        _ numbers: (BrakeDays.Day) -> (count: UInt64, of: UInt64)
     ) -> BrakeShare {
-        let today = Resolution.day.period(of: now)
-        var (span, worst) = (BrakeShare(), BrakeShare())
-        for day in self.days.reversed() where (0..<Self.daysMax).contains(today - day.number) {
-            let (count, recipients) = numbers(day)
-            (span.count, span.recipients) = (span.count + count, span.recipients + recipients)
-            span.days = Int(today - day.number) + 1
-            span.isEnough = span.recipients >= max(1, minimum)
-            let (a, b) = (span.count, worst.count)
-            if !worst.isEnough
-                || a.multipliedFullWidth(by: worst.recipients)
-                    > b.multipliedFullWidth(by: span.recipients)
-            {
-                worst = span
-            }
-        }
-        // After a restore, reports come about mail that the backup has not counted.
-        worst.recipients = max(worst.recipients, worst.count)
-        return worst
+        var share = self.days(of: stream ?? .bulk).worst(minimum: minimum, at: now, numbers)
+        share.stream = stream ?? .bulk
+        guard stream == nil else { return share }
+        let transactional = self.transactional.worst(minimum: minimum, at: now, numbers)
+        return share.isWorse(than: transactional) ? share : transactional
     }
 }
 
@@ -239,24 +226,17 @@ extension BrakeRecord: TableRow {
         writer.time(self.keptUntil)
         writer.varint(UInt64(clamping: self.resumedAt?.milliseconds ?? 0))
         writer.varint(UInt64(self.warnedOn))
-        let hasSpam = self.days.contains { $0.spam > 0 }
-        writer.varint(self.days.count + (hasSpam ? Self.hasSpamBit : 0))
-        for day in self.days {
-            writer.varint(UInt64(day.number))
-            writer.varint(day.answered)
-            writer.varint(day.badMailboxes)
-            writer.varint(day.doubtful)
-            writer.varint(day.reportable)
-            writer.varint(day.complaints)
-            guard hasSpam else { continue }
-            writer.varint(day.spam)
-            writer.varint(day.confirmedSpam)
-        }
+        let hasBulk = self.bulk != BrakeDays() || self.transactional.hasFormerPeak
+        self.transactional.encode(into: &writer, flag: hasBulk ? Self.hasBulkBit : 0)
         writer.varint(self.reporters.count)
         for reporter in self.reporters {
             writer.u32(reporter.id)
             writer.varint(UInt64(reporter.day))
         }
+        guard hasBulk else { return }
+        self.bulk.encode(into: &writer)
+        self.transactional.encodeFormerPeak(into: &writer)
+        self.bulk.encodeFormerPeak(into: &writer)
     }
 
     package init(key: inout KeyReader, from reader: inout ByteReader) throws(CodecError) {
@@ -269,20 +249,16 @@ extension BrakeRecord: TableRow {
         let resumed = Int64(try reader.count(atMost: .max))
         self.resumedAt = resumed == 0 ? nil : WallTime(milliseconds: resumed)
         self.warnedOn = Int64(try reader.count(atMost: .max))
-        let stored = try reader.count(atMost: Int(Self.daysMax) + Self.hasSpamBit)
-        for index in 0..<(stored % Self.hasSpamBit) {
-            self.days.append(
-                Day(
-                    number: Int64(try reader.count(atMost: .max)), answered: try reader.varint(),
-                    badMailboxes: try reader.varint(), doubtful: try reader.varint(),
-                    reportable: try reader.varint(), complaints: try reader.varint()))
-            guard stored >= Self.hasSpamBit else { continue }
-            self.days[index].spam = try reader.varint()
-            self.days[index].confirmedSpam = try reader.varint()
-        }
+        let header = try reader.count(atMost: 2 * Self.hasBulkBit - 1)
+        self.transactional = try BrakeDays(header: header % Self.hasBulkBit, from: &reader)
         for _ in 0..<(try reader.count(atMost: Reporter.countMax)) {
             self.reporters.append(
                 Reporter(id: try reader.u32(), day: Int64(try reader.count(atMost: .max))))
         }
+        guard header >= Self.hasBulkBit else { return }
+        let bulkHeader = try reader.count(atMost: BrakeDays.headerLimit - 1)
+        self.bulk = try BrakeDays(header: bulkHeader, from: &reader)
+        try self.transactional.readFormerPeak(from: &reader)
+        try self.bulk.readFormerPeak(from: &reader)
     }
 }
