@@ -166,7 +166,7 @@ package final class ClusterAccounts: AccountDirectory {
 
 extension Account {
     fileprivate convenience init(_ row: AccountRow, _ domains: TableWatch<SigningDomain>) {
-        self.init(row.id, row.options) {
+        self.init(row.id, row.options, isDeclared: row.isDeclared) {
             [name = row.name, platform = row.platform, senders = row.senders] domain in
             guard let known = domains.rows.map(VerifiedDomains.init) else { return .unclaimed }
             let own = known.standing(of: domain, for: name)

@@ -71,21 +71,23 @@ package final class Declarations: Sendable {
         Task { if await self.node.state().leadingTerm != nil { _ = await self.settle() } }
     }
 
-    /// Refuses settings with a new conflict. A standing one must not block other changes.
+    /// Refuses settings with a new conflict, or with a move that nobody has stated. A standing
+    /// conflict must not block other changes.
     ///
     /// - Parameter keyID: that of a command's caller; nil for a node's files.
     /// - Returns: the new warnings.
-    package func check(_ new: Settings, over old: Settings, by keyID: String?) async throws
-        -> [String]
+    package func check(_ new: Settings, over old: Settings, by keyID: String?, isRollback: Bool)
+        async throws -> [String]
     {
+        let moves = try await OwnerGuard(self.node).review(new, over: old, isRollback: isRollback)
         let author = keyID.map { DeclarationPlan.Author(keyID: $0, formerSettings: old) }
         let plan = try await self.plan(new, by: author)
-        guard !plan.conflicts.isEmpty else { return plan.warnings }
-        let standing = Set(try await self.plan(old, by: nil).conflicts)
+        let standing =
+            plan.conflicts.isEmpty ? [] : Set(try await self.plan(old, by: nil).conflicts)
         let added = plan.conflicts.filter { !standing.contains($0) }
-        guard !added.isEmpty else { return plan.warnings + plan.conflicts }
-        let lines = added.prefix(Self.namedMax) + ["Nothing was stored."]
-        throw APIError(.badSettings, lines.joined(separator: "\n"))
+        let lines = moves.refusals + added.prefix(Self.namedMax)
+        guard !lines.isEmpty else { return moves.warnings + plan.warnings + plan.conflicts }
+        throw APIError(.badSettings, (lines + ["Nothing was stored."]).joined(separator: "\n"))
     }
 
     private func plan(_ settings: Settings, by author: DeclarationPlan.Author?) async throws

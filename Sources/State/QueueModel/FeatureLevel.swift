@@ -18,6 +18,8 @@
 package enum FeatureLevel {
     /// The first release. Its encoding has not changed since.
     package static let released: UInt8 = 2
+    /// An account's row says whether anybody has stated `own`.
+    package static let statedKinds: UInt8 = 8
     /// The highest that this program reads and writes. Legacy/ReplayedFeatures.swift has the
     /// features of the earlier levels.
     package static let newest: UInt8 = 8

@@ -42,7 +42,7 @@ import Testing
         return try bench.send(content + "\r\n.\r\n")
     }
 
-    @Test func `the first account that names the user or the address counts`() {
+    @Test func `the first account that names the user counts, and then the address`() {
         let policy = AdmissionPolicy(
             SessionBench.settings {
                 $0.accounts = [
@@ -52,7 +52,7 @@ import Testing
                 ]
             })
         let cases: [(user: String?, client: String, account: String?)] = [
-            ("aNN", "10.0.0.1", "one"), ("bob", "10.0.0.1", "two"), ("bob", "::1", "three"),
+            ("aNN", "10.0.0.1", "one"), ("bob", "10.0.0.1", "three"), ("cy", "10.0.0.1", "two"),
             (nil, "192.0.2.1", "three"), ("cy", "::1", nil), (nil, "unknown", nil),
         ]
         for one in cases {

@@ -46,11 +46,10 @@ package struct AccountOptions: SettingsTable {
         !self.users.isEmpty || !self.networks.isEmpty || !self.localUsers.isEmpty
     }
 
-    package var clients: [String] {
-        self.users + self.localUsers + self.networks.map(\.description)
-    }
-
     package var isOwn: Bool { self.own ?? (self.hasClients || !self.from.isEmpty) }
+
+    /// Whether only its clients make this one of the operator's own accounts.
+    package var isOwnByClients: Bool { self.own == nil && self.hasClients && self.from.isEmpty }
 
     package var complaintsStopAll: Bool { self.complaints.map { $0 == .all } ?? !self.isOwn }
 
@@ -99,7 +98,7 @@ package struct AccountOptions: SettingsTable {
 }
 
 extension AccountOption {
-    /// Tags are stored. `AccountRow` has those up to 23, and from 40 to 43, 45, 51 and 52.
+    /// Tags are stored. `AccountRow` has those up to 23, and from 40 to 43, 45, and 51 to 59.
     package static let all = clients + limits + reports + keeping
 
     private static let clients: [Self] = [
@@ -107,7 +106,8 @@ extension AccountOption {
             "own", .optionalFlag(omitting: false), \.own, tag: 60, .admin,
             "True marks one of your own accounts, which uses your DKIM keys and your bounce list. "
                 + "A customer's account sends only from its verified domains. If empty, an account "
-                + "is your own if it is created with users, networks, local_users or from."
+                + "is your own if it is created with from, or with users, networks or local_users "
+                + "and no domain. The kind can change later, while the account has no queued mail."
         ),
         Self(
             "users", .list(.list(of: .plain("user", like: "\"jo\""), name: "list of users")),

@@ -18,6 +18,16 @@ extension Settings {
     package var accountOptions: [String: AccountOptions] {
         Dictionary(self.accounts.map { ($0.name, $0.options) }) { first, _ in first }
     }
+
+    /// The declared accounts that are the operator's own when they are created. Clients alone do
+    /// not make an account own if it has domains, since its clients could then use any domain.
+    package var accountsThatBeginAsOwn: Set<String> {
+        let withDomains = Set(self.domains.map(\.account))
+        let own = self.accounts.filter {
+            $0.options.isOwn && !($0.options.isOwnByClients && withDomains.contains($0.name))
+        }
+        return Set(own.map(\.name))
+    }
 }
 
 extension Catalogue {
@@ -25,7 +35,8 @@ extension Catalogue {
         name: "account", storage: .many(\.accounts), identity: ["name"],
         conditions: ["users", "networks", "local_users"], check: { $0.accounts($1) },
         text: "An account separates the mail of one customer or application. A client without an "
-            + "account's API key belongs to the first account that matches it. An account does not "
+            + "account's API key belongs to the first account that names its user, or else to "
+            + "the first that names its address. An account does not "
             + "permit relaying, so those clients must also be in relay.allow or authenticate.",
         keys: [
             Key(

@@ -10,7 +10,8 @@ extension API {
         .post, "/v1/accounts", name: "createAccount", topic: "Accounts", permission: .administer,
         isForPlatforms: true, summary: "Creates an account.", request: NewAccountRequest.self,
         answer: AccountDocument.self,
-        errors: [.accountExists, .fromFile, .noSuchPlatform, .listNeedsChoice] + .ofChanging)
+        errors: [.accountExists, .fromFile, .noSuchPlatform, .listNeedsChoice, .accessNeedsChoice]
+            + .ofChanging)
 
     package static let showAccount = HTTPEndpoint(
         .get, "/v1/accounts/{name}", name: "showAccount", topic: "Accounts",
@@ -25,7 +26,8 @@ extension API {
         isForPlatforms: true, summary: "Changes an account's limits.",
         parameters: AccountPath.self, query: AccountUpdateQuery.self,
         request: AccountRequest.self, answer: AccountDocument.self,
-        errors: [.noSuchAccount, .fromFile, .noSuchPlatform, .accessNeedsChoice] + .ofChanging,
+        errors: [.noSuchAccount, .fromFile, .noSuchPlatform, .accessNeedsChoice, .mailQueued]
+            + .ofChanging,
         details:
             "Members that are left out stay as they are. The change applies to queued mail too."
     )
@@ -53,7 +55,8 @@ extension API {
         summary: "Deletes an account with its keys, domains, webhooks and suppressions.",
         parameters: AccountPath.self, query: AccountDeletionQuery.self,
         answer: AccountDocument.self,
-        errors: [.noSuchAccount, .fromFile, .mailQueued, .listNeedsChoice] + .ofChanging,
+        errors: [.noSuchAccount, .fromFile, .mailQueued, .listNeedsChoice, .accessNeedsChoice]
+            + .ofChanging,
         details: "Its keys end at once. If the answer's `state` is `deleting`, the cluster "
             + "removes the rest by itself.")
 
@@ -72,7 +75,8 @@ extension ErrorCode {
         "Say with `keep_suppressions` what becomes of the account's suppression list.")
     package static let accessNeedsChoice = Self(
         "access_needs_choice", 409,
-        "Say with `keep_platform_access` what becomes of the former platform's keys and webhooks.")
+        "First say what becomes of the account's users and networks or, with "
+            + "`keep_platform_access`, of a former platform's keys and webhooks.")
     package static let accountQuota = Self(
         "account_quota", 429, "The account has reached its queue quota.")
 }

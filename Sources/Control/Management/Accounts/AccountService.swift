@@ -121,19 +121,6 @@ package final class AccountService: Sendable {
         return APIError(.conflict, "the declared account \(name) is not stored yet; try again")
     }
 
-    /// Whether the account has no mail, key, domain or webhook that would pass to another kind of
-    /// account with its name.
-    func isUnused(_ account: AccountRow) async -> Bool {
-        let hasKeys = self.keys.all(of: account.name).contains { $0.revokedAt == nil }
-        let hasData = await self.node.peek { queue, now in
-            let tables = queue.records.tables
-            return queue.load(of: account).messages > 0
-                || !tables.rows(SigningDomain.self, at: now).all(prefix: account.key).isEmpty
-                || !tables.rows(AccountWebhook.self, at: now).all(prefix: account.key).isEmpty
-        }
-        return !hasKeys && !hasData
-    }
-
     func documents(of rows: [AccountRow]) async -> [AccountDocument] {
         let (limit, now) = (self.queueLimit, SystemClock.wallTime())
         let found = await self.node.peek { queue, _ in
@@ -169,6 +156,9 @@ package final class AccountService: Sendable {
             account.isMadeByPlatform = true
         }
         try await self.apply(request.limits, to: &account, within: platform?.row)
+        if account.isOwn, request.limits.options["own"] == nil, account.options.from.isEmpty {
+            account.isOwnByClients = await self.node.peekLevel() >= FeatureLevel.statedKinds
+        }
         var former = try await self.current(account: name)
         let taken = APIError(.accountExists, "the name \(name) is taken")
         if let declaration = self.accounts.declaration(of: name) {
@@ -180,9 +170,9 @@ package final class AccountService: Sendable {
                 of: found, keepsSuppressions: request.keepsSuppressions)
         }
         if let row = former?.row, row.life != .deleted {
-            try await self.checkSuccessor(of: row, request, isByOperator: platform == nil)
-            account.pause = row.pause
+            throw Self.refusal(ofNameOf: row, isByOperator: platform == nil)
         }
+        try await OwnerGuard(self.node).check(account, under: self.accounts.settings)
         try await self.refuseIfOwnMailIsQueued(for: account)
         var batch = TableBatch()
         batch.put(account, if: .unchanged(former))
@@ -195,36 +185,33 @@ package final class AccountService: Sendable {
         return await self.documents(of: [account])[0]
     }
 
-    /// Only a disabled own account that has left nothing but its suppression list gives way.
-    private func checkSuccessor(
-        of row: AccountRow, _ request: NewAccountRequest, isByOperator: Bool
-    ) async throws {
+    private static func refusal(ofNameOf row: AccountRow, isByOperator: Bool) -> APIError {
         guard row.life == .active else {
-            throw APIError(.conflict, "the account \(row.name) is still being deleted; try again")
+            return APIError(.conflict, "the account \(row.name) is still being deleted; try again")
         }
         if row.isDeclared, isByOperator {
-            throw APIError(.conflict, "the account \(row.name) is being disabled; try again")
+            return APIError(.conflict, "the account \(row.name) is being disabled; try again")
         }
-        guard row.isDisabled, isByOperator else {
-            throw APIError(.accountExists, "the account \(row.name) exists")
-        }
-        guard row.isOwn, await self.isUnused(row) else {
-            throw APIError(
-                .accountExists,
-                "the account \(row.name) is disabled, but still has its mail or its data; declare "
-                    + "it again, or run posthouse account update \(row.name) --enable, or account "
-                    + "delete \(row.name)")
-        }
-        try Self.checkList(of: row, isKept: request.keepsSuppressions)
+        if row.isDisabled, isByOperator { return Self.removed(row) }
+        return APIError(.accountExists, "the account \(row.name) exists")
     }
 
-    /// A customer's list must not reach another customer through an own account.
-    static func checkList(of own: AccountRow, isKept: Bool?) throws(APIError) {
-        guard own.keepsSuppressions, isKept != true else { return }
+    /// Only the operator knows whether the name goes to the same sender again.
+    static func removed(_ row: AccountRow) -> APIError {
+        APIError(
+            .accountExists,
+            "a removed account of this name still has its keys, webhooks and data; for the same "
+                + "sender, first run posthouse account update \(row.name) --enable, and for "
+                + "another, posthouse account delete \(row.name)")
+    }
+
+    /// Queued mail has the id of the former kind, and would escape the account's pause and limits.
+    func refuseChangeOfKind(whileMailOf old: AccountRow) async throws(APIError) {
+        guard await self.node.peek({ queue, _ in queue.load(of: old).messages > 0 }) else { return }
         throw APIError(
-            .listNeedsChoice,
-            "\(own.name) has the suppression list of a former customer; take it over with "
-                + "keep_suppressions, or delete the account first")
+            .mailQueued,
+            "own can change only while \(old.name) has no queued mail; see posthouse queue list "
+                + "--account \(old.name)")
     }
 
     /// The customer could cancel that mail, and its deletion would drop it.
@@ -258,9 +245,8 @@ package final class AccountService: Sendable {
             if account.options != old.options { try self.refuseIfDeclared(old, by: platform) }
             if old.isDeclared { account = old }
             if request.enables == true { account.isDisabled = false }
-            guard account.isOwn == old.isOwn else {
-                throw APIError.invalid("own is chosen when an account is created")
-            }
+            if request.options["own"] != nil, !old.isDeclared { account.isOwnByClients = false }
+            if account.isOwn != old.isOwn { try await self.refuseChangeOfKind(whileMailOf: old) }
             try await access.settle(account, formerPlatform: old.platform)
         }
         if access.isKept == false {
@@ -324,7 +310,8 @@ package final class AccountService: Sendable {
                 limits = stored.row
             }
             try await change(&account, limits)
-            batch.put(account, if: .version(found.version))
+            try await OwnerGuard(self.node).check(account, under: self.accounts.settings)
+            batch.append(AccountKind.batch(storing: account, over: found))
             guard try await self.node.tables.commitUnlessConflict(batch, audit: audit) else {
                 continue
             }

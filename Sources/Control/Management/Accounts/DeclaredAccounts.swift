@@ -2,7 +2,8 @@
 //
 // A declaration decides all options of its account, and nothing else. A pause, the keys and the
 // suppression list belong to the row, so no later run and no rollback changes them. An account
-// whose declaration is removed is only disabled, because its mail and its data must stay.
+// whose declaration is removed is only disabled, because its mail and its data must stay. Its name
+// cannot be declared again until an admin says whether the same sender has returned.
 //
 // See       Declarations; Docs/Internals/Access.md#declarations.
 
@@ -18,18 +19,23 @@ package import Settings
 import Tables
 
 extension AccountService: DeclaredRows {
-    /// A warning names at most this many clients of an account.
-    private static let namedClientsMax = 20
-
     package func plan(_ settings: Settings, into plan: inout DeclarationPlan) async throws {
         let rows = try await self.node.readRows(AccountRow.self)
+        let ownNames = settings.accountsThatBeginAsOwn
         for declared in settings.accounts {
             let found = rows.versioned(RowKey(declared.name))
             do {
-                try await self.plan(declared, over: found, settings, into: &plan)
+                let beginsAsOwn = ownNames.contains(declared.name)
+                try await self.plan(declared, over: found, beginsAsOwn, settings, into: &plan)
             } catch let conflict as APIError {
                 plan.conflicts.append("account \(declared.name): \(conflict.reason)")
             }
+        }
+        let stated = settings.accountOptions
+        for name in settings.domains.compactMap(\.account).withoutDuplicates {
+            guard var row = rows[RowKey(name)] else { continue }
+            if let options = stated[name], !options.isOwnByClients { row.isOwnByClients = false }
+            plan.conflicts += AccountKind.objection(toDomainOf: row).asArray
         }
         let names = Set(settings.accounts.map(\.name))
         let others = rows.all().filter { $0.life == .active && !names.contains($0.name) }
@@ -39,7 +45,10 @@ extension AccountService: DeclaredRows {
             plan.add("account \(row.name) disabled", put: row, if: condition)
         }
         let removed = self.accounts.settings.accounts.filter { !names.contains($0.name) }
-        plan.warnings += removed.map(Self.warning(onRemoving:))
+        plan.warnings += removed.map {
+            "the account \($0.name) is disabled, but keeps its mail and its data"
+                + " (posthouse account update \($0.name) --enable)"
+        }
         let dedicated = Set(settings.accounts.map(\.options.pool) + others.map(\.pool))
         let shared = dedicated.compactMap { Self.objection(toPool: $0, settings) }
         // With one pool, nobody can expect that other mail has other addresses.
@@ -55,7 +64,7 @@ extension AccountService: DeclaredRows {
     package static func faults(in settings: Settings) -> [DeclarationFault] {
         DeclarationFault.all(in: settings.accounts, of: "account") { declared throws(APIError) in
             var row = AccountRow(name: declared.name, createdAt: SystemClock.wallTime())
-            try Self.giveOptions(of: declared, to: &row)
+            try Self.giveOptions(of: declared, isOwn: declared.options.isOwn, to: &row)
             if settings.pools.count > 1, let why = Self.objection(toPool: row.pool, settings) {
                 throw .invalid(why)
             }
@@ -68,37 +77,47 @@ extension AccountService: DeclaredRows {
         }
     }
 
-    private static func giveOptions(of declared: Settings.Account, to row: inout AccountRow)
-        throws(APIError)
-    {
+    private static func giveOptions(
+        of declared: Settings.Account, isOwn: Bool, to row: inout AccountRow
+    ) throws(APIError) {
         guard Self.isName(declared.name) else { throw .invalid("a name needs more than dots") }
-        row.options = declared.options.resolved
+        row.options = declared.options
+        row.options.own = isOwn
+        row.options = row.options.resolved
+        if let (option, fault) = row.options.contradiction {
+            throw .invalid("\(option): \(fault.what); \(fault.remedy)")
+        }
         try row.allow(row.options.senders)
     }
 
     private func plan(
-        _ declared: Settings.Account, over found: Versioned<AccountRow>?, _ settings: Settings,
-        into plan: inout DeclarationPlan
+        _ declared: Settings.Account, over found: Versioned<AccountRow>?, _ beginsAsOwn: Bool,
+        _ settings: Settings, into plan: inout DeclarationPlan
     ) async throws {
         let name = declared.name
         let old = found?.row.life == .active ? found?.row : nil
+        if let old, old.isDisabled { throw Self.removed(old) }
         var row = old ?? AccountRow(name: name, createdAt: SystemClock.wallTime())
-        if let former = found?.row, former.isOwn != declared.options.isOwn {
-            row.keepsSuppressions = false
-            if !former.isOwn, old != nil || former.keepsSuppressions { row = former.asOwnSuccessor }
+        if old == nil, beginsAsOwn, let former = found?.row, former.keepsSuppressions,
+            !former.isOwn
+        {
+            row = former.asOwnSuccessor
         }
-        try Self.giveOptions(of: declared, to: &row)
-        (row.isDeclared, row.isDisabled) = (true, false)
+        let keptKind = old?.isDeclared == true ? old?.isOwn : nil
+        try Self.giveOptions(
+            of: declared, isOwn: declared.options.own ?? keptKind ?? beginsAsOwn, to: &row)
+        if declared.options.own != nil { row.isOwnByClients = false }
+        if old == nil, beginsAsOwn, declared.options.isOwnByClients {
+            row.isOwnByClients = await self.node.peekLevel() >= FeatureLevel.statedKinds
+        }
+        row.isDeclared = true
         // Otherwise the platform's limits would change what the settings state.
         row.hasFixedLimits = !row.platform.isEmpty
         guard row != old else { return }
         if let old {
             try await self.check(row, replacing: old)
-            if old.isOwn, !row.isOwn {
-                try Self.checkList(of: old, isKept: declared.keepsSuppressions)
-            }
-            if !old.isDeclared, !old.isDisabled { plan.warnings.append(Self.warning(old, row)) }
-        } else if let found, let cleared = try await self.clearing(found.row, for: declared) {
+            if !old.isDeclared { plan.warnings.append(Self.warning(old, row)) }
+        } else if let found, let cleared = try await self.clearing(found.row, declared, row) {
             return plan.add("list of account \(name) deleted", put: cleared, if: .unchanged(found))
         }
         if old == nil { try await self.refuseIfOwnMailIsQueued(for: row) }
@@ -106,7 +125,8 @@ extension AccountService: DeclaredRows {
             _ = try await self.stored(platform: row.platform)
         }
         let verb = old == nil ? "created" : "changed"
-        plan.add("account \(name) \(verb)", put: row, if: .unchanged(found))
+        let batch = AccountKind.batch(storing: row, over: found)
+        plan.changes.append(DeclarationPlan.Change("account \(name) \(verb)") { batch })
     }
 
     private func check(_ row: AccountRow, replacing old: AccountRow) async throws {
@@ -116,22 +136,22 @@ extension AccountService: DeclaredRows {
                     + "account with posthouse account update while it is not declared")
         }
         guard row.isOwn != old.isOwn else { return }
-        guard old.isDeclared || old.isDisabled, await self.isUnused(old) else {
+        guard old.isDeclared else {
             let kind = old.isOwn ? "one of your own accounts" : "a customer's account"
             throw APIError.invalid(
                 "it is \(kind); add own = \(old.isOwn), or use another name for another account")
         }
+        try await self.refuseChangeOfKind(whileMailOf: old)
     }
 
-    /// Returns the row that deletes a former customer's list, if that must happen first. An own
-    /// account takes the list over, since it may belong to the same sender.
-    private func clearing(_ former: AccountRow, for declared: Settings.Account) async throws
-        -> AccountRow?
+    /// Returns the row that deletes a former customer's list, if that must happen first.
+    private func clearing(_ former: AccountRow, _ declared: Settings.Account, _ new: AccountRow)
+        async throws -> AccountRow?
     {
         guard former.life == .deleted else { throw APIError.invalid("it is still being deleted") }
-        guard !declared.options.isOwn, !former.isOwn || former.keepsSuppressions,
-            declared.keepsSuppressions != true,
-            await self.node.peek({ queue, _ in queue.records.hasEntries(former.name) })
+        let hasList = await self.node.peek { queue, _ in queue.records.hasEntries(former.name) }
+        guard former.keepsSuppressions || hasList && !former.isOwn && !new.isOwn,
+            declared.keepsSuppressions != true
         else { return nil }
         guard declared.keepsSuppressions == false else {
             throw APIError.invalid(
@@ -149,18 +169,6 @@ extension AccountService: DeclaredRows {
             .map { "\($0.name) = \($0.json(old.options).bytes.prefix(200).utf8Text)" }
         return "the account \(old.name) exists, and the settings now decide its options"
             + (replaced.isEmpty ? "" : "; it loses " + replaced.joined(separator: ", "))
-    }
-
-    private static func warning(onRemoving account: Settings.Account) -> String {
-        let clients = account.options.clients
-        let text =
-            "the account \(account.name) is disabled, but keeps its mail and its data"
-            + " (posthouse account update \(account.name) --enable)"
-        guard !clients.isEmpty else { return text }
-        let rest = clients.count - Self.namedClientsMax
-        return text + ". Unless another account matches them, these clients become unrestricted: "
-            + clients.prefix(Self.namedClientsMax).joined(separator: ", ")
-            + (rest > 0 ? ", and \(rest) more" : "")
     }
 }
 

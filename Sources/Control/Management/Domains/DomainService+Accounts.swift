@@ -67,6 +67,8 @@ extension DomainService {
                 queue.records.tables.count(of: SigningDomain.table)
             )
         }
+        let row = try await self.node.tables.row(AccountRow.self, RowKey(account))?.row
+        if let objection = row.flatMap(AccountKind.objection) { throw APIError.invalid(objection) }
         let owned = domains.all(prefix: RowKey(account)).count
         guard let obstacle = DomainQuota.obstacle(owned: owned, rows: count) else { return }
         throw APIError(.tooManyDomains, obstacle)

@@ -178,7 +178,7 @@ extension ConfigService {
         let known = Set(settings.warnings.map(\.what))
         plan.document.warnings += (own?.warnings ?? []).filter { !known.contains($0.what) }
             .map { $0.text(in: self.reloader.path) }
-        if let own { try await self.noteConsequences(from: settings, to: own, &plan) }
+        if let own { try await self.noteConsequences(of: change, from: settings, to: own, &plan) }
         if !isForced, own?.cluster?.copies != settings.cluster?.copies {
             try Self.check(copies: own?.cluster?.copies ?? 0, nodes: plan.document.nodes.count)
         }
@@ -201,7 +201,7 @@ extension ConfigService {
     }
 
     private func noteConsequences(
-        from old: Settings, to new: Settings, _ plan: inout ConfigPlan
+        of change: ConfigChange, from old: Settings, to new: Settings, _ plan: inout ConfigPlan
     ) async throws {
         let stopped = IncomingTrial.stoppedDomains(from: old, to: new)
         plan.document.stoppedDomains = stopped.map(\.domain)
@@ -209,7 +209,9 @@ extension ConfigService {
             "incoming mail for \($0.domain) would stop: \($0.reason)"
         }
         plan.document.warnings += Self.lockout(from: old, to: new)
-        plan.document.warnings += try await self.declarations.check(new, over: old, by: plan.keyID)
+        let isRollback = if case .rollBack = change { true } else { false }
+        plan.document.warnings += try await self.declarations.check(
+            new, over: old, by: plan.keyID, isRollback: isRollback)
     }
 
     /// Notes the difference in the plan.

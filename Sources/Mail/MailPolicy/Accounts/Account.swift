@@ -31,6 +31,8 @@ package final class Account: Sendable {
 
     package let id: AccountID
     package let options: AccountOptions
+    /// Whether the account's row was made from an `[[account]]`.
+    let isDeclared: Bool
     let stream: StreamMark?
     /// A customer and an API key may never send from all domains.
     let needsVerifiedDomain: Bool
@@ -42,11 +44,13 @@ package final class Account: Sendable {
     private let facts: Facts<MessageFact>
 
     package init(
-        _ id: AccountID, _ options: AccountOptions, isOfKeys: Bool = false,
+        _ id: AccountID, _ options: AccountOptions, isDeclared: Bool = false,
+        isOfKeys: Bool = false,
         verified: @escaping @Sendable (Substring) -> Claim = { _ in .unclaimed }
     ) {
         self.id = id
         self.options = options
+        self.isDeclared = isDeclared
         self.stream = options.stream.flatMap { StreamMark(label: $0.rawValue) }
         self.needsVerifiedDomain = id.isCustomer || isOfKeys
         self.ofKeys =

@@ -1,8 +1,9 @@
 // Accounts.swift - which account a client that may relay belongs to.
 //
 // A client with an account's API key belongs to that account. Any other client belongs to the first
-// account that names its user or its address. The accounts that commands have created come first,
-// and then those of the settings, in their written order.
+// account that names its user or, if there is none, to the first that names its address. The
+// accounts that commands have created come first, and then those of the settings, in their written
+// order.
 //
 // The conditions of an `[[account]]` are read from the settings and not from its row, which follows
 // a moment later. One change can therefore add a network to `relay.allow` and restrict it, and no
@@ -43,14 +44,6 @@ package final class AccountClients: Sendable {
                 self.networks += account.networks.map { ($0, index) }
             }
         }
-
-        func firstAccount(user: String?, address: IPAddress?) -> Int? {
-            var first = user.flatMap { self.users[$0] } ?? .max
-            if let address, let match = self.networks.first(where: { $0.range.contains(address) }) {
-                first = min(first, match.account)
-            }
-            return first == .max ? nil : first
-        }
     }
 
     private let names: [String]
@@ -66,24 +59,40 @@ package final class AccountClients: Sendable {
         self.sendmail = Members(matching.map(\.options), of: .sendmail)
     }
 
-    /// Returns the name of the first account that matches.
-    package func account(of principal: Principal) -> String? {
+    /// Returns the name of the principal's account.
+    ///
+    /// - Parameter earlier: accounts that are tried before these.
+    package func account(of principal: Principal, after earlier: AccountClients? = nil) -> String? {
+        earlier?.account(ofUser: principal) ?? self.account(ofUser: principal)
+            ?? earlier?.account(ofAddress: principal) ?? self.account(ofAddress: principal)
+    }
+
+    private func members(of wayIn: SubmissionMethod) -> Members {
+        switch wayIn {
+        case .smtp: self.smtp
+        case .http: self.http
+        case .sendmail: self.sendmail
+        }
+    }
+
+    private func account(ofUser principal: Principal) -> String? {
         guard !self.names.isEmpty else { return nil }
-        let (localUser, address) = (principal.localUser?.name, principal.address)
-        let index =
-            switch principal.wayIn {
-            case .smtp: self.smtp.firstAccount(user: principal.user?.lowercased(), address: address)
-            case .http: self.http.firstAccount(user: localUser, address: address)
-            case .sendmail: self.sendmail.firstAccount(user: localUser, address: address)
-            }
-        return index.map { self.names[$0] }
+        let user =
+            principal.wayIn == .smtp ? principal.user?.lowercased() : principal.localUser?.name
+        return user.flatMap { self.members(of: principal.wayIn).users[$0] }.map { self.names[$0] }
+    }
+
+    private func account(ofAddress principal: Principal) -> String? {
+        guard !self.names.isEmpty, let address = principal.address else { return nil }
+        let match = self.members(of: principal.wayIn).networks.first { $0.range.contains(address) }
+        return match.map { self.names[$0.account] }
     }
 
     /// Nil unless the principal's account cannot be told: it must not send without one then.
     fileprivate func refusal(ofUnknown principal: Principal) -> Reply? {
-        guard principal.wayIn != .smtp else { return nil }
-        let members = principal.wayIn == .http ? self.http : self.sendmail
-        guard !members.users.isEmpty else { return nil }
+        guard principal.wayIn != .smtp, !self.members(of: principal.wayIn).users.isEmpty else {
+            return nil
+        }
         return principal.refusalOfUnknownUser(neededBy: "account.local_users")
     }
 }
@@ -93,13 +102,14 @@ struct Accounts: Sendable {
     private let clients: AccountClients
     /// The declared accounts of the operator. They need no row, unlike customers.
     private let own: [String: Account]
-    private let declared: Set<String>
+    private let declared: [String: AccountOptions]
 
     init(_ settings: Settings) {
-        let own = settings.accounts.filter(\.options.isOwn)
+        let ownNames = settings.accountsThatBeginAsOwn
+        let own = settings.accounts.filter { ownNames.contains($0.name) }
         self.clients = AccountClients(settings.accounts.map { ($0.name, $0.options) })
         self.own = Dictionary(own.map { ($0.name, Account(.own($0.name), $0.options)) }) { $1 }
-        self.declared = Set(settings.accounts.map(\.name))
+        self.declared = settings.accountOptions
     }
 
     /// The result is nil if the principal has no account.
@@ -124,13 +134,20 @@ struct Accounts: Sendable {
         {
             return .failure(.account(reply))
         }
-        guard let name = others?.account(of: principal) ?? self.clients.account(of: principal)
-        else { return .success(nil) }
-        let own = self.own[name]
-        // If two accounts shared a name, one's mail and events would be shown to the other's keys.
-        guard let account = stored?.account(named: name) ?? own,
-            account.isCustomer == (own == nil) || !self.declared.contains(name)
+        guard let name = self.clients.account(of: principal, after: others) else {
+            return .success(nil)
+        }
+        guard let account = stored?.account(named: name) ?? self.own[name],
+            self.isDeclaredKind(account)
         else { return .failure(.queue(.accountNotStored)) }
         return .success(account)
+    }
+
+    /// If two accounts shared a name, one's mail and events would be shown to the other's keys.
+    private func isDeclaredKind(_ account: Account) -> Bool {
+        guard let options = self.declared[account.name] else { return true }
+        // A declaration that states no kind keeps the kind that it has begun with.
+        return account.isDeclared && options.own == nil
+            || account.isCustomer == (self.own[account.name] == nil)
     }
 }

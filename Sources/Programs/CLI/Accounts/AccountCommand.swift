@@ -40,15 +40,15 @@ struct AccountLimitOptions: ParsableArguments {
         inversion: .prefixedNo,
         help: """
             Mark the account as one of your own, which uses your DKIM keys and your bounce list. \
-            That is the default with --users, --networks, --local-users or --from. You cannot \
-            change this option after the account is created.
+            That is the default with --users, --networks, --local-users or --from. The kind can \
+            change later, while the account has no queued mail.
             """)
     var own: Bool?
-    @Option(help: "The SMTP users that belong to the account, separated by commas.")
+    @Option(help: "The account's SMTP users, separated by commas. Use '' for none.")
     var users: String?
-    @Option(help: "The networks whose clients belong to the account, separated by commas.")
+    @Option(help: "The networks of the account's clients, separated by commas. Use '' for none.")
     var networks: String?
-    @Option(help: "The local users that belong to the account, separated by commas.")
+    @Option(help: "The account's local users, separated by commas. Use '' for none.")
     var localUsers: String?
     @Option(help: "The submission methods of those clients: smtp, http or sendmail.")
     var waysIn: String?
@@ -330,13 +330,7 @@ struct AccountDelete: APICommand {
         query.dropsMail = self.dropMail
         query.keepsSuppressions = self.keepSuppressions
         try api.callAndShow(API.deleteAccount, self.account.path, query: query) {
-            let clients = $0.options.clients
-            if !clients.isEmpty {
-                api.terminal.tell(
-                    "warning: unless another account matches them, these clients are now "
-                        + "unrestricted: " + Human.safe(clients.joined(separator: ", ")))
-            }
-            return Human.safe("deleted \($0.name)")
+            Human.safe("deleted \($0.name)")
                 + ($0.state == "deleted" ? "\n" : "; the cluster is removing its mail and data\n")
         }
     }

@@ -48,7 +48,7 @@ struct RelayAccount {
             created.map { ($0.name, $0.options) } + settings.accounts.map { ($0.name, $0.options) }
         let name = AccountClients(candidates).account(of: client)
         guard let found = all.first(where: { $0.name == name }),
-            !found.isDeclared || !found.options.isOwn
+            !found.options.isOwn || !settings.accountsThatBeginAsOwn.contains(found.name)
         else { return nil }
         try self.init(named: found.name, key: nil, from: node)
     }
@@ -82,8 +82,8 @@ struct RelayAccount {
     /// queues nothing. No stored account has the index 0.
     var account: Account {
         let (name, options) = (self.document.name, self.document.options)
-        return Account(options.isOwn ? .own(name) : .customer(name, createdIndex: 0), options) {
-            domain in
+        let id: AccountID = options.isOwn ? .own(name) : .customer(name, createdIndex: 0)
+        return Account(id, options, isDeclared: self.document.isDeclared) { domain in
             guard let found = self.claim(of: domain) else { return .unclaimed }
             if found.account == self.document.name {
                 return found.isVerified ? .verified : .unverified(found.domain)

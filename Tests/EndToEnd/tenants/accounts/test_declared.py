@@ -59,7 +59,6 @@ def test_both_ways_give_the_same_account(rig: DeclaringRig) -> None:
                   (True, "bulk", None) if clients else (False, "all", 100_000))
     rig.exits(node.call("account create own-command"), 65, "exists")
     rig.exits(node.call("account update customer-command --from a.test"), 65, "verified domains")
-    rig.exits(node.call("account update customer-command --own"), 65, "when an account is created")
     changed = node.ask("account update customer-command --users al")
     rig.equal("a customer with users", changed["own"], False)
 
@@ -102,7 +101,8 @@ def test_a_removal_ends_access_and_deletes_nothing(rig: DeclaringRig) -> None:
     node.command("suppress", "add", "left@far.test", "--account", "shop")
     node.command("account", "pause", "shop")
     queued = rig.send(OFFICE)
-    rig.exits(rig.apply({"name": "other"}), 0, "shop is disabled", f"unrestricted: {OFFICE}")
+    rig.exits(rig.apply({"name": "shop"}), 0, OFFICE, "unrestricted")
+    rig.exits(rig.apply({"name": "other"}), 0, "shop is disabled")
     rig.equal("the key", app.request("/v1/account").status, 401)
     rig.equal("the state", node.ask("account show shop")["state"], "disabled")
     rig.begins(rig.offer(OFFICE), "RCPT: 250")
@@ -112,11 +112,15 @@ def test_a_removal_ends_access_and_deletes_nothing(rig: DeclaringRig) -> None:
         listed = node.ask(f"account list --state {state}")["accounts"]
         rig.equal(f"the {state} accounts", [one["name"] for one in listed], names)
     rig.check("a signature", rig.arrived(queued).values("DKIM-Signature"))
+    rig.exits(rig.apply(shop), 78, "update shop --enable", "account delete shop")
+    rig.equal("the key after that refusal", app.request("/v1/account").status, 401)
+    node.command("account", "update", "shop", "--enable")
     rig.exits(rig.apply(shop), 0)
     rig.equal("the key once it is declared again", app.request("/v1/account").status, 200)
     rig.begins(rig.offer(OFFICE, "a@shop.test", "left@far.test"), "RCPT: 550")
+    rig.exits(rig.apply({"name": "shop"}), 0)
     rig.exits(rig.apply({"name": "other"}), 0)
-    node.command("account", "update", "shop", "--enable", "--rate", "9/m")
+    node.command("account", "update", "shop", "--enable", "--networks", OFFICE)
     rig.exits(rig.apply({"name": "third"}), 0)
     rig.equal("the key once commands have the account", app.request("/v1/account").status, 200)
     rig.begins(rig.offer(OFFICE), "MAIL: 550 5.7.1")
@@ -127,7 +131,8 @@ def test_an_own_account_has_a_key_a_quota_and_a_pause(rig: DeclaringRig) -> None
     node.settings["copy"] = [{"bcc": ["archive@far.test"]}]
     rig.expect_mail("archive@far.test")
     rig.start()
-    rig.exits(rig.apply({"name": "app", "networks": [OFFICE], "max_queued_messages": 2}), 0)
+    rig.exits(rig.apply({"name": "app", "own": True, "networks": [OFFICE],
+                         "max_queued_messages": 2}), 0)
     node.command("account", "pause", "app")
     held = [rig.send(OFFICE, "a@bank.test") for _ in range(2)]
     rig.begins(rig.offer(OFFICE), "MAIL: 452 4.3.1")
@@ -165,7 +170,7 @@ def test_only_an_admin_sets_conditions_and_commands_come_first(rig: DeclaringRig
     rig.contains("the refusal", str(rig.offer(PLANT)), "not verified for account shop")
     trial = node.offline("check", "relay", "--from", PLANT, "a@bank.test", "x@far.test")
     rig.contains("check relay", trial.stdout, "account shop", "not verified")
-    rig.exits(node.call("account delete shop --yes"), 0, f"unrestricted: {PLANT}")
+    rig.exits(node.call("account delete shop --yes"), 64, f"{PLANT}/32 would move from shop to rest")
 
 
 def test_no_customer_inherits_from_another(rig: DeclaringRig) -> None:
@@ -186,19 +191,18 @@ def test_no_customer_inherits_from_another(rig: DeclaringRig) -> None:
         rig.equal("the list", listed(), ["left@far.test"] if keeps else [])
         rig.exits(rig.apply({"name": "other"}), 0)
         node.command("account", "delete", "shop", "--no-keep-suppressions", "--yes")
-    with rig.case("an own account becomes a customer"):
-        rig.exits(rig.apply({"name": "shop", "users": ["jo"]}), 0)
+    with rig.case("a removed own account keeps its name"):
+        rig.exits(rig.apply({"name": "shop", "own": True}), 0)
+        rig.exits(rig.apply({"name": "other"}), 0)
+        rig.exits(node.call("account create shop"), 65, "account delete shop")
+        node.command("account", "delete", "shop", "--yes")
+    with rig.case("an own account takes a customer's list over only on request"):
+        node.command("account", "create", "shop")
         node.command("suppress", "add", "left@far.test", "--account", "shop")
-        rig.exits(rig.apply({"name": "other"}), 0)
-        rig.equal("its kind", node.ask("account create shop")["own"], False)
-        rig.equal("the list", listed(), ["left@far.test"])
-    with rig.case("a customer's list passes through an own account"):
         node.command("account", "delete", "shop", "--keep-suppressions", "--yes")
-        rig.exits(rig.apply({"name": "shop", "users": ["jo"]}), 0)
+        rig.exits(rig.apply({"name": "shop", "own": True}), 78, "keep_suppressions")
+        rig.exits(rig.apply({"name": "shop", "own": True, "keep_suppressions": True}), 0)
         rig.equal("the own account's list", listed(), ["left@far.test"])
-        rig.exits(rig.apply({"name": "shop", "own": False}), 78, "former customer")
-        rig.exits(rig.apply({"name": "other"}), 0)
-        rig.exits(node.call("account create shop"), 64, "former customer")
 
 
 def test_an_account_without_a_row_gets_one(rig: DeclaringRig) -> None:

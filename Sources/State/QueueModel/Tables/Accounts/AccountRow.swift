@@ -61,7 +61,7 @@ package struct AccountRow: Equatable, Sendable {
     /// Whether its deletion may discard queued mail. If not, `apply` refuses it while there is any.
     package var dropsMail = false
     /// Its sender has moved, so its deletion leaves its suppression list, its links and this row.
-    /// An own account that has taken a customer's list over has this flag too, and that index.
+    /// An own account that was a customer has this flag too, and the customer's index.
     package var keepsSuppressions = false
     /// These are always `resolved`.
     package var options = AccountRow.plainOptions
@@ -76,6 +76,8 @@ package struct AccountRow: Equatable, Sendable {
     package var isMadeByPlatform = false
     /// This stays true after `senders` is cleared, since unsubscribes can arrive at any later time.
     package var hasHadSenders = false
+    /// Nobody has stated `own`, which follows only from its clients. It can have no domain.
+    package var isOwnByClients = false
     package private(set) var expiry: QueueTime?
 
     package init(name: String, createdAt: WallTime) {
@@ -88,12 +90,11 @@ package struct AccountRow: Equatable, Sendable {
             || self.keepsSuppressions && Self.listTables.contains { $0.id == table.id }
     }
 
-    /// Turns a customer that is gone into an own account with its suppression list and its links.
+    /// Turns a deleted customer into an own account with its suppression list and its links.
     package var asOwnSuccessor: Self {
         var row = Self(name: self.name, createdAt: self.createdAt)
         row.createdIndex = self.createdIndex
         row.keepsSuppressions = true
-        row.pause = self.life == .active ? self.pause : nil
         return row
     }
 
@@ -123,6 +124,7 @@ extension AccountRow: TableRow {
         static let flags: [(UInt8, any WritableKeyPath<AccountRow, Bool> & Sendable)] = [
             (4, \.dropsMail), (40, \.hasFixedLimits), (42, \.keepsSuppressions),
             (43, \.isMadeByPlatform), (45, \.hasHadSenders), (51, \.isDeclared), (52, \.isDisabled),
+            (59, \.isOwnByClients),
         ]
     }
 
