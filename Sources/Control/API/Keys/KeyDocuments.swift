@@ -165,6 +165,7 @@ package struct RevokedKeyDocument: Document {
     package var unconfirmed: [String] = []
     package var wasLastAdmin = false
     package var webhooks: [KeyWebhookDocument] = []
+    package var versions: [ConfigHistoryDocument.Version] = []
 
     package init() {}
 
@@ -179,6 +180,10 @@ package struct RevokedKeyDocument: Document {
             "webhooks", &self.webhooks,
             "The webhooks that were enabled, and that the key or a key that stems from it has "
                 + "created or redirected.")
+        visitor.visit(
+            "versions", &self.versions,
+            "The versions of the settings that those keys have stored, as far as the cluster still "
+                + "keeps them. Their changes are not undone.")
     }
 }
 

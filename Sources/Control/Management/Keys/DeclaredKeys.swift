@@ -7,6 +7,10 @@
 // 2. A rollback brings A back. A stays revoked, and the declaration goes on applying to B.
 // 3. The declaration is removed, which disables B. Declaring B again restores it.
 //
+// A cluster that is rebuilt from the settings would accept their revoked tokens. Such a token is
+// therefore a conflict, which the status reports, and which a node's files cannot add. A command
+// only gets a warning here, so that step 2 works; EndedAccess refuses an operator's file.
+//
 // See       Declarations; Docs/Guides/APIKeys.md#declare-an-api-key.
 
 import API
@@ -34,10 +38,15 @@ package struct DeclaredKeys: DeclaredRows {
         if let caller, let former = plan.author?.formerSettings {
             try Self.checkNetworks(of: settings.apiKeys, since: former.apiKeys, grantedBy: caller)
         }
-        var steps = KeySteps(settings.apiKeys, rows)
+        var steps = KeySteps(settings.apiKeys, rows, creator: await self.creator())
         steps.dropLockouts(caller: caller)
         plan.conflicts += steps.conflicts
         plan.warnings += steps.warnings
+        if plan.author == nil {
+            plan.conflicts += steps.revoked
+        } else {
+            plan.warnings += steps.revoked
+        }
         let owners = DeclaredOwners(self.node, settings)
         for step in steps.steps {
             guard try await owners.hasRow(step.account, for: step.subject, &plan) else { continue }
@@ -57,6 +66,14 @@ package struct DeclaredKeys: DeclaredRows {
         DeclarationFault.all(in: settings.apiKeys, of: "key") { key throws(APIError) in
             try key.check()
         }
+    }
+
+    /// A new key stems from the API key that has stored the version, so `key revoke` finds it.
+    private func creator() async -> String {
+        guard let version = await self.node.managedSettings(), !version.summary.hasPrefix("files"),
+            APIKey.id(inAuthor: version.by) != nil
+        else { return "the settings" }
+        return "the settings of \(version.by)"
     }
 
     /// As with `key create`, a caller that is limited to networks grants only parts of them.
@@ -105,13 +122,17 @@ private struct KeySteps {
     private(set) var steps: [Step] = []
     private(set) var conflicts: [String] = []
     private(set) var warnings: [String] = []
+    /// One sentence for each declaration whose token is revoked.
+    private(set) var revoked: [String] = []
     private let rows: ResidentRows<APIKey>
+    private let creator: String
     private let now = SystemClock.wallTime()
     /// The keys that were declared and are not revoked, but whose tokens the settings lack.
     private var formerKeys: [KeyName: [APIKey]] = [:]
 
-    init(_ keys: [Settings.APIKey], _ rows: ResidentRows<APIKey>) {
+    init(_ keys: [Settings.APIKey], _ rows: ResidentRows<APIKey>, creator: String) {
         self.rows = rows
+        self.creator = creator
         let tokens = keys.map { HashedToken(hashing: $0.token) }
         let ids = Set(tokens.map { $0?.id })
         let former = rows.all().filter {
@@ -146,15 +167,16 @@ private struct KeySteps {
             }
             found = predecessors.first { !$0.isWithdrawn }
             predecessors = []
-            self.warnings.append(
-                "\(name): the token \(token.id) is revoked, and never works again; "
-                    + (found.map { "its successor \($0.id) stays" } ?? "generate a new token"))
+            let successor = found.map { ", so its successor \($0.id) stays" } ?? ""
+            self.revoked.append(
+                "\(name): the token \(token.id) is revoked\(successor); replace the token or "
+                    + "remove the [[key]], because a rebuilt cluster would accept that token")
             guard found != nil else { return }
         }
         var row = APIKey(
             id: found?.id ?? token.id, name: key.name, role: key.role,
             hash: found?.hash ?? token.hash, secret: nil, createdAt: found?.createdAt ?? self.now,
-            createdBy: found?.createdBy ?? "the settings", lifetime: nil,
+            createdBy: found?.createdBy ?? self.creator, lifetime: nil,
             account: key.account ?? "", isTest: key.isTest,
             stream: key.stream.flatMap { StreamMark(label: $0.rawValue) }, networks: key.networks)
         row.provenance = .declared

@@ -174,6 +174,7 @@ extension KeyService {
         answer.key = self.document(of: key, for: call.account)
         // From now on the key can change no webhook, so the search misses none.
         answer.webhooks = try await self.settleWebhooks(call, of: key, isStolen: isStolen)
+        answer.versions = await self.versions(call, storedWith: id)
         answer.unconfirmed = await self.unconfirmedNodes(call)
         return answer
     }

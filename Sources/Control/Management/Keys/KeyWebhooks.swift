@@ -42,7 +42,7 @@ extension KeyService {
 
     /// A thief can revoke the stolen key and create more keys until the cluster forgets it.
     ///
-    /// - Returns: nil if the cluster still has the key, or if no key and no webhook stems from it.
+    /// - Returns: nil if the cluster still has the key, or if nothing stems from it.
     func disableWebhooks(_ call: Call, ofForgotten id: String) async throws -> RevokedKeyDocument? {
         guard KeyToken.isID(id), !call.hasTestKey, try await self.currentKey(id) == nil else {
             return nil
@@ -60,7 +60,8 @@ extension KeyService {
         answer.webhooks = try await self.settle(hooks, by: authors, call, stolen: id) {
             owners.contains($0) || owners.contains("")
         }
-        guard !created.isEmpty || !answer.webhooks.isEmpty else { return nil }
+        answer.versions = await self.versions(call, storedWith: id)
+        if created.isEmpty, answer.webhooks.isEmpty, answer.versions.isEmpty { return nil }
         call.changedNothing()
         answer.key.id = id
         answer.key.state = APIKey.State.revoked.rawValue

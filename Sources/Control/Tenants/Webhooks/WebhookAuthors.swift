@@ -138,9 +138,11 @@ package struct WebhookAuthors: Sendable {
 }
 
 extension APIKey {
-    /// If a key has created this key, `createdBy` has the form `NAME (key ID)`.
-    package var creatorID: String? {
-        let end = self.createdBy.suffix(26)
+    package var creatorID: String? { Self.id(inAuthor: self.createdBy) }
+
+    /// If a key has made a change, the author has the form `NAME (key ID)`.
+    package static func id(inAuthor author: String) -> String? {
+        let end = author.suffix(26)
         guard end.hasPrefix("(key "), end.hasSuffix(")") else { return nil }
         return String(end.dropFirst(5).dropLast())
     }

@@ -65,6 +65,15 @@ extension Terminal {
         self.tell("If the key was stolen, revoke each of these keys that its owner does not know.")
     }
 
+    /// - Parameter keys: the revoked keys, as they were listed before.
+    func tell(declared keys: [KeyDocument]) {
+        let declared = keys.filter(\.isDeclared)
+        guard !declared.isEmpty else { return }
+        self.tell("The settings still declare these keys, so a rebuilt cluster would accept them:")
+        self.list(declared)
+        self.tell("Remove each [[key]], or give it a new token. Until then, config apply fails.")
+    }
+
     private func list(_ keys: [KeyDocument]) {
         let shown = keys.prefix(20)
         for key in shown {

@@ -201,8 +201,8 @@ struct KeyRevoke: APICommand {
     var hold: Bool?
     @Flag(
         help: """
-            Also revoke all API keys that were created with this key, directly or indirectly, and \
-            disable the webhooks of all these keys.
+            Also revoke all API keys that were created or declared with this key, directly or \
+            indirectly, and disable the webhooks of all these keys.
             """)
     var createdKeys = false
 
@@ -248,6 +248,7 @@ struct KeyRevoke: APICommand {
         } else {
             api.terminal.tell(remaining: created, createdWith: path.id)
         }
+        api.terminal.tell(declared: keys.filter { $0.id == path.id || revoked.contains($0.id) })
         api.terminal.tell(untraceable: keys.untraceable(to: path.id))
         if holds { try mail.holdAfterRevocation() }
         for id in revoked {

@@ -1,4 +1,4 @@
-// KeyWebhooks.swift - revokes a key, and reports the webhooks that the key has left behind.
+// KeyWebhooks.swift - revokes a key, and reports the webhooks and settings that it leaves behind.
 //
 // Order     a failure to disable webhooks prevents neither the revocation nor the hold of the mail.
 //           `finish` reports that failure afterwards.
@@ -13,6 +13,8 @@ struct KeyWebhooks {
     private let isStolen: Bool
     private let api: APISession
     private var failure: CommandFailure?
+    /// The versions of the settings that the node's last answer has named.
+    private var versions: [ConfigHistoryDocument.Version] = []
 
     init(path: KeyPath, isStolen: Bool, api: APISession) {
         self.path = path
@@ -49,6 +51,8 @@ struct KeyWebhooks {
     }
 
     func finish() throws(CommandFailure) {
+        KeyVersions(id: self.path.id, versions: self.versions, api: self.api)
+            .tell(isStolen: self.isStolen)
         guard let failure else { return }
         self.api.terminal.tell(
             "The key is revoked, but its webhooks may still be enabled. Repeat the command at an "
@@ -62,18 +66,23 @@ struct KeyWebhooks {
         return query
     }
 
-    private func revokeKey(_ query: RevocationQuery) throws(CommandFailure) -> RevokedKeyDocument {
+    private mutating func revokeKey(_ query: RevocationQuery) throws(CommandFailure)
+        -> RevokedKeyDocument
+    {
         let answer = try self.api.callAndShow(API.revokeKey, self.path, query: query) {
             Human.safe("revoked \($0.key.id) (\($0.key.name))") + "\n"
         }
         self.tell(answer.webhooks)
+        self.versions = answer.versions
         return answer
     }
 
-    private func disableWebhooks(of id: String) throws(CommandFailure) {
+    private mutating func disableWebhooks(of id: String) throws(CommandFailure) {
         var path = KeyPath()
         path.id = id
-        self.tell(try self.api.client.call(API.revokeKey, path, query: Self.stolen).value.webhooks)
+        let answer = try self.api.client.call(API.revokeKey, path, query: Self.stolen).value
+        self.tell(answer.webhooks)
+        self.versions = answer.versions
     }
 
     private func tell(_ webhooks: [KeyWebhookDocument]) {

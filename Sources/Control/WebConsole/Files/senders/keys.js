@@ -130,12 +130,27 @@ async function revoke({ view, account }, { id, name }) {
     } });
   if (!ended) return;
   if (ended.webhooks.length) await showWebhooksOf(name, id, ended.webhooks);
+  if (ended.versions?.length) await showVersionsOf(name, id, ended.versions);
   if (ended.unconfirmed.length) {
     toast(`Revoked. These nodes have not answered, and may still accept it: ${ended.unconfirmed.join(", ")}`,
       "warn");
   }
   await view.refresh();
 }
+
+/**
+ * The versions of the settings that a revoked key has stored.
+ * @param {string} name @param {string} id @param {any[]} versions
+ */
+const showVersionsOf = (name, id, versions) => dialog({ title: `The settings of ${name}`, body: [
+  notice("warn", "This key, or a key created with it, has changed the settings. These changes are not undone. ",
+    "If the key was stolen, run ", h("code", `posthouse key revoke ${shellWord(id)} --created-keys --hold`),
+    ", which lists them."),
+  table([
+    { title: "Version", kind: "tight", cell: one => `Version ${one.version}` },
+    { title: "Change", kind: "text", cell: one => one.summary },
+    { title: "Time", kind: "tight", cell: one => time(one.time) },
+  ], versions)] });
 
 /**
  * The webhooks that a revoked key has created or redirected.
