@@ -13,7 +13,7 @@ PATHS = ["/v1/problems", "/v1/sites", "/v1/annotations", "/v1/config/changes"]
 
 @pytest.mark.slow
 def test_cluster(rig: ConsoleRig) -> None:
-    for case in (roles, drain, broken_route, audit, lost_zone):
+    for case in (roles, drain, broken_route, ended_access, audit, lost_zone):
         with rig.case(case.__name__):
             case(rig)
 
@@ -49,6 +49,28 @@ def drain(rig: ConsoleRig) -> None:
 def apply(rig: ConsoleRig, routes: list[Table]) -> int:
     answer = rig.relay.request("/v1/config/apply", {"text": toml({"route": routes})})
     return int(answer.json["version"])
+
+
+def ended_access(rig: ConsoleRig) -> None:
+    """A rollback that reopens a network needs a tick, and a version of the files has no undo."""
+    versions = rig.relay.get("/v1/config/history")["versions"]
+    filed = next(one["version"] for one in versions if one["summary"].startswith("files"))
+    page = rig.open(f"cluster/settings/{filed}")
+    page.shows("main", "revert those files")
+    rig.check("no undo for files", "Undo" not in page.text())
+    rig.relay.request("/v1/config/apply", {"text": toml({"relay": {"allow": ["192.0.2.0/24"]}})})
+    closed = apply(rig, [])
+    page = rig.open(f"cluster/settings/{closed}")
+    page.choose("Undo")
+    page.shows("dialog li", "192.0.2.0/24 may send")
+    page.check_looks("settings-restore")
+    page.choose("Store for all nodes")
+    page.use("dialog input", Keys.SPACE)
+    page.shows("dialog", "--restore-access")
+    rig.equal("the version without consent", rig.relay.get("/v1/config")["version"], closed)
+    page.choose("Store for all nodes")
+    page.shows("h1", f"Version {closed + 1}")
+    apply(rig, [])
 
 
 def broken_route(rig: ConsoleRig) -> None:

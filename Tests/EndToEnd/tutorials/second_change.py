@@ -148,7 +148,7 @@ class Trial:
         if not is_ok or not any(
                 part in text and self.page in pages for part, pages in MEANT_TO_STOP.items()):
             self.send(mark, text)
-        undone = self.must(f"posthouse config rollback {self.version} --yes")
+        undone = self.must(f"posthouse config rollback {self.version} --yes --restore-access")
         self.version = re.findall(r"version (\d+)", undone)[-1]
         if own:
             assert self.change_file("rm")[0]

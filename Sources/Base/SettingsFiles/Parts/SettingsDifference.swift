@@ -24,6 +24,8 @@ package struct SettingsDifference: Hashable, Sendable {
     package private(set) var changes: [Change] = []
     /// One sentence for each way in which more clients could relay, or to more domains.
     package private(set) var opensRelaying: [String] = []
+    /// One sentence for each network or kind of client that could newly relay or sign in.
+    private(set) var newClients: [String] = []
 
     package var isEmpty: Bool { self.changes.isEmpty }
 
@@ -136,13 +138,14 @@ package struct SettingsDifference: Hashable, Sendable {
     private mutating func relaying(_ old: Settings, _ new: Settings) {
         self.clients(old, new)
         self.listeners(old, new)
+        self.domains(old.relay, new.relay)
         self.aliases(old, new)
         if self.isOther("relay.users", old.relay.users, new.relay.users) {
             self.opensRelaying.append(
                 "the users of \(MemoryFile.path(of: new.relay.users)) may sign in")
         }
         if let dovecot = new.relay.dovecot, dovecot != old.relay.dovecot {
-            self.opensRelaying.append("the users of the Dovecot at \(dovecot) may sign in")
+            self.admit(["the users of the Dovecot at \(dovecot)"], "may sign in")
         }
     }
 
@@ -168,51 +171,54 @@ package struct SettingsDifference: Hashable, Sendable {
             || self.changes.contains { $0.key == key }
     }
 
-    private mutating func clients(_ old: Settings, _ new: Settings) {
-        let (before, after) = (old.relay, new.relay)
-        self.name(
-            Self.added(after.allowed, to: before.allowed), "may send to anywhere without signing in"
-        )
+    private mutating func domains(_ before: Settings.Relay, _ after: Settings.Relay) {
         let domains = Set(before.domains)
         self.name(
             after.domains.filter { !domains.contains($0) }, "will get mail from any client")
         self.name(
             after.domainTables.filter { !before.domainTables.contains($0) }
                 .map { "the domains of the table \($0)" }, "will get mail from any client")
+    }
+
+    private mutating func clients(_ old: Settings, _ new: Settings) {
+        let (before, after) = (old.relay, new.relay)
+        self.admit(
+            Self.added(after.allowed, to: before.allowed), "may send to anywhere without signing in"
+        )
         let isWider =
             !before.clientNames.isEmpty
             && (after.clientNames.isEmpty
                 || !Set(after.clientNames).isSubset(of: before.clientNames))
         let isOther = self.isOther("relay.client_ca", before.clientCA, after.clientCA)
         if !after.clientCA.isEmpty, isWider || isOther {
-            self.opensRelaying.append("further client certificates may relay")
+            self.admit(["further client certificates"], "may relay")
         }
         if after.authProxyChecksPasswords, !before.authProxyChecksPasswords {
-            self.opensRelaying.append("users whom Dovecot marks with `proxy` may sign in")
+            self.admit(["users whom Dovecot marks with `proxy`"], "may sign in")
         }
     }
 
     private mutating func listeners(_ old: Settings, _ new: Settings) {
         for listener in new.listeners {
             let earlier = old.listeners.first { $0.address == listener.address }
-            self.name(
+            self.admit(
                 Self.added(listener.xclientTrusted, to: earlier?.xclientTrusted ?? []),
                 "may relay as any client or user at \(listener.address)")
-            self.name(
+            self.admit(
                 Self.added(listener.proxyTrusted, to: earlier?.proxyTrusted ?? []),
                 "may claim any client's address at \(listener.address)")
             if listener.allow != nil || earlier?.allow != nil {
-                self.name(
+                self.admit(
                     Self.added(
                         listener.allowed ?? new.relay.allowed,
                         to: earlier.map { $0.allowed ?? old.relay.allowed } ?? []),
                     "may send to anywhere without signing in at \(listener.address)")
             }
-            self.name(
+            self.admit(
                 Self.added(listener.plainAuthClients, to: earlier?.plainAuthClients ?? []),
                 "may sign in without TLS at \(listener.address)")
             if earlier?.offersSignIn == false, listener.offersSignIn {
-                self.opensRelaying.append("users may sign in at \(listener.address)")
+                self.admit(["users"], "may sign in at \(listener.address)")
             }
             if earlier?.mode == .submission, listener.mode == .relay {
                 self.name(new.relay.domains, "will get mail from any client at \(listener.address)")
@@ -223,7 +229,7 @@ package struct SettingsDifference: Hashable, Sendable {
                         $0.contains(balancer.base) || balancer.contains($0.base)
                     }
             }
-            self.name(
+            self.admit(
                 allowed.map(\.description),
                 "may relay, and so may every client behind that balancer at \(listener.address)")
         }
@@ -239,6 +245,11 @@ package struct SettingsDifference: Hashable, Sendable {
         var known = PatternIndex<NetworkPattern>()
         for range in old { known.add(NetworkPattern(range), rule: 0) }
         return new.filter { known.first(NetworkPattern($0)) == nil }.map(\.description)
+    }
+
+    private mutating func admit(_ clients: [String], _ predicate: String) {
+        self.newClients += clients.map { "\($0) \(predicate)" }
+        self.name(clients, predicate)
     }
 
     private mutating func name(_ subjects: [String], _ predicate: String) {

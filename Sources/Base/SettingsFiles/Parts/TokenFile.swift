@@ -23,7 +23,7 @@ package enum TokenFile {
         return isHashed ? Self.hashed(new) : new
     }
 
-    private static func token(in content: [UInt8]) -> HashedToken? {
+    static func token(in content: [UInt8]) -> HashedToken? {
         let line = SavedText.entries(of: SavedText.readLeniently(content), edges: .text).first
         return line.flatMap { HashedToken(hashing: $0.text) }
     }

@@ -54,12 +54,16 @@ package struct ConfigApplyRequest: Document {
 
 package struct ConfigRollbackRequest: Document {
     package var version: UInt64 = 0
+    package var restoresAccess: Bool?
     package var options = ConfigChangeOptions()
 
     package init() {}
 
     package mutating func visitMembers(_ visitor: inout MemberVisitor) {
         visitor.visitRequired("version", &self.version)
+        visitor.visitIfPresent(
+            "restore_access", &self.restoresAccess,
+            "Agree to all that a dry run lists in `restored_access`. Send that run's `base` too.")
         self.options.visitMembers(&visitor)
     }
 }
@@ -159,6 +163,7 @@ package struct ConfigChangeDocument: Document {
     package var isStored = false
     package var changes: [Change] = []
     package var opensRelaying: [String] = []
+    package var restoredAccess: [String] = []
     package var warnings: [String] = []
     package var stoppedDomains: [String] = []
     package var adopted: [Adopted] = []
@@ -175,6 +180,9 @@ package struct ConfigChangeDocument: Document {
         visitor.visit("stored", &self.isStored)
         visitor.visit("changes", &self.changes)
         visitor.visit("opens_relaying", &self.opensRelaying, "Who may relay that could not before.")
+        visitor.visit(
+            "restored_access", &self.restoredAccess,
+            "Each removed key, user or network that a rollback brings back.")
         visitor.visit("warnings", &self.warnings)
         visitor.visit(
             "stopped_domains", &self.stoppedDomains, "Served domains whose incoming mail stops.")

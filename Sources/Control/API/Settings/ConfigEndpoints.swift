@@ -46,7 +46,7 @@ extension API {
         .post, "/v1/config/rollback", name: "rollBackConfig", topic: "Settings",
         permission: .administer, summary: "Stores the commands' part of an earlier version again.",
         request: ConfigRollbackRequest.self, answer: ConfigChangeDocument.self,
-        errors: [.noSuchVersion, .badSettings] + .ofChanging,
+        errors: [.noSuchVersion, .badSettings, .restoresAccess] + .ofChanging,
         details: "A certificate or secret file that was renewed since keeps its newer content, "
             + "unless `force` is true, or the rollback undoes only that renewal.")
 
@@ -70,6 +70,9 @@ extension API {
 extension ErrorCode {
     package static let noSuchVersion = Self(
         "no_such_version", 404, "The cluster keeps no such version of its settings.")
+    package static let restoresAccess = Self(
+        "restores_access", 409,
+        "The rollback would bring back a removed key, user or network, and lacks `restore_access`.")
     package static let badSettings = Self(
         "bad_settings", 422,
         "The settings have faults, or a node refuses them. The reason has one line for each.")

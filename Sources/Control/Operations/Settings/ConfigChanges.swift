@@ -71,6 +71,8 @@ struct ConfigPlan: Sendable {
     fileprivate var adoptsAgain: Bool?
     /// What other parts still give to the lists that the change narrows.
     fileprivate(set) var narrowingNotes: [String] = []
+    /// The cluster's users that end with their lines in the users file.
+    fileprivate var endingUsers: [Versioned<ClusterUser>] = []
     /// Conditions and changes that are committed together with the version.
     var rows = TableBatch()
 
@@ -84,6 +86,19 @@ struct ConfigPlan: Sendable {
             self.document.isUnchanged = false
         }
         if self.summary.isEmpty { self.summary = "files: \(SettingsStatus.list(keys))" }
+    }
+
+    fileprivate mutating func review(_ access: EndedAccess, for change: ConfigChange) async throws {
+        if case .apply(let given) = change { try await access.refuseRevokedTokens(sentIn: given) }
+        guard self.bundle != nil else { return }
+        if case .rollBack = change {
+            self.document.restoredAccess = try await access.restored(self.document.nodes)
+            return
+        }
+        self.endingUsers = try await access.uncoveredUsers()
+        guard !self.endingUsers.isEmpty else { return }
+        let names = SettingsStatus.list(self.endingUsers.map(\.row.name))
+        self.document.warnings.append("the cluster's users of these names are removed: \(names)")
     }
 }
 
@@ -136,6 +151,7 @@ extension ConfigService {
             try self.checkHeading(of: given.written ?? "", over: present.bundle, plan.earlier)
         }
         try await self.check(bundle, over: present?.bundle, for: change, options, &plan)
+        try await plan.review(EndedAccess(node: self.node, old: old, new: bundle), for: change)
         if case .adopt(_, let again, _) = change {
             try await self.planAdoption(again: again, &plan)
         }
@@ -228,6 +244,7 @@ extension ConfigService {
     }
 
     func store(_ plan: ConfigPlan, by: String, audit: AuditRow) async throws {
+        try await EndedAccess.remove(plan.endingUsers, on: self.node)
         guard let again = plan.adoptsAgain, !plan.document.adopted.isEmpty else {
             return try await self.storeVersion(plan, by: by, audit: audit)
         }

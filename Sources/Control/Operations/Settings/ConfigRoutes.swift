@@ -6,6 +6,7 @@ package import HTTPServer
 import Hummingbird
 import HummingbirdCore
 import Logging
+import NodeAPI
 import Primitives
 import Settings
 import SettingsFiles
@@ -42,9 +43,7 @@ extension RouteList<ConfigService> {
                 return Response(json: try await service.apply(call, change, body.options))
             })
         routes.add(API.rollbackConfig) { service, call, input in
-            let isExact = input.body.options.force == true
-            return try await service.make(
-                call, .rollBack(to: input.body.version, isExact: isExact), input.body.options)
+            try await service.rollBack(call, input.body)
         }
         routes.add(API.adoptConfig) { service, call, input in
             try await service.adopt(call, again: input.body.again == true, input.body.options)
@@ -75,6 +74,23 @@ extension ConfigService {
             document.isStored = false
             return document
         }
+    }
+
+    fileprivate func rollBack(_ call: Call, _ request: ConfigRollbackRequest) async throws
+        -> ConfigChangeDocument
+    {
+        try Self.refuseDev(call)
+        let options = request.options
+        let change = ConfigChange.rollBack(to: request.version, isExact: options.force == true)
+        let plan = try await self.plan(change, options, by: call.caller.keyID)
+        let restored = plan.document.restoredAccess
+        guard restored.isEmpty || options.dryRun == true || request.restoresAccess == true else {
+            let lines =
+                ["this rollback would restore access that has ended:"] + restored
+                + ["Nothing was stored. To agree, add restore_access (--restore-access)."]
+            throw APIError(.restoresAccess, lines.joined(separator: "\n"))
+        }
+        return try await self.carryOut(plan, call, options)
     }
 
     fileprivate func submit(_ call: Call, _ options: ConfigChangeOptions) async throws
@@ -142,10 +158,12 @@ extension ConfigService {
             call.changedNothing()
             return plan.document
         }
-        let facts: Logger.Metadata = [
+        var facts: Logger.Metadata = [
             "change": "\(plan.summary)", "base": "\(plan.document.base)",
             "forced": "\(options.force == true)",
         ]
+        let restored = SettingsStatus.list(plan.document.restoredAccess)
+        facts["restored"] = restored.nilIfEmpty.map { .string($0) }
         try await call.audit("settings changed by an operator", facts) { row in
             try await self.store(plan, by: await call.caller.name, audit: row)
         }

@@ -293,6 +293,7 @@ package struct AdminClient {
             case 401, 403: .notPermitted
             case 404: .noSuchThing
             case 409 where fault.error == ErrorCode.fromFile.name: .notPermitted
+            case 409 where fault.error == ErrorCode.restoresAccess.name: .notPermitted
             case 409 where fault.error == ErrorCode.noAuthority.name: .configuration
             case 409 where fault.error == ErrorCode.listNeedsChoice.name: .usage
             case 409 where fault.error == ErrorCode.accessNeedsChoice.name: .usage

@@ -59,18 +59,29 @@ struct ConfigRollbackCommand: CLICommand {
             Settings from the nodes' files stay as they are; revert those files instead. The files \
             and secrets that the commands have stored are restored too. A certificate or secret \
             file that was renewed since keeps its newer content, unless you add --force, or the \
-            rollback undoes only that renewal. Users and DKIM keys do not change. \
-            Accounts, API keys, domains and webhooks change only if the settings declare them.
+            rollback undoes only that renewal. The cluster's users and DKIM keys do not change. \
+            Accounts, API keys, domains and webhooks change only if the settings declare them. \
+            The command names each removed key, user or network that would come back, and asks.
             """)
     @Argument(help: "A version from `config history`.")
     var version: UInt64
+    @Flag(help: "With --yes, also agree that removed keys, users and networks come back.")
+    var restoreAccess = false
     @OptionGroup var change: ConfigChange
 
     func perform(_ terminal: Terminal) throws(CommandFailure) {
+        var request = ConfigRollbackRequest()
+        request.version = self.version
         try self.change.run(terminal) { client, options throws(CommandFailure) in
-            var request = ConfigRollbackRequest()
-            (request.version, request.options) = (self.version, options)
-            return try client.call(API.rollbackConfig, body: request)
+            if request.restoresAccess == true, self.change.yes, !self.restoreAccess {
+                throw CommandFailure(
+                    .notPermitted, "nothing stored; add --restore-access to restore this access")
+            }
+            request.options = options
+            let answer = try client.call(API.rollbackConfig, body: request)
+            // The second request agrees only if the dry run has shown something to agree to.
+            if !answer.value.restoredAccess.isEmpty { request.restoresAccess = true }
+            return answer
         }
     }
 }
@@ -189,7 +200,8 @@ struct ConfigChange: ParsableArguments {
         }
         self.tell(preview.difference + (self.yes ? "" : preview.verdicts), terminal)
         if !self.yes {
-            let warning = checked.opensRelaying.isEmpty ? "" : ", and open relaying"
+            var warning = checked.opensRelaying.isEmpty ? "" : ", and open relaying"
+            if !checked.restoredAccess.isEmpty { warning = ", and restore the access above" }
             try terminal.confirm(
                 "store this for all nodes\(warning)?", declined: "nothing stored",
                 hint: "add --yes to store this")

@@ -31,7 +31,10 @@ struct ConfigReport {
         }
         if !self.change.left.isEmpty { lines.append(Self.sentence(left: self.change.left)) }
         lines += self.change.warnings.map { "warning: \($0)" }
-        lines += self.change.opensRelaying.map { "this opens relaying: \($0)" }
+        let restored = self.change.restoredAccess
+        let opened = self.change.opensRelaying.filter { !restored.contains($0) }
+        lines += opened.map { "this opens relaying: \($0)" }
+        lines += restored.map { "this restores access: \($0)" }
         return Human.lines(lines)
     }
 

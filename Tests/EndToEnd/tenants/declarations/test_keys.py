@@ -27,6 +27,10 @@ def test_life(rig: DeclaredRig) -> None:
     def declare(token: str, *options: str, role: str = "send") -> str:
         return rig.apply({"key": [rig.key("app", token, role, account="shop")]}, *options)
 
+    def refuses(token: str) -> None:
+        rig.exits(rig.attempt({"key": [rig.key("app", token, "send", account="shop")]}), 78,
+                  f"{id_of(token)} is revoked")
+
     with rig.case("a dry run, a run, and a second run"):
         rig.contains("the dry run", declare(first, "--dry-run"), 'key["app"](shop).role')
         rig.is_in_state(first, "wrong")
@@ -53,8 +57,9 @@ def test_life(rig: DeclaredRig) -> None:
         version = rig.version()
         rig.contains("the warning", declare(second), f"revokes {id_of(first)}")
         rig.is_in_state(first, "revoked")
-        relay.command("config", "rollback", str(version), "--yes")
-        rig.contains("the warning", declare(first), "is revoked", id_of(second))
+        rig.contains("the warning", relay.command("config", "rollback", str(version), "--yes"),
+                     "is revoked", f"successor {id_of(second)}")
+        refuses(first)
         rig.is_in_state(first, "revoked")
         rig.is_in_state(second, "active")
     with rig.case("a new token revokes a disabled one"):
@@ -65,7 +70,7 @@ def test_life(rig: DeclaredRig) -> None:
     with rig.case("a revocation lasts"):
         relay.command("key", "revoke", id_of(third))
         rig.apply({})
-        rig.contains("the warning", declare(third), "is revoked")
+        refuses(third)
         rig.is_in_state(third, "revoked")
     rig.is_in_state(other, "active")
     with rig.case("a command's key is taken over by its token"):
@@ -84,7 +89,11 @@ def test_revoked_before(rig: DeclaredRig) -> None:
     rig.start()
     key = rig.relay.ask("key create ci --role read")
     rig.relay.command("key", "revoke", key["id"])
-    rig.contains("the warning", rig.apply({"key": [rig.key("ci", key["token"])]}), "is revoked")
+    declared = {"key": [rig.key("ci", key["token"])]}
+    rig.exits(rig.attempt(declared), 78, "is revoked")
+    rig.relay.settings |= declared
+    rig.relay.path.write_text(toml(rig.relay.settings))
+    rig.contains("the warning", rig.relay.command("config", "submit", "--yes"), "is revoked")
     rig.is_in_state(key["token"], "revoked")
     rig.equal("the changes, which make the row permanent", rig.applied(), 1)
 

@@ -73,8 +73,9 @@ export async function versionPage(view, number) {
   const all = versions;
   const at = all.findIndex(one => one.version === difference.version);
   const [own, earlier] = [all[at], all[at + 1]];
+  const isOfFiles = own.summary.startsWith("files");
   const back = may("administer") && [
-    earlier && button(at === 0 ? "Undo this change…" : "Undo this and all later changes…",
+    earlier && !isOfFiles && button(at === 0 ? "Undo this change…" : "Undo this and all later changes…",
       () => rollBack(earlier.version), "main"),
     at > 0 && button("Return to this version…", () => rollBack(own.version))];
   const others = all.filter(one => one !== own);
@@ -85,6 +86,7 @@ export async function versionPage(view, number) {
     heading(`Version ${own.version}`, { above: ABOVE, beside: at === 0 && badge("newest", "info"),
       below: ["Stored by ", h("span", own.by), " at ", time(own.time), "."],
       actions: back }),
+    isOfFiles && notice("info", "The nodes' files have made this version. To undo it, revert those files and reload the nodes."),
     card({ id: "difference", actions: compare,
       title: difference.base ? `Changes since version ${difference.base}` : "All of its settings" },
     changeList(difference),
@@ -117,12 +119,18 @@ export function changeList({ changes, opens_relaying: opens, warnings = [] }) {
 async function rollBack(version) {
   const plan = await post("/v1/config/rollback", { version, dry_run: true });
   if (plan.unchanged) return toast(`The settings are those of version ${version} already.`, "info");
+  /** @type {string[]} */
+  const restored = plan.restored_access ?? [];
+  const opens = plan.opens_relaying.filter((/** @type {string} */ text) => !restored.includes(text));
   const done = await dialog({
-    title: `Return to version ${version}?`, verb: "Store for all nodes", danger: plan.opens_relaying.length > 0,
-    command: `posthouse config rollback ${version}`,
+    title: `Return to version ${version}?`, verb: "Store for all nodes", danger: opens.length + restored.length > 0,
+    command: ({ restore }) => `posthouse config rollback ${version}${restore ? " --restore-access" : ""}`,
     body: [h("p", "This is stored as a new version, with the files and certificates of the old one."),
-      changeList(plan)],
-    act: () => post("/v1/config/rollback", { version, base: plan.base }),
+      restored.length > 0 && [
+        notice("warn", h("b", "This restores access that has ended:"), h("ul", restored.map(text => h("li", text)))),
+        field("Restore this access", "restore", { type: "checkbox", required: true })],
+      changeList({ ...plan, opens_relaying: opens })],
+    act: ({ restore }) => post("/v1/config/rollback", { version, base: plan.base, restore_access: restore ? true : undefined }),
   });
   if (done) reportStored(done);
 }
