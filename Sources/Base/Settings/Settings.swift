@@ -60,6 +60,8 @@ package struct Settings: Hashable, Sendable {
     /// Warnings about valid but risky settings, in line order.
     package var warnings: [SettingsFault] = []
     package var origins = Origins()
+    /// See `SettingsVersion.isUpgraded`.
+    package var isUpgraded = false
     /// The named files that came from the cluster. They can be opened while these settings live.
     package var memoryFiles: [MemoryFile] = []
 

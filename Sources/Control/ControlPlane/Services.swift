@@ -82,7 +82,7 @@ package final class Services: Sendable {
             node, settings,
             kinds: [
                 self.accounts, DeclaredKeys(node), WebhookDeclarations(self.webhooks),
-                DeclaredDomains(self.domains),
+                DeclaredDomains(self.domains), DedicatedPools(node, accounts: accounts),
             ])
         self.suppression = SuppressionService(node, accounts: accounts)
         self.messages = MessageService(

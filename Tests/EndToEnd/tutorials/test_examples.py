@@ -124,6 +124,8 @@ def install(rig: ExampleRig, text: str) -> Table:
             table["address"] = rig.milter(table["name"]).address
     pools = example.setdefault("pool", [])
     wanted = set(re.findall(r'(?m)^(?:pool|overflow|source_pool) = "(.*?)"', text))
+    # Other mail needs a pool that no route names.
+    wanted |= {"default"} if wanted else set()
     for name in sorted(wanted - {pool["name"] for pool in pools}):
         pools.append({"name": name, "addresses": ["198.51.100.10"]})
     for name, value in example.items():

@@ -85,6 +85,18 @@ struct ThrottleSettingsTests {
         #expect(try self.parse(Self.pool + other("default")).defaultPool == "default")
     }
 
+    @Test func `only an upgraded cluster sends other mail from a route's pool`() throws {
+        let route = "[[route]]\ndomains = ['a.example']\nvia = 'mx'\npool = 'main'\n"
+        let other = "[[pool]]\nname = 'b'\naddresses = ['192.0.2.2']\n"
+        #expect(try self.parse(Self.pool + route).dedicationFaults.count == 1)
+        var settings = try self.parse(Self.pool + other + route)
+        #expect(settings.defaultPool == "b")
+        #expect(settings.dedicationFaults.isEmpty)
+        settings.isUpgraded = true
+        #expect(settings.defaultPool == "main")
+        #expect(settings.dedicationFaults.count == 1)
+    }
+
     @Test func `a warm-up begins at midnight UTC`() throws {
         let settings = try self.parse(Self.pool + "warm_up = 2028-02-29\n")
         #expect(settings.pools[0].warmUp?.rfc3339 == "2028-02-29T00:00:00.000Z")

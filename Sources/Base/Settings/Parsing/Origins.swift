@@ -4,7 +4,7 @@
 package struct Origins: Hashable, Sendable {
     private static let kept = [
         "relay.", "listener[", "account[", "key[", "domain[", "webhook[", "feedback.domain",
-        "history.keep_content", "history.content_size",
+        "history.keep_content", "history.content_size", "pool[",
     ]
 
     private var places: [String: String] = [:]

@@ -58,20 +58,35 @@ extension Settings {
         return schedules
     }
 
-    /// The pool for mail of no account, or of an account without a pool; "": there are no pools.
+    /// The pool for mail whose route and account name none; "": there are no pools.
+    ///
+    /// Release 0.7.0 also chose a pool that a route names. An upgraded cluster keeps that choice,
+    /// because another pool may be cold, or missing from the senders' SPF records.
     package var defaultPool: String {
-        let named = Set(self.accounts.map(\.options.pool))
+        let routed = self.isUpgraded ? [] : self.routes.compactMap(\.pool)
+        let named = Set(self.accounts.map(\.options.pool) + routed)
         let pool =
             self.pools.first { $0.name == "default" }
             ?? self.pools.first { !named.contains($0.name) } ?? self.pools.first
         return pool?.name ?? ""
     }
 
-    /// Says why an account cannot have this pool for itself, if other mail uses it by accident.
-    package func fault(ofDedicating pool: String) -> String? {
-        guard !pool.isEmpty, pool == self.defaultPool, pool != "default" else { return nil }
-        return "the pool \(pool) also carries all mail without a pool, because no pool is named "
+    /// Says why a route, an account or a platform cannot name one of these pools.
+    ///
+    /// - Parameter user: such as "a route".
+    package func fault(ofDedicating pools: [String], to user: String) -> String? {
+        let pool = self.defaultPool
+        guard !pool.isEmpty, pool != "default", pools.contains(pool) else { return nil }
+        return "the pool \(pool) of \(user) also carries all other mail, because no pool is named "
             + "default; give that name to a pool for such mail, which may have the same addresses"
+    }
+
+    /// The faults of the pools that the routes and the declared accounts name.
+    package var dedicationFaults: [String] {
+        [
+            self.fault(ofDedicating: self.routes.compactMap(\.pool), to: "a route"),
+            self.fault(ofDedicating: self.accounts.map(\.options.pool), to: "an account"),
+        ].compactMap(\.self)
     }
 
     /// The pools, with the addresses that this node adds by `delivery.source_pool`.
@@ -103,9 +118,9 @@ extension Catalogue {
     static let pool = Section<Settings.Pool>(
         name: "pool", storage: .many(\.pools), identity: ["name"], check: { $0.pools(&$1.pools) },
         text: "A named set of source IP addresses. Each node uses the addresses that are "
-            + "assigned to its machine. Mail whose account has no pool uses the pool named "
-            + "\"default\", or else the first pool that no account uses, or else the first "
-            + "pool. Pools replace delivery.source.",
+            + "assigned to its machine. Mail whose route and account have no pool uses the pool "
+            + "named \"default\", or else the first pool that no [[route]] or [[account]] "
+            + "names. Pools replace delivery.source.",
         keys: poolKeys + proxyKeys,
         synonyms: [
             "ips": "addresses", "source": "addresses", "proxy": "proxies", "user": "proxy_user",

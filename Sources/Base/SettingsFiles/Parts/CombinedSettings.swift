@@ -68,6 +68,7 @@ package struct CombinedSettings: Sendable {
             throw faults
         }
         self.settings.memoryFiles = named.held
+        self.settings.isUpgraded = bundle.isUpgraded
         self.settings.warnings = self.settings.warnings.map(named.held.withPaths(in:))
         self.overrides = keys.overrides
         self.path = files.path

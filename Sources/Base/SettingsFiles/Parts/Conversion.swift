@@ -46,6 +46,7 @@ extension SettingsBundle {
             ) { self.files[$0] ?? earlier.files[$0] }
         }
         bundle.parts = try parts.withoutCopiedDefaults()
+        bundle.isUpgraded = self.isUpgraded
         return bundle
     }
 }

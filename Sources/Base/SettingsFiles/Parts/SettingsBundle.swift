@@ -54,6 +54,8 @@ package struct SettingsBundle: Hashable, Sendable {
     package var parts: FileParts?
     /// The hashes of adopted settings, in ascending order. Some are hashes of secrets.
     package var adoptedHashes: [UInt64] = []
+    /// It is not encoded, since the version's row has it; see `SettingsVersion.isUpgraded`.
+    package var isUpgraded = false
     /// Where the operator wrote each line of `text`, for the faults that nodes find.
     var sources: [Place] = []
 

@@ -233,7 +233,7 @@ extension AccountService {
             throw .invalid("pools: no [[pool]] is named \(unknown.prefix(100))")
         }
         let added = pools.filter { !platform.pools.contains($0) }
-        if let fault = added.compactMap(self.accounts.settings.fault(ofDedicating:)).first {
+        if let fault = self.accounts.settings.fault(ofDedicating: added, to: "a platform") {
             throw .invalid("pools: \(fault)")
         }
         platform.pools = pools

@@ -357,7 +357,7 @@ package final class AccountService: Sendable {
             throw .invalid("pool: no [[pool]] is named \(options.pool)")
         }
         if options.pool != formerPool,
-            let fault = self.accounts.settings.fault(ofDedicating: options.pool)
+            let fault = self.accounts.settings.fault(ofDedicating: [options.pool], to: "an account")
         {
             throw .invalid("pool: \(fault)")
         }

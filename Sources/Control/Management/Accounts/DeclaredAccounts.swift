@@ -40,31 +40,12 @@ extension AccountService: DeclaredRows {
         }
         let removed = self.accounts.settings.accounts.filter { !names.contains($0.name) }
         plan.warnings += removed.map(Self.warning(onRemoving:))
-        let dedicated = Set(settings.accounts.map(\.options.pool) + others.map(\.pool))
-        let shared = dedicated.compactMap { Self.objection(toPool: $0, settings) }
-        // With one pool, nobody can expect that other mail has other addresses.
-        if settings.pools.count > 1 { plan.conflicts += shared } else { plan.warnings += shared }
-        let pools = Set(settings.pools.map(\.name) + [""])
-        let left = others.filter { !pools.contains($0.pool) }
-        plan.warnings += Dictionary(grouping: left, by: \.pool).sortedByKey.map { pool, all in
-            "no [[pool]] is named \(pool), so the default pool sends the mail of \(all[0].name)"
-                + (all.count > 1 ? " and of \(all.count - 1) more accounts" : "")
-        }
     }
 
     package static func faults(in settings: Settings) -> [DeclarationFault] {
         DeclarationFault.all(in: settings.accounts, of: "account") { declared throws(APIError) in
             var row = AccountRow(name: declared.name, createdAt: SystemClock.wallTime())
             try Self.giveOptions(of: declared, to: &row)
-            if settings.pools.count > 1, let why = Self.objection(toPool: row.pool, settings) {
-                throw .invalid(why)
-            }
-        }
-    }
-
-    private static func objection(toPool name: String, _ settings: Settings) -> String? {
-        settings.fault(ofDedicating: name).map {
-            "an account has a pool that is not its own: \($0)"
         }
     }
 

@@ -114,7 +114,9 @@ extension ConfigService {
         // Only the first version of a node's files may be a conversion.
         let isFirst = present == nil && !change.isOfFiles
         let old = isFirst ? .withoutSettings : try await self.withParts(present, plan.earlier)
-        let bundle = try await self.bundle(for: change, over: old, &plan)
+        var bundle = try await self.bundle(for: change, over: old, &plan)
+        let level = await self.node.peekLevel()
+        bundle.isUpgraded = newest?.isUpgraded ?? (level < FeatureLevel.settingsLineage)
         if !change.isExact { try Self.checkConditions(of: bundle, over: present?.bundle) }
         if case .submit = change {
             guard bundle != present?.bundle else {
@@ -255,6 +257,7 @@ extension ConfigService {
             summary: Self.shortened(plan.summary), text: text,
             adoptedHashes: rest.plainAdoptedHashes,
             hasFiles: !bundle.files.isEmpty || bundle.parts?.isEmpty == false,
+            isUpgraded: bundle.isUpgraded,
             rest: try await self.node.seal.seal(
                 rest.encoded, for: SettingsVersion.table, RowKey(number: number)))
         let batch = try await self.reloader.pages.batch(

@@ -132,6 +132,7 @@ extension SettingsReloader {
 
     private func verdict(on encoded: [UInt8]) async throws(CodecError) -> NodeVerdict {
         var bundle = try SettingsBundle(encoded: encoded)
+        bundle.isUpgraded = self.current.settings.isUpgraded
         if let paged = try PagedParts(takenFrom: &bundle) {
             // The verdict names the causes.
             guard let parts = try? self.pages.parts(paged) else {

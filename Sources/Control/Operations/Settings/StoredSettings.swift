@@ -73,6 +73,7 @@ struct OpenVersion: Sendable {
                 "this release cannot read version \(row.number) (\(error)); upgrade the node")
         }
         bundle.text = row.text
+        bundle.isUpgraded = row.isUpgraded
         (self.row, self.bundle) = (row, bundle)
     }
 
@@ -90,6 +91,7 @@ extension SettingsBundle {
     init(plainPartOf row: SettingsVersion) {
         self.init(text: row.text)
         self.adoptedHashes = row.adoptedHashes
+        self.isUpgraded = row.isUpgraded
     }
 }
 

@@ -63,6 +63,7 @@ struct CheckConfigCommand: CLICommand {
 
     private static let declarations: [any DeclaredRows.Type] = [
         AccountService.self, DeclaredKeys.self, WebhookDeclarations.self, DeclaredDomains.self,
+        DedicatedPools.self,
     ]
 
     func validate() throws {

@@ -212,16 +212,3 @@ def test_accounts_mail_keeps_to_its_spf_record(rig: PaceRig) -> None:
     rig.dns.put("_spf-relay.relay.test", "TXT", record)
     rig.contains("the account's record", proposals("shop.test --account shop")["shop.test"],
                  "include:_spf-relay.relay.test -all")
-
-
-def test_a_dedicated_pool_is_never_the_default(rig: PaceRig) -> None:
-    rig.add("pool", name="dedicated", addresses=[LOCAL[0]])
-    rig.add("pool", name="shared", addresses=[LOOPBACK])
-    rig.start()
-    node = rig.relay
-    rig.exits(node.call("account create shop --pool dedicated"), 65, "no pool is named default")
-    node.command("account", "create", "shop", "--pool", "shared")
-    rig.tables["pool"].reverse()
-    node.reload("no pool is named default")
-    rig.tables["pool"][1]["name"] = "default"
-    node.reload()

@@ -27,17 +27,21 @@ package struct SettingsVersion: SealedRow {
     package let adoptedHashes: [UInt64]
     /// Whether `text` refers to files or secrets, or nodes have submitted entries from their files.
     package let hasFiles: Bool
+    /// Whether the cluster has stored its first version below `FeatureLevel.settingsLineage`. Its
+    /// settings then keep the meaning that they had, such as `Settings.defaultPool`.
+    package let isUpgraded: Bool
     /// The `SettingsBundle` without its text.
     package let rest: Sealed
 
     package init(
         _ number: UInt64, time: WallTime, by: String, summary: String, text: String,
-        adoptedHashes: [UInt64] = [], hasFiles: Bool, rest: Sealed
+        adoptedHashes: [UInt64] = [], hasFiles: Bool, isUpgraded: Bool = true, rest: Sealed
     ) {
         (self.number, self.time, self.by, self.summary) = (number, time, by, summary)
         (self.text, self.adoptedHashes, self.hasFiles, self.rest) = (
             text, adoptedHashes, hasFiles, rest
         )
+        self.isUpgraded = isUpgraded
     }
 
     package var key: RowKey { RowKey(number: self.number) }
@@ -66,6 +70,7 @@ package struct SettingsVersion: SealedRow {
         for text in [self.by, self.summary, self.text] { writer.string(text) }
         writer.bool(self.hasFiles)
         self.rest.encode(into: &writer)
+        if !self.isUpgraded { writer.bool(false) }
     }
 
     package init(key: inout KeyReader, from reader: inout ByteReader) throws(CodecError) {
@@ -74,13 +79,21 @@ package struct SettingsVersion: SealedRow {
         for _ in 0..<(try reader.count(atMost: reader.remaining)) {
             adoptedHashes.append(try reader.u64())
         }
+        let by = try reader.string(atMost: Self.textBytesMax)
+        let summary = try reader.string(atMost: Self.textBytesMax)
+        let text = try reader.string(atMost: TableBatch.bytesMax)
+        let hasFiles = try reader.bool()
+        let rest = try Sealed(from: &reader)
         self.init(
-            try key.number(), time: time,
-            by: try reader.string(atMost: Self.textBytesMax),
-            summary: try reader.string(atMost: Self.textBytesMax),
-            text: try reader.string(atMost: TableBatch.bytesMax), adoptedHashes: adoptedHashes,
-            hasFiles: try reader.bool(), rest: try Sealed(from: &reader))
+            try key.number(), time: time, by: by, summary: summary, text: text,
+            adoptedHashes: adoptedHashes, hasFiles: hasFiles,
+            isUpgraded: reader.remaining > 0 ? try reader.bool() : true, rest: rest)
     }
+}
+
+extension FeatureLevel {
+    /// A version of the settings can state that its cluster was not upgraded.
+    package static let settingsLineage: UInt8 = 8
 }
 
 extension SettingsVersion {
