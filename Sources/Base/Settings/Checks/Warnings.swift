@@ -44,6 +44,7 @@ struct Warnings {
         warnings.accounts()
         warnings.feedback()
         warnings.acme()
+        warnings.webhooks()
         warnings.repeatedFilters()
         return SettingsFaults(path: path, faults: warnings.found).faults
     }

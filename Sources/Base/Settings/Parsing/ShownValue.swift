@@ -26,6 +26,7 @@ extension WrittenSetting {
     {
         var counts: [String: Int] = [:]
         var parent = ""
+        let isWebhook = namesWebhooks && self.name == "webhook"
         return self.tables.flatMap { table in
             let contents = table.values.map { $0.held == nil ? nil : content($0) }
             let texts = zip(table.values, contents).map(Self.text)
@@ -33,15 +34,13 @@ extension WrittenSetting {
             if self.isRepeated {
                 let first = texts.first?.drop { $0 == "[" }.split(separator: ", ").first ?? ""
                 var name = first.last == "]" ? first.dropLast() : first
-                if namesWebhooks, self.name == "webhook",
-                    let stated = table.values.first(where: { $0.key.name == "name" })
-                {
+                if isWebhook, let stated = table.values.first(where: { $0.key.name == "name" }) {
                     name = stated.toml[...]
                 }
                 let section = StoredNames.stored(table.section).drop { table.isNested && $0 != "." }
                 label = "\(table.isNested ? parent : "")\(section)[\(name)]"
-                // A thousand accounts may each have a key of the same name.
-                if self.name == "key" || self.name == "domain",
+                // A thousand accounts may each have a key or a webhook of the same name.
+                if self.name == "key" || self.name == "domain" || isWebhook,
                     let account = table.values.first(where: { $0.key.name == "account" })?.text
                 {
                     label += "(\(account))"

@@ -25,6 +25,8 @@ extension Settings {
         package var isUnnamed = false
         /// If the account is empty, the webhook is the operator's.
         package var account = ""
+        /// The table states that it has no account on purpose.
+        package var isForAllMail = false
         package var url = WebURL()
         package var secretFile = ""
         /// One for each line of `secretFile`.
@@ -43,6 +45,16 @@ extension Settings {
         /// "": the system's authorities.
         package var ca = ""
         package init() {}
+
+        /// The table names no account, and does not ask for all mail either.
+        package var lacksAccount: Bool { self.account.isEmpty && !self.isForAllMail }
+
+        /// Unique among all owners' webhooks.
+        package var qualifiedName: String { Self.qualified(self.name, of: self.account) }
+
+        package static func qualified(_ name: String, of account: String) -> String {
+            account.isEmpty ? name : "\(account)/\(name)"
+        }
     }
 }
 
@@ -120,7 +132,7 @@ extension Catalogue {
         ])
 
     static let webhook = Section<Settings.Webhook>(
-        name: "webhook", storage: .many(\.webhooks), identity: ["name"],
+        name: "webhook", storage: .many(\.webhooks), identity: ["name", "account"],
         check: { $0.webhooks(&$1) },
         text: "An HTTP endpoint that receives events; see Docs/Guides/Webhooks.md.",
         keys: webhookKeys + webhookSelectionKeys, synonyms: ["secret": "secret_file"])
@@ -132,8 +144,13 @@ extension Catalogue {
         return [
             Key(
                 "account", .throttleName(), \.account,
-                "The account whose events are sent. Without it, the events of all mail are sent."
+                "The account whose events are sent. Once there is a customer, a new webhook needs "
+                    + "either this key or all_mail."
             ).shown(as: "\"shop\""),
+            Key(
+                "all_mail", .flag, \.isForAllMail,
+                "Whether the events of all mail are sent, including those of every customer."
+            ).since(.v8),
             Key(
                 "tags", list("tag", like: "order"), \.tags,
                 "Selects mail with one of these tags, each NAME or NAME=VALUE."),
@@ -194,8 +211,12 @@ extension Catalogue {
             ),
             Key(
                 "name", name, \.name,
-                "The webhook's name in logs and metrics. A webhook with a new name starts "
-                    + "without the waiting events. If empty, the name is derived from the URL."),
+                "The webhook's name in logs and metrics, unique within its account. A webhook "
+                    + "with a new name starts without the waiting events. If empty, the name is "
+                    + "derived from the URL."
+            ).since(.v8, "that another owner's webhook has too") { webhook, settings in
+                settings.webhooks.count { $0.name == webhook.name } > 1
+            },
             Key(
                 "batch", .integer(1...500), \.batch,
                 "The maximum number of events per request."),
@@ -227,7 +248,7 @@ extension Check {
         for index in settings.webhooks.indices {
             let path = "webhook[\(index)]"
             self.webhook(&settings.webhooks[index], path)
-            let name = settings.webhooks[index].name
+            let name = settings.webhooks[index].qualifiedName
             if !names.insert(name).inserted {
                 self.fault(
                     "\(path).url", "two webhooks are named \(name)", "give each a name of its own")
@@ -242,6 +263,9 @@ extension Check {
             hash.add(webhook.account + webhook.url.description)
             webhook.isUnnamed = true
             webhook.name = "\(webhook.url.server.host.prefix(50))-\(Base32.text(hash.value >> 34))"
+        }
+        if webhook.isForAllMail, !webhook.account.isEmpty {
+            self.fault("\(path).all_mail", "account and all_mail both given", "remove one")
         }
         if let objection = webhook.format.objection(to: webhook.events) {
             self.fault("\(path).events", objection, "leave it out")
@@ -267,5 +291,19 @@ extension Check {
                 "make one with: echo whsec_$(openssl rand -base64 32)")
         }
         return secrets
+    }
+}
+
+extension Warnings {
+    /// Not a fault, since only a node knows whether the webhook is older than the first customer.
+    mutating func webhooks() {
+        guard self.settings.accounts.contains(where: { !$0.options.isOwn }) else { return }
+        for (index, webhook) in self.settings.webhooks.enumerated() where webhook.lacksAccount {
+            self.warn(
+                "webhook[\(index)]",
+                "the webhook \(webhook.name) has no account, so it gets all customers' events if "
+                    + "it exists already, and is refused if it is new",
+                "add account, or all_mail = true")
+        }
     }
 }

@@ -12,7 +12,6 @@ struct TableFinder {
 
     private let name: String
     private let catalogue: CatalogueIndex
-    private let identity: [String]
     private(set) var tables: [RawNode]
     private var positions: [Values: [Int]] = [:]
 
@@ -20,7 +19,6 @@ struct TableFinder {
     init(_ tables: [RawNode], name: String, _ catalogue: CatalogueIndex) {
         self.name = name
         self.catalogue = catalogue
-        self.identity = catalogue.sections[name]?.identity ?? []
         self.tables = tables
         for index in tables.indices { self.file(index) }
     }
@@ -46,6 +44,10 @@ struct TableFinder {
         }
     }
 
+    private func identity(of table: RawNode) -> [String] {
+        self.catalogue.sections[self.name]?.identity(of: table) ?? []
+    }
+
     /// Two tables share a label if `isSame` holds for them.
     private func labels(of table: RawNode, isStored: Bool) -> [Values] {
         // A listener can replace one with another address, and there are few listeners.
@@ -57,7 +59,8 @@ struct TableFinder {
             // A value that the key refuses has no other spelling.
             values[entry.key] = (try? key.spell(value)) ?? value.toml
         }
-        let identity = values.filter { self.identity.contains($0.key) }
+        let keys = self.identity(of: table)
+        let identity = values.filter { keys.contains($0.key) }
         var labels: [Values] = [identity.isEmpty ? values : identity]
         if self.name == "route", let name = values["name"] { labels.append(["name": name]) }
         guard self.name == "access" else { return labels }
@@ -80,9 +83,9 @@ struct TableFinder {
         }
         if self.name == "listener", Self.widens(table, present) { return true }
         if self.name == "access", self.extends(table, present) { return true }
-        let isStated = self.identity.contains { table[$0] != nil }
-        let keys =
-            isStated ? self.identity : self.catalogue.memberNames(present, table, at: self.name)
+        let identity = self.identity(of: table)
+        let isStated = identity.contains { table[$0] != nil }
+        let keys = isStated ? identity : self.catalogue.memberNames(present, table, at: self.name)
         return keys.allSatisfy { self.agree(present, table, on: $0) }
     }
 

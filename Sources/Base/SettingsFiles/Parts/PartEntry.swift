@@ -67,12 +67,10 @@ struct PartEntry: Hashable, Sendable {
         var values: [RawNode?] = [self.value]
         if self.kind != .table {
             if !self.isOfAdditiveList { values = [] }
-        } else if let keys = CatalogueIndex.shared.sections[self.section]?.identifyingKeys {
+        } else if let section = CatalogueIndex.shared.sections[self.section],
+            let keys = section.identifyingKeys(of: self.value)
+        {
             values = keys.map { self.value[$0] }
-            // A webhook without a name is named after its URL and its account.
-            if self.section == "webhook", values == [nil] {
-                values += [self.value["url"], self.value["account"]]
-            }
         }
         return Identity(setting: self.setting, values: values)
     }
@@ -192,10 +190,15 @@ extension PartEntry {
 }
 
 extension SectionText {
+    /// Returns the `identity` for one table. A webhook without a name is named after its URL.
+    func identity(of table: RawNode) -> [String] {
+        self.name == "webhook" && table["name"] == nil ? self.identity + ["url"] : self.identity
+    }
+
     /// The keys that tell two tables apart. Nil if all keys do, as for `[[copy]]`, of which several
     /// may select the same mail.
-    fileprivate var identifyingKeys: [String]? {
-        guard self.identity.isEmpty else { return self.identity }
+    fileprivate func identifyingKeys(of table: RawNode) -> [String]? {
+        guard self.identity.isEmpty else { return self.identity(of: table) }
         return ["access": self.conditions, "alias": self.conditions + ["domains"]][self.name]
     }
 }

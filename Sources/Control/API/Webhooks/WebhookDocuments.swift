@@ -71,6 +71,7 @@ package struct WebhookChange: Document {
 
 package struct NewWebhookRequest: Document {
     package var account: String?
+    package var isForAllMail: Bool?
     package var url = ""
     package var options = WebhookChange()
 
@@ -79,8 +80,12 @@ package struct NewWebhookRequest: Document {
     package mutating func visitMembers(_ visitor: inout MemberVisitor) {
         visitor.visitIfPresent(
             "account", &self.account,
-            "If an admin leaves it out, the webhook gets the events of all mail. If a platform "
-                + "leaves it out, the webhook gets the events of all the platform's accounts.")
+            "The account whose events are sent. Once an admin or a platform has a customer, it "
+                + "must give either this or `all_mail`.")
+        visitor.visitIfPresent(
+            "all_mail", &self.isForAllMail,
+            "An admin's webhook gets the events of all mail, and a platform's webhook those of "
+                + "all its accounts.")
         visitor.visitRequired("url", &self.url, "Where events are posted.")
         self.options.visitOptions(&visitor)
     }

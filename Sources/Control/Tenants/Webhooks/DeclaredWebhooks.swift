@@ -46,7 +46,7 @@ final class DeclaredWebhooks: Sendable {
     /// The settings are nil until the node has loaded them.
     let settings: Settings?
     let entries: [Entry]
-    /// Never iterated.
+    /// By the qualified name. Never iterated.
     private let byName: [String: Entry]
 
     init(_ settings: Settings?, after earlier: DeclaredWebhooks? = nil) {
@@ -54,14 +54,16 @@ final class DeclaredWebhooks: Sendable {
         for (index, webhook) in (settings?.webhooks ?? []).enumerated() {
             // `WebhookDeclarations.faults` reports a faulty filter.
             guard let filter = try? Self.filter(of: webhook) else { continue }
-            let time = earlier?.byName[webhook.name]?.declaredAt ?? SystemClock.wallTime()
+            let time = earlier?.byName[webhook.qualifiedName]?.declaredAt ?? SystemClock.wallTime()
             entries.append(
                 Entry(
                     settings: webhook, path: "webhook[\(index)]", filter: filter, declaredAt: time))
         }
         self.settings = settings
         self.entries = entries
-        self.byName = Dictionary(entries.map { ($0.settings.name, $0) }) { first, _ in first }
+        self.byName = Dictionary(entries.map { ($0.settings.qualifiedName, $0) }) { first, _ in
+            first
+        }
     }
 
     static func filter(of webhook: Settings.Webhook) throws(APIError) -> WebhookFilter {
@@ -77,8 +79,7 @@ final class DeclaredWebhooks: Sendable {
     }
 
     func entry(of row: AccountWebhook) -> Entry? {
-        guard let name = row.declaration?.name, let entry = self.byName[name] else { return nil }
-        return entry.settings.account == row.account ? entry : nil
+        row.declaration == nil ? nil : self.byName[row.qualifiedName]
     }
 
     /// Returns the row with its declared values. It is disabled if its declaration is gone.
@@ -101,6 +102,6 @@ extension AccountWebhook {
     /// The webhook's name in logs and metrics.
     var label: String { self.declaration?.name ?? self.id }
 
-    /// The name of its `WebhookPosition`.
-    var positionName: String { self.isOperators ? self.label : "\(self.account)/\(self.label)" }
+    /// The label with the account. It is also the name of its `WebhookPosition`.
+    var qualifiedName: String { Settings.Webhook.qualified(self.label, of: self.account) }
 }

@@ -60,7 +60,7 @@ final class OperatorWebhookStatus: Sendable {
     /// Other providers' formats cannot name a gap.
     func noteUntoldGap(of hook: AccountWebhook) {
         self.node.logger.warning(
-            "a webhook may have missed events", metadata: ["webhook": "\(hook.label)"])
+            "a webhook may have missed events", metadata: ["webhook": "\(hook.qualifiedName)"])
     }
 
     func note(_ attempt: WebhookAttempt, of hook: AccountWebhook, next: WebhookNextJob) {

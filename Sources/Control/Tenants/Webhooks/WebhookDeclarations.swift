@@ -8,6 +8,11 @@
 // 2. The `WebhookPosition` of its name, which an upgrade or an earlier removal has left.
 // 3. The time of its declaration.
 //
+// All of these belong to one owner, so a webhook that gets another `account` begins anew.
+//
+// Once there is a customer, a table without `account` and `all_mail` gets no new row. Its URL may
+// be one customer's, who must not see the others' mail.
+//
 // A disabled row outlives its declaration, so that a rollback cannot enable a thief's webhook.
 //
 // See       DeclaredWebhooks; Docs/Internals/History.md#webhooks.
@@ -37,10 +42,12 @@ package struct WebhookDeclarations: DeclaredRows {
         }
         let removed = rows.all().filter { $0.declaration != nil && declared.entry(of: $0) == nil }
         let accounts = Set(settings.accounts.map(\.name))
+        let hasCustomers =
+            self.service.accounts.hasCustomers || settings.accounts.contains { !$0.options.isOwn }
         plan.conflicts += Self.faults(in: settings).map(\.reason)
         for entry in declared.entries {
             let account = entry.settings.account
-            let subject = "the webhook \(entry.settings.name)"
+            let subject = "the webhook \(entry.settings.qualifiedName)"
             guard account.isEmpty || self.service.accounts.row(account) != nil else {
                 if !accounts.contains(account) {
                     plan.conflicts.append("\(subject): no account is named \(account); create it")
@@ -53,11 +60,19 @@ package struct WebhookDeclarations: DeclaredRows {
                     && $0.account == account
             }
             var row = found?.row ?? entry.newRow
+            let mayLeak = hasCustomers && entry.settings.lacksAccount
+            if mayLeak, found == nil, await !self.continues(row, after: predecessors, settings) {
+                plan.conflicts.append(
+                    "\(subject) would get the events of all customers; add account, or all_mail = "
+                        + "true, or use posthouse webhook create --all-mail")
+                continue
+            }
             if found == nil, predecessors.contains(where: { $0.state == .disabled }) {
                 row.state = .disabled
             }
             Self.note(entry.settings, of: version, in: &row)
             guard row != found?.row else { continue }
+            if mayLeak { plan.warnings.append("\(subject) gets the events of all customers") }
             plan.warnings += Self.warnings(about: declared.resolved(row), among: rows)
             plan.changes.append(
                 found.map { Self.update($0, to: row) }
@@ -70,7 +85,7 @@ package struct WebhookDeclarations: DeclaredRows {
     package static func faults(in settings: Settings) -> [DeclarationFault] {
         let policy = WebhookAddressPolicy(settings: settings.accountWebhooks)
         return DeclarationFault.all(in: settings.webhooks, of: "webhook") { hook throws(APIError) in
-            let subject = "the webhook \(hook.name)"
+            let subject = "the webhook \(hook.qualifiedName)"
             do throws(APIError) {
                 _ = try DeclaredWebhooks.filter(of: hook)
             } catch {
@@ -80,6 +95,14 @@ package struct WebhookDeclarations: DeclaredRows {
                 throw .invalid("\(subject): \(why); see account_webhooks.allow")
             }
         }
+    }
+
+    /// Whether an upgraded cluster has had this webhook before. Its settings had no `all_mail`.
+    private func continues(
+        _ row: AccountWebhook, after predecessors: [AccountWebhook], _ settings: Settings
+    ) async -> Bool {
+        let saved = await self.service.position(of: row)
+        return settings.isUpgraded && (saved != nil || !predecessors.isEmpty)
     }
 
     /// Records in the row if this version of the settings changes the URL or a secret.
@@ -114,7 +137,7 @@ package struct WebhookDeclarations: DeclaredRows {
     private static func update(_ found: Versioned<AccountWebhook>, to row: AccountWebhook)
         -> DeclarationPlan.Change
     {
-        DeclarationPlan.Change("webhook \(row.label) changed") {
+        DeclarationPlan.Change("webhook \(row.qualifiedName) changed") {
             TableBatch(replacing: found, with: row)
         }
     }
@@ -123,10 +146,8 @@ package struct WebhookDeclarations: DeclaredRows {
         of new: AccountWebhook, _ entry: Entry, after predecessors: [AccountWebhook],
         in version: UInt64
     ) -> DeclarationPlan.Change {
-        DeclarationPlan.Change("webhook \(new.label) created") { [service] in
-            let saved = await service.node.peek { queue, _ in
-                queue.records.position(ofWebhook: new.positionName)
-            }
+        DeclarationPlan.Change("webhook \(new.qualifiedName) created") { [service] in
+            let saved = await service.position(of: new)
             var start = try await service.progress(of: predecessors).map(\.position).min() ?? saved
             if start == nil, new.isOperators { start = await service.firstPosition(of: entry) }
             var row = new
@@ -135,7 +156,7 @@ package struct WebhookDeclarations: DeclaredRows {
             row.declaration?.firstVersion = saved == nil ? version : 0
             var batch = try await service.batch(forRowsOf: row.account)
             batch.put(row, if: .absent)
-            batch.deletePosition(ofWebhook: row.positionName)
+            batch.deletePosition(ofWebhook: row.qualifiedName)
             return batch
         }
     }
@@ -148,12 +169,19 @@ package struct WebhookDeclarations: DeclaredRows {
             kept.declaration?.isUnnamed = false
             return kept == row ? nil : Self.update(found, to: kept)
         }
-        return DeclarationPlan.Change("webhook \(row.label) removed") { [service] in
+        return DeclarationPlan.Change("webhook \(row.qualifiedName) removed") { [service] in
             let position = try await service.progress(of: [row])[0].position
             var batch = TableBatch()
             batch.delete(AccountWebhook.self, row.key, if: .version(found.version))
-            batch.move(WebhookPosition(name: row.positionName, position: position))
+            batch.move(WebhookPosition(name: row.qualifiedName, position: position))
             return batch
         }
+    }
+}
+
+extension WebhookService {
+    /// Returns the position that an upgrade or a removal has left for a webhook without a row.
+    fileprivate func position(of hook: AccountWebhook) async -> EventPosition? {
+        await self.node.peek { queue, _ in queue.records.position(ofWebhook: hook.qualifiedName) }
     }
 }

@@ -119,12 +119,22 @@ extension WebhookService {
     fileprivate func createWebhook(_ call: Call, _ request: NewWebhookRequest) async throws
         -> WebhookDocument
     {
-        let named = request.account ?? call.defaultAccount
+        let isForAllMail = request.isForAllMail == true
+        let named = request.account ?? (isForAllMail ? call.account : call.defaultAccount)
         let account = try call.account(named: named)?.lowercased() ?? ""
         guard named != "" else {
             throw APIError.invalid("account is empty; name an account, or leave it out")
         }
         if account.isEmpty { try await call.requireAdminForWebhook() }
+        let isForAll = named == nil || request.account == nil && call.wholePlatform != nil
+        if isForAllMail, !isForAll {
+            throw APIError.invalid("all_mail is for all accounts, but the request is for one")
+        }
+        if isForAll, !isForAllMail, try await self.hasCustomers(of: call.wholePlatform) {
+            throw APIError.invalid(
+                "the webhook would get the events of all customers; give account (--account), or "
+                    + "all_mail (--all-mail) if you want that")
+        }
         var options = request.options
         options.url = request.url
         let (id, secret) = ("wh_" + Base32.text(Secrets.randomWord() | 1 << 63), WebhookSecret())
@@ -137,6 +147,14 @@ extension WebhookService {
         var answer = WebhookDocument(hook, nil)
         answer.secret = secret.text
         return answer
+    }
+
+    /// - Parameter platform: nil for the customers of the whole cluster.
+    private func hasCustomers(of platform: String?) async throws -> Bool {
+        await self.node.readBarrierIfClustered()
+        return try await self.node.readRows(AccountRow.self).all().contains { row in
+            row.life == .active && (platform == nil ? !row.isOwn : row.platform == platform)
+        }
     }
 
     fileprivate func change(

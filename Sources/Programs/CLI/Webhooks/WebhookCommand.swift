@@ -18,7 +18,8 @@ package struct WebhookCommand: ParsableCommand, CommandWithExamples {
             "Create a webhook for failed mail.",
             "webhook create https://shop.example/hooks --account shop --events returned,expired"),
         CommandExample(
-            "Create a webhook for all mail.", "webhook create https://logs.example/hooks"),
+            "Create a webhook for all mail.", "webhook create https://logs.example/hooks --all-mail"
+        ),
         CommandExample(
             "Post events to a bounce handler that was written for SES.",
             "webhook create https://me:secret@shop.example/ses --account shop --format ses"),
@@ -96,14 +97,16 @@ struct WebhookCreate: APICommand {
     @Option(
         help: ArgumentHelp(
             "The account whose events are sent. Not needed with that account's own API key. "
-                + "Without it, an admin gets the events of all mail, and a platform those of all "
-                + "its accounts."))
+                + "Once there is a customer, other keys need either this or --all-mail."))
     var account: String?
+    @Flag(help: "Send the events of all mail, or with a platform's key of all its accounts.")
+    var allMail = false
     @OptionGroup var options: WebhookOptions
 
     func perform(_ api: APISession) throws(CommandFailure) {
         var request = NewWebhookRequest()
         (request.account, request.url) = (self.account, self.url)
+        request.isForAllMail = self.allMail ? true : nil
         request.options = try self.options.change()
         try api.callAndShow(API.createWebhook, body: request) { $0.text }
     }

@@ -90,7 +90,7 @@ struct CertificateCheck {
     private mutating func clients(_ settings: Settings) {
         var clients: [(owner: String, trust: TLSClientContext.Trust, identity: CertificateFiles?)] =
             settings.webhooks.filter { !$0.ca.isEmpty }
-            .map { ("webhook \($0.name)", .authority($0.ca), nil) }
+            .map { ("webhook \($0.qualifiedName)", .authority($0.ca), nil) }
         if !settings.acme.ca.isEmpty { clients.append(("acme", .authority(settings.acme.ca), nil)) }
         for host in settings.routes.flatMap(\.fallbacks) where !host.certificate.isEmpty {
             let identity = CertificateFiles(certificate: host.certificate, key: host.key)

@@ -209,7 +209,7 @@ def test_a_history_that_has_missed_an_erasure(rig: ErasureRig) -> None:
     rig.callback(endpoint.listener.close)
     endpoint.usual = status(503, "down", "Retry-After: 1")
     secret.write_text("whsec_" + "A" * 32)
-    node.settings["webhook"] = [{"url": endpoint.url, "secret_file": str(secret)}]
+    node.settings["webhook"] = [{"url": endpoint.url, "secret_file": str(secret), "all_mail": True}]
     run(ROOT / "Tests/Process/Preloads", "cc", "-O2", "-shared", "-fPIC", "-o",
         str(rig.folder / "fault.so"), "fault.c")
     rig.expect_mail(DANA, OTHER)
@@ -249,7 +249,8 @@ def test_waiting_webhooks(rig: ErasureRig) -> None:
         rig.callback(endpoint.listener.close)
         endpoint.usual = status(503, f"cannot store {DANA}", "Retry-After: 1")
     secret.write_text("whsec_" + "A" * 32)
-    node.settings["webhook"] = [{"url": configured.url, "secret_file": str(secret)}]
+    node.settings["webhook"] = [
+        {"url": configured.url, "secret_file": str(secret), "all_mail": True}]
     node.settings["account_webhooks"] = {"allow": [LOOPBACK]}
     rig.expect_mail(DANA, OTHER)
     rig.start()

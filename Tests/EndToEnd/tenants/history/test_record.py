@@ -158,7 +158,7 @@ def test_words_in_a_query(rig: HistoryRig) -> None:
 
 
 def test_subject_is_content(rig: HistoryRig) -> None:
-    node, hook = rig.relay, rig.add_webhook()
+    node, hook = rig.relay, rig.add_webhook(all_mail=True)
     node.require_token()
     shop = start(rig)
     tester = Application(node, "shop", "manage", "--test")
@@ -196,7 +196,7 @@ def test_subject_is_content(rig: HistoryRig) -> None:
 
 
 def test_refusals(rig: HistoryRig) -> None:
-    node, hook = rig.relay, rig.add_webhook()
+    node, hook = rig.relay, rig.add_webhook(all_mail=True)
     submission = node.add_submission()
     node.settings["relay"]["max_recipients"] = 5000
     shop = start(rig)
@@ -236,7 +236,7 @@ def test_refusals(rig: HistoryRig) -> None:
 
 def test_refusal_in_cluster(rig: HistoryRig) -> None:
     rig.cluster()
-    hook = rig.add_webhook(events=["refused"])
+    hook = rig.add_webhook(events=["refused"], all_mail=True)
     rig.start()
 
     def is_posted() -> bool:

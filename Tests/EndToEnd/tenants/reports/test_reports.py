@@ -76,7 +76,7 @@ def test_complaints(rig: ReportRig) -> None:
     rig.callback(hook.listener.close)
     secret = write_secret(rig.folder / "secret", b"whsec_" + b"A" * 32 + b"\n")
     rig.relay.settings["webhook"] = [
-        {"name": "all", "url": f"{hook.url}/all", "secret_file": secret}]
+        {"name": "all", "url": f"{hook.url}/all", "secret_file": secret, "all_mail": True}]
     rig.relay.settings["account_webhooks"] = {"allow": [Receiver.address]}
     rig.start()
     shop, club = rig.customer("shop"), rig.customer("club")

@@ -44,7 +44,7 @@ def test_operators_webhook(rig: WebhookRig) -> None:
     rig.expect_mail("customer@far.test")
     rig.start()
     node, shop, endpoint = rig.relay, rig.customer("shop"), rig.endpoint(LOOPBACK)
-    made = node.ask(f"webhook create {endpoint.url}?token=s3cret --events delivered")
+    made = node.ask(f"webhook create {endpoint.url}?token=s3cret --all-mail --events delivered")
     endpoint.id = made["id"]
     send(shop, "customer@far.test")
     endpoint.wait_for("customer@far.test")
@@ -81,7 +81,7 @@ def test_only_admins(rig: WebhookRig) -> None:
     rig.equal("the webhooks so far", listed(node), [])
 
     path = "/v1/webhooks/" + succeeded(Key(node, "boss", "admin").call(
-        "POST", "/v1/webhooks", hook))["id"]
+        "POST", "/v1/webhooks", hook | {"all_mail": True}))["id"]
     for method, end, body in (
             ("PATCH", "", {"enabled": False}), ("DELETE", "", None), ("POST", "/rotate", {}),
             ("POST", "/test", None), ("POST", "/replay", {"since": "1h"}),
@@ -153,7 +153,8 @@ def test_limit_for_each_owner(rig: WebhookRig) -> None:
     Application(rig.relay, "shop")
     url = rig.endpoint().url
     own = [{"url": f"{url}{number}"} for number in range(17)]
-    declare(rig, *own[:16], *(one | {"account": "shop"} for one in own[:16]))
+    declare(rig, *(one | owner for one in own[:16]
+                   for owner in ({"all_mail": True}, {"account": "shop"})))
     rig.equal("the rows", len(listed(rig.relay)), 32)
     rig.exits(rig.relay.run("config", "apply", settings_file(rig, *own), "--yes"), BAD_SETTINGS,
               "16 are allowed")
@@ -244,4 +245,4 @@ def test_repeated_creation(rig: WebhookRig) -> None:
     line = f"webhook create {url} --account shop --events"
     rig.exits(node.call(f"{line} delivered,held"), BAD_DATA, row["id"])
     rig.exits(node.call(f"{line} delivered"), 0)
-    rig.exits(node.call(f"webhook create {url} --events delivered"), 0)
+    rig.exits(node.call(f"webhook create {url} --all-mail --events delivered"), 0)

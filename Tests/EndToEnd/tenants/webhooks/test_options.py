@@ -54,7 +54,8 @@ def test_skip(rig: WebhookRig) -> None:
     rig.expect_mail(*(readers := [f"{number}@far.test" for number in range(9)]))
     node, static = rig.relay, rig.endpoint()
     secret = write_secret(rig.folder / "secret", b"whsec_" + b"A" * 32 + b"\n")
-    node.settings["webhook"] = [{"url": static.url, "secret_file": secret, "events": ["accepted"]}]
+    node.settings["webhook"] = [
+        {"url": static.url, "secret_file": secret, "events": ["accepted"], "all_mail": True}]
     rig.start()
     shop = rig.customer("shop")
     hook = rig.hook(shop, events=["accepted"])

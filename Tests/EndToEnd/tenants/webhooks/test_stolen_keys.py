@@ -86,8 +86,8 @@ def test_callers_and_platforms(rig: APIRig) -> None:
          "enabled": False}])
     mall, operator = Key(node, "mall", "platform"), Key(node, "anna", "operate")
     mall.call("POST", "/v1/accounts", {"name": "stall"})
-    hooks = {succeeded(mall.call("POST", "/v1/webhooks", HOOK, account))["id"]
-             for account in ("", "stall")}
+    hooks = {succeeded(mall.call("POST", "/v1/webhooks", HOOK | {"all_mail": not account},
+                                 account))["id"] for account in ("", "stall")}
     node.command("key", "revoke", mall.id, "--hold")
     rig.equal("after a platform's key", disabled(node), {hook, *hooks})
     succeeded(operator.call("PATCH", f"/v1/webhooks/{others}", HOOK))
