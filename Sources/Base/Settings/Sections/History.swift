@@ -297,7 +297,7 @@ extension Check {
 extension Warnings {
     /// Not a fault, since only a node knows whether the webhook is older than the first customer.
     mutating func webhooks() {
-        guard self.settings.accounts.contains(where: { !$0.options.isOwn }) else { return }
+        guard self.settings.declaresCustomers else { return }
         for (index, webhook) in self.settings.webhooks.enumerated() where webhook.lacksAccount {
             self.warn(
                 "webhook[\(index)]",

@@ -42,8 +42,7 @@ package struct WebhookDeclarations: DeclaredRows {
         }
         let removed = rows.all().filter { $0.declaration != nil && declared.entry(of: $0) == nil }
         let accounts = Set(settings.accounts.map(\.name))
-        let hasCustomers =
-            self.service.accounts.hasCustomers || settings.accounts.contains { !$0.options.isOwn }
+        let hasCustomers = self.service.accounts.hasCustomers || settings.declaresCustomers
         plan.conflicts += Self.faults(in: settings).map(\.reason)
         for entry in declared.entries {
             let account = entry.settings.account
