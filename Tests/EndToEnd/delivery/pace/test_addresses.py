@@ -9,7 +9,7 @@ import pytest
 from delivery.pace.pace_rig import PaceRig, observe_until
 from kit.next_host import Session
 from kit.node import Node, start_all
-from kit.system import LOOPBACK, wait_for
+from kit.system import wait_for
 from releases.archives import unpack
 
 CONNECTIONS = 20
