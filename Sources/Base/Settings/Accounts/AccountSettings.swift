@@ -28,6 +28,8 @@ extension Settings {
         }
         return Set(own.map(\.name))
     }
+
+    package var declaresCustomers: Bool { self.accountsThatBeginAsOwn.count < self.accounts.count }
 }
 
 extension Catalogue {
