@@ -12,7 +12,7 @@ extension DNSPlan {
         var includes: [String] = []
         /// Why receivers cannot use the record.
         var fault: String?
-        var hasMacros = false
+        var dependsOnMessage = false
 
         var isEmpty: Bool { self.addresses.isEmpty && self.includes.isEmpty }
         var senders: String { DNSPlan.list(self.addresses.map(\.description) + self.includes) }
@@ -53,8 +53,10 @@ extension DNSPlan {
             let verb = records.isEmpty ? "has no SPF record for" : "does not allow"
             let senders = lack.isEmpty ? "the nodes" : lack.senders
             var finding = lack.fault ?? "\(domain) \(verb) \(senders)"
-            if lack.hasMacros { finding = "\(senders) is not checked: SPF uses macros" }
-            let level: Level = lack.hasMacros ? .warning : .error
+            if lack.dependsOnMessage {
+                finding = "\(senders) is not checked: an SPF macro depends on the message's sender"
+            }
+            let level: Level = lack.dependsOnMessage ? .warning : .error
             if let target = try self.zone.alias(of: domain) {
                 let terms = SPFRecord.terms(for: lack.addresses) + Self.terms(lack.includes)
                 return entry.ask(
@@ -81,7 +83,7 @@ extension DNSPlan {
             if let included = try self.proposeInclude(records, lack, draft) { return included }
             var proposal = try self.propose(records, lack, draft)
             if self.mail.isOfAccount, !self.mail.owner.isEmpty, !lack.addresses.isEmpty,
-                let name = self.mail.includeNames.first
+                !lack.dependsOnMessage, let name = self.mail.includeNames.first
             {
                 proposal.advice =
                     proposal.advice ?? "this record must change with each new node; to avoid "
@@ -96,7 +98,7 @@ extension DNSPlan {
     private func proposeInclude(_ records: [SPFRecord], _ lack: Lack, _ draft: Entry)
         throws(Zone.Failure) -> Entry?
     {
-        guard self.mail.isOfAccount, !lack.addresses.isEmpty,
+        guard self.mail.isOfAccount, !lack.addresses.isEmpty, !lack.dependsOnMessage,
             // After a failed lookup, the addresses themselves are proposed.
             let name = try? self.publishedInclude()
         else { return nil }
@@ -134,16 +136,21 @@ extension DNSPlan {
             lack.fault = "\(domain) has several SPF records, so receivers accept none of them"
         }
         let record = SPFRecord.merging(records)
-        for address in self.addresses {
-            if try !self.allows(record, address, at: domain, &lack) {
-                lack.addresses.append(address)
+        let sources = self.mail.showsNodes ? self.sources.all : []
+        // All sources are checked first, so that the lookups of their macros run in parallel.
+        let outcomes = sources.map { $0.spf(of: domain, record: record, self.zone) }
+        for (source, outcome) in zip(sources, outcomes) {
+            if try !Self.passes(outcome, &lack), !lack.addresses.contains(source.address) {
+                lack.addresses.append(source.address)
             }
         }
         for include in self.includes(at: domain) {
             // A record may also list the provider's ranges itself, so one of them is tried.
             let provider = SPFRecord(terms: Self.terms([include]))
             if let sample = try provider.reach(in: self.zone).ranges.first?.base {
-                if try self.allows(record, sample, at: domain, &lack) { continue }
+                let sender = SPFCheck.Sender(address: sample, domain: domain)
+                let outcome = SPFCheck.checkHost(sender, record: record, self.zone)
+                if try Self.passes(outcome, &lack) { continue }
             }
             if try !record.reach(in: self.zone).included.contains(include) || lack.fault != nil {
                 lack.includes.append(include)
@@ -152,20 +159,17 @@ extension DNSPlan {
         return lack
     }
 
-    private func allows(
-        _ record: SPFRecord, _ address: IPAddress, at domain: String, _ lack: inout Lack
-    ) throws(Zone.Failure) -> Bool {
-        var check = SPFCheck(address, self.zone)
-        do {
-            return try check.evaluate(record, at: domain) == .allowed
-        } catch {
-            switch error {
-            case .broken(let why): lack.fault = lack.fault ?? why
-            case .hasMacros: lack.hasMacros = true
-            case .dns(let failure): throw failure
-            }
-            return false
+    /// Also notes in `lack` why the record has given no answer.
+    private static func passes(_ outcome: SPFCheck.Outcome, _ lack: inout Lack)
+        throws(Zone.Failure) -> Bool
+    {
+        switch outcome {
+        case .pass, .fail, .softfail, .neutral, .noRecord: break
+        case .permerror(let why): lack.fault = lack.fault ?? why
+        case .temperror(let failure): throw failure
+        case .dependsOnMessage: lack.dependsOnMessage = true
         }
+        return outcome == .pass
     }
 
     /// The entry for a domain whose record lacks none of the senders that are known.

@@ -73,13 +73,8 @@ package struct NodeStanding {
     /// Nil if a lookup has failed.
     private func isRight(_ source: SendingSources.Source, for domain: String?) -> Bool? {
         guard let domain else { return self.grade(source).map { $0 == .sound } }
-        var check = SPFCheck(source.address, self.zone)
-        do {
-            return try check.evaluate(domain) == .allowed
-        } catch {
-            if case .dns = error { return nil }
-            return false
-        }
+        let outcome = source.spf(of: domain, self.zone)
+        return outcome.isTemporary ? nil : outcome == .pass
     }
 
     private var nameProblems: [Problem] {
@@ -117,14 +112,10 @@ package struct NodeStanding {
     }
 
     private func spfProblems(_ domain: String) -> [Problem] {
-        let outcomes = self.sources.map { source in
-            var check = SPFCheck(source.address, self.zone)
-            // A record that cannot be evaluated says nothing about the address.
-            return (source: source, outcome: try? check.evaluate(domain))
-        }
-        guard outcomes.contains(where: { $0.source.node != self.node && $0.outcome == .allowed })
+        let outcomes = self.sources.map { (source: $0, outcome: $0.spf(of: domain, self.zone)) }
+        guard outcomes.contains(where: { $0.source.node != self.node && $0.outcome == .pass })
         else { return [] }
-        return outcomes.filter { $0.source.node == self.node && $0.outcome == .notAllowed }.map {
+        return outcomes.filter { $0.source.node == self.node && $0.outcome.excludesAddress }.map {
             Problem($0.source.address, forbiddenBy: domain)
         }
     }
@@ -134,21 +125,10 @@ extension SendingSources {
     /// Returns the IPv4 sources that the domain's SPF record leaves out, if it allows another one.
     /// The result is nil if a lookup has failed.
     package func forbidden(by domain: String, _ zone: Zone) -> [Source]? {
-        var forbidden: [Source] = []
-        var hasAllowed = false
-        for source in self.all where source.address.isV4 {
-            var check = SPFCheck(source.address, zone)
-            do {
-                switch try check.evaluate(domain) {
-                case .allowed: hasAllowed = true
-                case .notAllowed: forbidden.append(source)
-                case .noRecord: return []
-                }
-            } catch {
-                // A record that cannot be evaluated says nothing about the address.
-                if case .dns = error { return nil }
-            }
-        }
-        return hasAllowed ? forbidden : []
+        let sources = self.all.filter(\.address.isV4)
+        let outcomes = sources.map { $0.spf(of: domain, zone) }
+        if outcomes.contains(where: \.isTemporary) { return nil }
+        guard outcomes.contains(.pass) else { return [] }
+        return zip(sources, outcomes).filter(\.1.excludesAddress).map(\.0)
     }
 }

@@ -79,22 +79,32 @@ struct SPFRecord: Equatable {
 
     private func walk(_ zone: Zone, allows: Bool, _ reach: inout Reach) throws(Zone.Failure) {
         let read = self.terms[..<(self.endingIndex ?? self.terms.endIndex)]
-        for term in read.map({ $0.lowercased() }) where reach.lookups < Self.walkedLookupsMax {
-            let qualifier = term.prefix(1).filter("+-~?".contains)
-            let bare = term.dropFirst(qualifier.count)
-            let name = bare.prefix { !":/=".contains($0) }
-            let value = String(bare.dropFirst(name.count + 1))
-            let passes = allows && (qualifier.isEmpty || qualifier == "+")
-            if ["a", "mx", "ptr", "exists"].contains(name) { reach.lookups += 1 }
-            if passes, name == "ip4", let range = AddressRange(value) { reach.ranges.append(range) }
-            guard name == "include" || name == "redirect" && self.ending == nil else { continue }
-            reach.lookups += 1
-            if passes { reach.included.append(value) }
-            guard !value.contains("%") else { continue }
-            let records = Self.all(in: try zone.texts(value))
-            if records.count != 1 { reach.broken.append(value) }
-            try records.first?.walk(zone, allows: passes, &reach)
+        for term in read.compactMap(SPFTerm.init) where reach.lookups < Self.walkedLookupsMax {
+            switch term {
+            case .directive(let qualifier, .range(let range?)):
+                if allows, qualifier == .pass { reach.ranges.append(range) }
+            case .directive(let qualifier, .include(let target)):
+                try Self.walk(target, zone, allows: allows && qualifier == .pass, &reach)
+            case .redirect(let target):
+                if self.ending == nil { try Self.walk(target, zone, allows: allows, &reach) }
+            case .directive(_, .a), .directive(_, .mx), .directive(_, .ptr), .directive(_, .exists):
+                reach.lookups += 1
+            case .directive(_, .all), .directive(_, .range(nil)), .explanation, .unknownModifier:
+                continue
+            }
         }
+    }
+
+    private static func walk(
+        _ target: SPFDomainSpec, _ zone: Zone, allows: Bool, _ reach: inout Reach
+    ) throws(Zone.Failure) {
+        reach.lookups += 1
+        // With a macro, each sender may be led to another record.
+        guard let name = target.fixedName else { return }
+        if allows { reach.included.append(name) }
+        let records = Self.all(in: try zone.texts(name))
+        if records.count != 1 { reach.broken.append(name) }
+        try records.first?.walk(zone, allows: allows, &reach)
     }
 
     /// The terms for exactly these addresses. A complete block of IPv4 addresses becomes one range.

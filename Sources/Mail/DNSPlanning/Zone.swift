@@ -17,6 +17,8 @@ package final class Zone {
         case texts(String)
         /// The A and AAAA records.
         case addresses(String)
+        /// Only the A records. An answer to `addresses` can hide that their lookup has failed.
+        case ipv4Addresses(String)
         /// Each answer is a preference, a space and a host.
         case exchangers(String)
         /// The CNAME record.
@@ -64,6 +66,10 @@ package final class Zone {
 
     package func addresses(_ name: String) throws(Failure) -> [IPAddress] {
         try self.answer(.addresses(name)).get().sorted().compactMap { IPAddress($0) }
+    }
+
+    func ipv4Addresses(_ name: String) throws(Failure) -> [IPAddress] {
+        try self.answer(.ipv4Addresses(name)).get().sorted().compactMap { IPAddress($0) }
     }
 
     /// The values of the MX records, such as "10 mx.example.com".

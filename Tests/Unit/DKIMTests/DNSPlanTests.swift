@@ -5,7 +5,7 @@ import Primitives
 import Testing
 
 /// A zone with wildcards as RFC 4592 has them. Keys are a name, a space and a type.
-private struct TestZone {
+struct TestZone {
     var records: [String: [String]]
     var failing: Set<String> = []
 
@@ -24,6 +24,7 @@ private struct TestZone {
         switch question {
         case .texts(let name): self.find(name, "TXT")
         case .addresses(let name): self.find(name, "A")
+        case .ipv4Addresses(let name): self.find(name, "A").map { $0.filter { !$0.contains(":") } }
         case .exchangers(let name): self.find(name, "MX")
         case .alias(let name): self.find(name, "CNAME")
         case .names(let address): self.find(address.reverseName, "PTR")

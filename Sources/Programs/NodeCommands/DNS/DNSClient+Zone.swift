@@ -63,8 +63,8 @@ extension Networking.Resolver {
         case .texts(let name): self.texts(name, on: loop, body)
         case .alias(let name): self.aliases(name, on: loop, body)
         case .names(let address): self.names(of: address, on: loop, body)
-        case .addresses(let name):
-            self.addresses(name, ipv6: true, on: loop) { answer in
+        case .addresses(let name), .ipv4Addresses(let name):
+            self.addresses(name, ipv6: question == .addresses(name), on: loop) { answer in
                 switch answer {
                 case .addresses(let found, _): body(.success(found.map(\.description)))
                 case .noDomain, .noRecords: body(.success([]))

@@ -7,6 +7,7 @@ import time
 import pytest
 
 from delivery.pace.pace_rig import PaceRig, observe_until
+from kit.name_server import Fault
 from kit.next_host import Session
 from kit.node import Node, start_all
 from kit.system import LOOPBACK, wait_for
@@ -182,11 +183,15 @@ def test_stored_pause_of_a_local_address(rig: PaceRig) -> None:
     rig.check("no mail from it", LOCAL[2] not in {one.source for one in other.sessions})
 
 
-def test_accounts_mail_keeps_to_its_spf_record(rig: PaceRig) -> None:
+@pytest.mark.parametrize("service", ["", "include:crm.test "], ids=["plain", "macro"])
+def test_accounts_mail_keeps_to_its_spf_record(rig: PaceRig, service: str) -> None:
     place_behind_nat(rig, PUBLIC)
     rig.relay.add_api()
     provider = rig.provider("mx.large.test", "large.test")
-    rig.dns.put("shop.test", "TXT", f"v=spf1 ip4:{PUBLIC[0]} ip4:{PUBLIC[1]} -all")
+    rig.dns.put("shop.test", "TXT", f"v=spf1 ip4:{PUBLIC[0]} ip4:{PUBLIC[1]} {service}-all")
+    rig.dns.put("crm.test", "TXT", "v=spf1 exists:%{i}.hosts.crm.test -all")
+    # A receiver asks only for the A record.
+    rig.dns.faults[f"{PUBLIC[2]}.hosts.crm.test", "AAAA"] = Fault.SERVFAIL
     rig.start()
     shop = rig.customer()
     added = rig.relays[2]

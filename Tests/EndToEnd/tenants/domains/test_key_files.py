@@ -28,7 +28,8 @@ SPF_CASES = [
     ("mx:a.test -all", 65, '"v=spf1 ip4:192.0.2.1 mx:a.test -all"'),
     ("-ip4:192.0.2.0/24 +all", 65, "does not allow"), ("+all", 0, "every address"),
     ("ip4:192.0.2.1 ipv4:192.0.2.2", 65, "malformed"), ("a a a", 65, "do not resolve"),
-    ("include:news.a.test", 65, "more than 10"), ("exists:%{i}.x", 0, "macros"),
+    ("include:news.a.test", 65, "more than 10"), ("exists:%{i}.x", 65, "does not allow"),
+    ("a:%{h} -all", 0, "allows"), ("exists:%{l}.x", 0, "depends on the message's sender"),
     ("include:x.test", 65, "x.test has no"), ("redirect=a.test", 0, "allows"),
     ("ptr:posthouse.test", 0, "allows"), ("Include:a.test -all", 0, "allows")]
 
