@@ -143,7 +143,7 @@ final class DeliveryLoop: @unchecked Sendable {
     /// The machine has gained or lost addresses.
     func use(_ pools: Pools) {
         self.routing.pools = pools
-        self.forEachDestination { $0.chooseEgresses() }
+        self.forEachDestination { $0.chooseSendingIPs() }
         self.sharesChanged()
     }
 
@@ -173,8 +173,8 @@ final class DeliveryLoop: @unchecked Sendable {
         // Race: 1 the lease part is made; 2 the routes change, and its host's name means another
         // sign-in; 3 it arrives here.
         guard !self.isStopping, host.generation == self.routing.generation else {
-            lease.pieces = 1
-            self.giveBack(Piece(.mail(lease), positions))
+            lease.batches = 1
+            self.giveBack(RecipientBatch(.mail(lease), positions))
             return
         }
         if leasePart.awaitsProvider { return self.lookUpProvider(of: host.domain, for: leasePart) }
@@ -210,8 +210,8 @@ final class DeliveryLoop: @unchecked Sendable {
         var at = 0
         while at < positions.count {
             let end = min(positions.count, at + step)
-            lease.pieces += 1
-            destination.add(Piece(.mail(lease), positions.part(at..<end)), for: host)
+            lease.batches += 1
+            destination.add(RecipientBatch(.mail(lease), positions.part(at..<end)), for: host)
             at = end
         }
         destination.pump()
@@ -220,24 +220,24 @@ final class DeliveryLoop: @unchecked Sendable {
     /// Gives back these deliveries so that an operator's action can apply: see `LeaseConsumer`.
     func recall(_ deliveries: Set<DeliveryID>) {
         self.abandonProviderLookups { deliveries.contains($0) }
-        var pieces = self.resting.take(recalled: deliveries)
-        pieces += self.maildirs.take { $0.lease?.recall(ifAmong: deliveries) == true }
-        pieces += self.takePosts { $0.lease?.recall(ifAmong: deliveries) == true }
+        var batches = self.resting.take(recalled: deliveries)
+        batches += self.maildirs.take { $0.lease?.recall(ifAmong: deliveries) == true }
+        batches += self.takePosts { $0.lease?.recall(ifAmong: deliveries) == true }
         self.forEachDestination { destination in
-            pieces += destination.take(recalled: deliveries)
+            batches += destination.take(recalled: deliveries)
             self.forgetIfUnused(destination)
         }
-        self.giveBack(pieces)
+        self.giveBack(batches)
     }
 
     /// See `LeaseConsumer`.
     func shed(_ deliveries: Set<DeliveryID>) {
-        var pieces: [Piece] = []
+        var batches: [RecipientBatch] = []
         self.forEachDestination { destination in
-            pieces += destination.take(untried: deliveries)
+            batches += destination.take(untried: deliveries)
             self.forgetIfUnused(destination)
         }
-        self.giveBack(pieces)
+        self.giveBack(batches)
     }
 
     func probe(_ probe: Probe, _ host: NextHost, from pool: String = "") {
@@ -259,7 +259,7 @@ final class DeliveryLoop: @unchecked Sendable {
         if let run = probe.run {
             destination.approach.opinion.openingSeconds = run.probe.openingSeconds
         }
-        destination.add(Piece(.probe(probe), .range(0..<1)), for: host)
+        destination.add(RecipientBatch(.probe(probe), .range(0..<1)), for: host)
         destination.pump()
     }
 
@@ -310,7 +310,7 @@ final class DeliveryLoop: @unchecked Sendable {
     }
     /// Whether a slot outside the reserve is free. Every owner may take such a slot.
     private var hasFreeSlot: Bool { !self.slotShare.isShort(adding: 1) }
-    private var waitingPieces: Int { self.list.reduce(0) { $0 + $1.waiting } }
+    private var waitingBatches: Int { self.list.reduce(0) { $0 + $1.waiting } }
 
     /// Reserves a connection from this loop's limit and from the node's share. If the loop is at
     /// its limit, queues the destination and closes an idle connection.
@@ -325,7 +325,7 @@ final class DeliveryLoop: @unchecked Sendable {
         guard self.leaseSource.takeConnection(to: quota) else { return nil }
         self.slots.taken += 1
         self.reserve.add(1, to: party)
-        self.surge.dial(waiting: self.waitingPieces)
+        self.surge.dial(waiting: self.waitingBatches)
         return party
     }
 
@@ -376,9 +376,9 @@ final class DeliveryLoop: @unchecked Sendable {
 
     func noteIdle(_ connection: ClientConnection) { self.slots.noteIdle(connection) }
 
-    /// Whether the piece's lease permits a new transaction. A probe needs no lease.
-    func validity(of piece: Piece) -> LeaseValidity {
-        piece.lease.map { self.leaseSource.validity(of: $0.delivery) } ?? .holds
+    /// Whether the batch's lease permits a new transaction. A probe needs no lease.
+    func validity(of batch: RecipientBatch) -> LeaseValidity {
+        batch.lease.map { self.leaseSource.validity(of: $0.delivery) } ?? .holds
     }
 
     /// Shares have changed: see `LeaseConsumer`.
@@ -406,16 +406,16 @@ final class DeliveryLoop: @unchecked Sendable {
 
     /// See `LeaseConsumer.findRunning`.
     var runningDeliveries: [DeliveryID] {
-        let pieces =
+        let batches =
             self.list.flatMap(\.connections).compactMap(\.current) + self.maildirs.running.values
-            + self.posts.values.flatMap(\.running).map(\.piece)
-        return pieces.compactMap { $0.lease?.delivery.id }
+            + self.posts.values.flatMap(\.running).map(\.batch)
+        return batches.compactMap { $0.lease?.delivery.id }
     }
 
     // MARK: - Time
 
     private func tick() {
-        self.surge.tick(waiting: self.waitingPieces)
+        self.surge.tick(waiting: self.waitingBatches)
         let now = self.now
         if !self.refusingHosts.isEmpty {
             self.refusingHosts = self.refusingHosts.filter { $0.value > now }
@@ -456,9 +456,9 @@ final class DeliveryLoop: @unchecked Sendable {
         self.isStopping = true
         self.abandonProviderLookups { _ in true }
         self.giveBack(self.maildirs.take { _ in true } + self.takePosts { _ in true })
-        for piece in self.resting.takeAll() { self.giveBack(piece) }
+        for batch in self.resting.takeAll() { self.giveBack(batch) }
         self.forEachDestination { destination in
-            for piece in destination.takeAll() { self.giveBack(piece) }
+            for batch in destination.takeAll() { self.giveBack(batch) }
             for connection in destination.connections { connection.stop() }
         }
         self.endIfDone()

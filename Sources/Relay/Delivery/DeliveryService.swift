@@ -96,7 +96,7 @@ package final class DeliveryService: LeaseConsumer {
         case report(ReportWork)
     }
 
-    /// Hands each loop its whole part of the batch in one task, so that deliveries of the batch can
+    /// Hands each loop its whole part of the work in one task, so that these deliveries can
     /// share connections.
     package func deliver(_ work: [LeasedWork]) {
         // Fast path without arrays for a single message, the usual case under light load.

@@ -1,8 +1,8 @@
-// Settlement.swift - turns a piece's result into outcomes, leases given back and log lines.
+// Settlement.swift - turns a batch's result into outcomes, leases given back and log lines.
 //
-// Takes     transaction results, and pieces for which a destination has no usable host.
+// Takes     transaction results, and batches for which a destination has no usable host.
 // Gives     one DeliveryOutcome per transaction, and one log line per recipient result. The last
-//           piece of a lease ends the lease.
+//           batch of a lease ends the lease.
 // Given back, to be leased again:
 //           mail that an operator recalls; mail without a
 //           connection for one node session timeout; mail rerouted by a reload; all mail of an
@@ -36,64 +36,66 @@ extension DeliveryLoop {
     ///
     /// - Returns: whether a refusal has a cause that does not lie with the host.
     @discardableResult
-    func settle(_ piece: Piece, _ result: ClientResult, on connection: ClientConnection) -> Bool {
+    func settle(_ batch: RecipientBatch, _ result: ClientResult, on connection: ClientConnection)
+        -> Bool
+    {
         let contact = connection.contact
         let destination = contact.destination
-        guard case .mail(let lease) = piece.work else {
-            self.answer(piece, result, on: connection)
+        guard case .mail(let lease) = batch.work else {
+            self.answer(batch, result, on: connection)
             return false
         }
         let circumstances = Circumstances(
             contact: contact, tls: connection.record.tlsVersion,
             facts: connection.record.facts(connection.session),
             seconds: Double((self.now - contact.begunAt).nanoseconds) / 1e9)
-        connection.record.transcribe(result, of: piece, lease, connection.session)
-        var piece = piece
+        connection.record.transcribe(result, of: batch, lease, connection.session)
+        var batch = batch
         if connection.isChunked, connection.session.refusals[0] == .finalDot {
-            piece.bodiesSent += 1
+            batch.bodiesSent += 1
         }
         if destination.host.hop?.fallback != nil {
-            piece.noteAnswers(result, at: connection.session.refusals[0])
+            batch.noteAnswers(result, at: connection.session.refusals[0])
         }
-        if self.resendsReport(piece, after: result[0], on: connection) { return true }
-        var classifier = RefusalClassifier(connection, piece)
+        if self.resendsReport(batch, after: result[0], on: connection) { return true }
+        var classifier = RefusalClassifier(connection, batch)
         self.noteAnswer(result[0], of: destination) { classifier.masked($0, of: 0) }
         connection.blame.reportSuccess(result, of: lease)
-        var steps = self.nextSteps(piece, of: lease, result, &classifier, on: connection)
+        var steps = self.nextSteps(batch, of: lease, result, &classifier, on: connection)
         // The lease's other transactions must wait for the pause that the probe has prolonged.
         if classifier.movesThrottledMail != nil { lease.probedCharge = nil }
         if result.isTaken {
             if !contact.isForeign {
                 contact.countResult(of: lease, isRefused: false)
-                contact.egress.accepted(begunAt: contact.beginning, self.now)
+                contact.sendingIP.accepted(begunAt: contact.beginning, self.now)
             }
-            self.noteAccepted(piece, result, on: contact)
-            self.learnRecipients(of: piece, result, at: destination)
+            self.noteAccepted(batch, result, on: contact)
+            self.learnRecipients(of: batch, result, at: destination)
             steps.carry(contact.tellJudge(accepted: lease))
         } else if destination.host.hop?.fallback != nil,
-            steps.verdicts.count == piece.positions.count,
-            self.fallBack(piece, after: steps.verdicts.map(\.verdict), from: destination)
+            steps.verdicts.count == batch.positions.count,
+            self.fallBack(batch, after: steps.verdicts.map(\.verdict), from: destination)
         {
             return classifier.excusesHost
         }
         if let moving = steps.moving {
-            var rest = piece.rest(moving.positions)
-            rest.bodiesSent = piece.bodiesSent
+            var rest = batch.rest(moving.positions)
+            rest.bodiesSent = batch.bodiesSent
             destination.move(rest, from: contact.host, moving.verdict)
         }
         // `putBack` inserts at the front, so iterate in reverse.
         for position in steps.ownTransaction.reversed() {
-            destination.putBack(piece.rest([position]))
+            destination.putBack(batch.rest([position]))
         }
-        if !steps.nextTransaction.isEmpty { destination.putBack(piece.rest(steps.nextTransaction)) }
+        if !steps.nextTransaction.isEmpty { destination.putBack(batch.rest(steps.nextTransaction)) }
         if !steps.newConnection.isEmpty {
-            var rest = piece.rest(steps.newConnection)
-            rest.restarts = piece.restarts + 1
+            var rest = batch.rest(steps.newConnection)
+            rest.restarts = batch.restarts + 1
             rest.lastVerdict = steps.binding ?? rest.lastVerdict
             destination.putBack(rest)
         }
         if steps.verdicts.contains(where: { $0.verdict.kind == .deferred }) {
-            destination.fileDeferred(piece)
+            destination.fileDeferred(batch)
         }
         if result.isTaken {
             self.conclude(lease, steps.verdicts, circumstances)
@@ -127,32 +129,32 @@ extension DeliveryLoop {
     }
 
     private func nextSteps(
-        _ piece: Piece, of lease: Lease, _ result: ClientResult,
+        _ batch: RecipientBatch, of lease: Lease, _ result: ClientResult,
         _ classifier: inout RefusalClassifier,
         on connection: ClientConnection
     ) -> Steps {
         let stepRules = NextStepRules(
             host: connection.host.name,
-            canMove: piece.bodiesSent < Destination.Limit.wholeMessages
-                && connection.destination.hasAlternative(to: connection.host, for: piece),
-            canRestart: piece.restarts < Destination.Limit.restarts, earlier: piece.lastVerdict)
+            canMove: batch.bodiesSent < Destination.Limit.wholeMessages
+                && connection.destination.hasAlternative(to: connection.host, for: batch),
+            canRestart: batch.restarts < Destination.Limit.restarts, earlier: batch.lastVerdict)
         var steps = Steps()
-        steps.verdicts.reserveCapacity(piece.positions.count)
-        for i in 0..<piece.positions.count {
-            let position = piece.positions[i]
+        steps.verdicts.reserveCapacity(batch.positions.count)
+        for i in 0..<batch.positions.count {
+            let position = batch.positions[i]
             let judgement = classifier.judge(result[i], of: i)
             switch stepRules.nextStep(
                 result[i], judgement, movesThrottledMail: classifier.movesThrottledMail == true,
-                awaitsBetterHost: piece.bodiesSent < Destination.Limit.wholeMessages
+                awaitsBetterHost: batch.bodiesSent < Destination.Limit.wholeMessages
                     && connection.destination.standsIn(
                         connection.host, forAnyCause: judgement?.replyClass == .relayDenied),
                 from: connection.contact.origin)
             {
             case .settle(var said):
                 if let refusal = classifier.smartHostRefusal(in: result, of: i, judgement) {
-                    said = self.reviewed(said, refusal, of: piece, at: position, on: connection)
+                    said = self.reviewed(said, refusal, of: batch, at: position, on: connection)
                 }
-                said = connection.blame.directed(said, after: result[i], of: piece)
+                said = connection.blame.directed(said, after: result[i], of: batch)
                 said = connection.contact.judged(said, judgement, of: lease, at: position)
                 if said.kind == .deferred, said.reply.isAboutSystem,
                     !connection.session.options.isRouted, said.remoteHost == connection.host.name
@@ -179,13 +181,13 @@ extension DeliveryLoop {
         return steps
     }
 
-    /// Finishes one piece of the lease: counts, logs and submits its verdicts.
+    /// Finishes one batch of the lease: counts, logs and submits its verdicts.
     private func conclude(
         _ lease: Lease, _ verdicts: [(index: UInt16, verdict: Verdict)],
         _ circumstances: Circumstances?
     ) {
-        lease.pieces -= 1
-        let isLast = lease.pieces == 0
+        lease.batches -= 1
+        let isLast = lease.batches == 0
         if isLast { lease.body = nil }
         for (_, verdict) in verdicts where !verdict.facts.has(.discarded) && !verdict.isUntried {
             self.meters.count(verdict.kind)
@@ -194,11 +196,11 @@ extension DeliveryLoop {
             self.signer?.keepForRetry(lease.delivery.id.message)
         }
         self.tell(lease, verdicts, circumstances)
-        // Race: 1 a transaction begins; 2 the lease's other pieces are given back; 3 the
-        // transaction ends. An outcome that ended the lease would cost those pieces an attempt.
+        // Race: 1 a transaction begins; 2 the lease's other batches are given back; 3 the
+        // transaction ends. An outcome that ended the lease would cost those batches an attempt.
         // A deferral counts in any case, and only its outcome can ask for a time to wait.
         let returnsRest =
-            lease.hasReturnedPiece && !verdicts.isEmpty
+            lease.hasReturnedBatch && !verdicts.isEmpty
             && verdicts.allSatisfy { $0.verdict.kind != .deferred }
         // Other destinations may still submit outcomes for a shared lease.
         let endsLease = isLast && !lease.isShared && !returnsRest
@@ -225,21 +227,23 @@ extension DeliveryLoop {
         if lease.isShared { self.leave(lease) } else { self.leaseSource.giveBack([lease.delivery]) }
     }
 
-    /// One verdict for all recipients of a piece; nothing was sent for it.
-    func conclude(_ piece: Piece, _ verdict: Verdict) {
-        guard case .mail(let lease) = piece.work else {
-            if case .probe(let probe) = piece.work { probe.answer(.unreachable(verdict.reply)) }
+    /// One verdict for all recipients of a batch; nothing was sent for it.
+    func conclude(_ batch: RecipientBatch, _ verdict: Verdict) {
+        guard case .mail(let lease) = batch.work else {
+            if case .probe(let probe) = batch.work { probe.answer(.unreachable(verdict.reply)) }
             return
         }
-        self.conclude(lease, Self.verdicts(verdict, piece, lease), nil)
+        self.conclude(lease, Self.verdicts(verdict, batch, lease), nil)
     }
 
-    private func answer(_ piece: Piece, _ result: ClientResult, on connection: ClientConnection) {
+    private func answer(
+        _ batch: RecipientBatch, _ result: ClientResult, on connection: ClientConnection
+    ) {
         let (destination, host) = (connection.destination, connection.host)
-        guard case .probe(let probe) = piece.work else { return }
+        guard case .probe(let probe) = batch.work else { return }
         let stepRules = NextStepRules(
-            host: host.name, canMove: destination.hasAlternative(to: host, for: piece),
-            canRestart: piece.restarts < Destination.Limit.restarts, earlier: nil)
+            host: host.name, canMove: destination.hasAlternative(to: host, for: batch),
+            canRestart: batch.restarts < Destination.Limit.restarts, earlier: nil)
         switch stepRules.nextStep(result[0]) {
         case .settle(let verdict):
             switch verdict.kind {
@@ -264,11 +268,11 @@ extension DeliveryLoop {
         case .move(let verdict):
             // The status may show this verdict, so it must not repeat the address.
             let reply = Reply(verdict.reply.code, verdict.reply.enhanced, "no host gave an answer")
-            destination.move(piece, from: host, Verdict(verdict.kind, reply))
+            destination.move(batch, from: host, Verdict(verdict.kind, reply))
         case .newConnection:
-            var piece = piece
-            piece.restarts += 1
-            destination.putBack(piece)
+            var batch = batch
+            batch.restarts += 1
+            destination.putBack(batch)
         case .nextTransaction, .ownTransaction: probe.answer(.unknown)
         }
     }
@@ -286,16 +290,16 @@ extension DeliveryLoop {
         return refusal.isPermanent ? .declined : .deferred
     }
 
-    /// Fails these pieces permanently because they have no host.
-    func fail(_ pieces: [Piece], _ reply: Reply) {
+    /// Fails these batches permanently because they have no host.
+    func fail(_ batches: [RecipientBatch], _ reply: Reply) {
         let failed = Verdict(.failed, reply)
-        for piece in pieces {
-            guard let lease = piece.lease else {
-                self.conclude(piece, failed)
+        for batch in batches {
+            guard let lease = batch.lease else {
+                self.conclude(batch, failed)
                 continue
             }
-            let verdicts = (0..<piece.positions.count).map { i in
-                let position = piece.positions[i]
+            let verdicts = (0..<batch.positions.count).map { i in
+                let position = batch.positions[i]
                 return (
                     index: lease.delivery.recipients[position].index,
                     verdict: self.spared(failed, lease, position, isRefusal: false)
@@ -305,85 +309,85 @@ extension DeliveryLoop {
         }
     }
 
-    /// Settles a piece after all usable hosts have been tried.
-    func putOff(_ piece: Piece) {
+    /// Settles a batch after all usable hosts have been tried.
+    func putOff(_ batch: RecipientBatch) {
         let unreached = Reply(451, EnhancedCode(4, 4, 1), "no host could be reached")
-        self.conclude(piece, piece.lastVerdict ?? Verdict(.deferred, unreached))
+        self.conclude(batch, batch.lastVerdict ?? Verdict(.deferred, unreached))
     }
 
     /// The body cannot be read: not the host's fault and not the sender's.
-    func bodyMissing(_ piece: Piece, _ error: BodyReadError) {
+    func bodyMissing(_ batch: RecipientBatch, _ error: BodyReadError) {
         switch error {
         case .unavailable:
             let reply = Reply(451, EnhancedCode(4, 3, 0), "the message cannot be read now")
-            self.conclude(piece, Verdict(.deferred, reply))
-        case .lost, .gone: self.giveBack(piece)
+            self.conclude(batch, Verdict(.deferred, reply))
+        case .lost, .gone: self.giveBack(batch)
         }
     }
 
-    /// - Returns: whether the sender's time limit has passed, and the piece is settled.
-    func concludeIfLate(_ piece: Piece) -> Bool {
-        guard piece.lease?.delivery.isPastLimit(at: SystemClock.wallTime()) == true else {
+    /// - Returns: whether the sender's time limit has passed, and the batch is settled.
+    func concludeIfLate(_ batch: RecipientBatch) -> Bool {
+        guard batch.lease?.delivery.isPastLimit(at: SystemClock.wallTime()) == true else {
             return false
         }
-        self.conclude(piece, LeasedDelivery.pastLimit)
+        self.conclude(batch, LeasedDelivery.pastLimit)
         return true
     }
 
-    /// Defers a piece that may have been delivered, and so counts a possible duplicate.
-    func abandon(_ piece: Piece) {
+    /// Defers a batch that may have been delivered, and so counts a possible duplicate.
+    func abandon(_ batch: RecipientBatch) {
         var verdict = Verdict(.deferred, Reply(451, EnhancedCode(4, 4, 2), Self.noLongerWaits))
         verdict.facts[number: .unanswered] = 1
-        self.conclude(piece, verdict)
+        self.conclude(batch, verdict)
     }
 
     /// Mail that must be signed waits for its key.
-    func keyMissing(_ piece: Piece, _ why: String) {
+    func keyMissing(_ batch: RecipientBatch, _ why: String) {
         let reply = Reply(451, EnhancedCode(4, 3, 0), why)
-        self.conclude(piece, Verdict(.deferred, reply))
+        self.conclude(batch, Verdict(.deferred, reply))
     }
 
     /// Gives back unattempted mail. Leases for which the same connection has failed, or none,
     /// share one command.
-    func giveBack(_ pieces: [Piece]) {
-        var batches: [(facts: Facts<AttemptFact>, deliveries: [LeasedDelivery])] = []
-        for piece in pieces {
-            guard let lease = piece.lease, self.finishPiece(of: lease) else { continue }
+    func giveBack(_ batches: [RecipientBatch]) {
+        var groups: [(facts: Facts<AttemptFact>, deliveries: [LeasedDelivery])] = []
+        for batch in batches {
+            guard let lease = batch.lease, self.finishBatch(of: lease) else { continue }
             let facts = lease.failedConnection ?? Facts()
-            let place = batches.firstIndex { $0.facts == facts } ?? batches.count
-            if place == batches.count { batches.append((facts, [])) }
-            batches[place].deliveries.append(lease.delivery)
+            let place = groups.firstIndex { $0.facts == facts } ?? groups.count
+            if place == groups.count { groups.append((facts, [])) }
+            groups[place].deliveries.append(lease.delivery)
         }
-        for batch in batches { self.leaseSource.giveBack(batch.deliveries, after: batch.facts) }
+        for group in groups { self.leaseSource.giveBack(group.deliveries, after: group.facts) }
     }
 
-    /// Gives up an unattempted piece. The lease is given back with its last piece.
-    func giveBack(_ piece: Piece) {
-        guard case .mail(let lease) = piece.work else {
-            if case .probe(let probe) = piece.work { probe.answer(.unknown) }
+    /// Gives up an unattempted batch. The lease is given back with its last batch.
+    func giveBack(_ batch: RecipientBatch) {
+        guard case .mail(let lease) = batch.work else {
+            if case .probe(let probe) = batch.work { probe.answer(.unknown) }
             return
         }
-        if self.finishPiece(of: lease) { self.leaseSource.giveBack([lease.delivery]) }
+        if self.finishBatch(of: lease) { self.leaseSource.giveBack([lease.delivery]) }
     }
 
     /// Logs the mail of a suspended group as deferred and gives it back in one command.
-    func giveBack(unreached pieces: [Piece], _ reply: Reply) {
+    func giveBack(unreached batches: [RecipientBatch], _ reply: Reply) {
         let verdict = Verdict(.deferred, reply)
-        for piece in pieces {
-            guard let lease = piece.lease else { continue }
-            for _ in 0..<piece.positions.count { self.meters.count(.deferred) }
-            self.tell(lease, Self.verdicts(verdict, piece, lease), nil)
+        for batch in batches {
+            guard let lease = batch.lease else { continue }
+            for _ in 0..<batch.positions.count { self.meters.count(.deferred) }
+            self.tell(lease, Self.verdicts(verdict, batch, lease), nil)
         }
-        self.giveBack(pieces)
+        self.giveBack(batches)
     }
 
-    /// Finishes one piece of the lease without an outcome.
+    /// Finishes one batch of the lease without an outcome.
     ///
     /// - Returns: whether the caller must give back the lease.
-    private func finishPiece(of lease: Lease) -> Bool {
-        lease.hasReturnedPiece = true
-        lease.pieces -= 1
-        guard lease.pieces == 0 else { return false }
+    private func finishBatch(of lease: Lease) -> Bool {
+        lease.hasReturnedBatch = true
+        lease.batches -= 1
+        guard lease.batches == 0 else { return false }
         lease.body = nil
         guard lease.isShared else { return true }
         self.leave(lease)
@@ -400,10 +404,10 @@ extension DeliveryLoop {
     }
 
     private static func verdicts(
-        _ verdict: Verdict, _ piece: Piece, _ lease: Lease
+        _ verdict: Verdict, _ batch: RecipientBatch, _ lease: Lease
     ) -> [(index: UInt16, verdict: Verdict)] {
-        (0..<piece.positions.count).map {
-            (index: lease.delivery.recipients[piece.positions[$0]].index, verdict: verdict)
+        (0..<batch.positions.count).map {
+            (index: lease.delivery.recipients[batch.positions[$0]].index, verdict: verdict)
         }
     }
 

@@ -1,4 +1,4 @@
-// Work.swift - what a connection carries: pieces of leased deliveries, and probes.
+// Work.swift - what a connection carries: batches of leased deliveries, and probes.
 
 import Charges
 import DKIM
@@ -17,7 +17,7 @@ final class Lease {
     /// Where it goes, by the routes at the time of the lease.
     let host: NextHost
     private let parts: LeasePartCounter?
-    /// The body once it is in memory; freed with the last piece.
+    /// The body once it is in memory; freed with the last batch.
     var body: MessageBody?
     /// The first bytes of a streamed body, whose header a refusal may repeat.
     var start: [UInt8] = []
@@ -35,11 +35,11 @@ final class Lease {
     let plan: FeedbackHeaders?
     /// Read only with a plan.
     var header: HeaderSurvey?
-    /// Pieces that are queued or running; the one that makes it 0 ends the lease.
-    var pieces = 0
-    /// A piece has ended without an outcome, so its recipients need another lease.
-    var hasReturnedPiece = false
-    /// An operator's action is pending, so no further piece may start.
+    /// Batches that are queued or running; the one that makes it 0 ends the lease.
+    var batches = 0
+    /// A batch has ended without an outcome, so its recipients need another lease.
+    var hasReturnedBatch = false
+    /// An operator's action is pending, so no further batch may start.
     private(set) var isRecalled = false
     /// It is tried although its smart host refuses all mail.
     var isProbe = false
@@ -111,12 +111,12 @@ final class Lease {
         return self.isRecalled
     }
 
-    /// The lease as another loop takes it over. No piece of it may be running.
-    func leasePart(of positions: Piece.Positions, for host: NextHost) -> LeasePart {
+    /// The lease as another loop takes it over. No batch of it may be running.
+    func leasePart(of positions: RecipientBatch.Positions, for host: NextHost) -> LeasePart {
         LeasePart(delivery: self.delivery, nextHost: host, positions: positions, parts: self.parts)
     }
 
-    /// Call after the last piece has finished and its outcomes are submitted.
+    /// Call after the last batch has finished and its outcomes are submitted.
     ///
     /// - Returns: true if no other destination still holds a part of the lease.
     func leave() -> Bool { self.parts?.leave() ?? true }
@@ -152,11 +152,11 @@ package enum ProbeAnswer: Hashable, Sendable {
     case unknown
 }
 
-/// The work for one SMTP transaction.
-struct Piece {
+/// The recipients of one lease that travel in one SMTP transaction, or else a probe.
+struct RecipientBatch {
     enum Work {
         case mail(Lease)
-        /// A probe is boxed, because each step of a delivery copies the piece.
+        /// A probe is boxed, because each step of a delivery copies the batch.
         indirect case probe(Probe)
     }
     /// Indexes into the lease's recipients. A range until recipients are split off.
@@ -200,7 +200,7 @@ struct Piece {
     var bodiesSent = 0
     /// Its place among the provider's waiting mail; see ProviderTurns.
     var turn: UInt64 = 0
-    /// How many pieces were put right before it, although its turn had come.
+    /// How many batches were put right before it, although its turn had come.
     var passes: UInt8 = 0
     /// `RouteJudge.lastSuccess` when a connection took it.
     var successBefore: Instant?
@@ -217,7 +217,7 @@ struct Piece {
         return lease
     }
 
-    /// Whether the current routes send all its recipients to `host`, as the piece is.
+    /// Whether the current routes send all its recipients to `host`, as the batch is.
     func goes(to host: NextHost, by routing: Routing) -> Bool {
         guard let lease else {
             guard case .probe(let probe) = self.work else { return false }
@@ -247,15 +247,15 @@ struct Piece {
         }
     }
 
-    /// Creates a piece for a subset of the recipients and counts it in the lease.
-    func rest(_ positions: [Int]) -> Piece {
-        var rest = Piece(self.work, .list(positions))
+    /// Creates a batch for a subset of the recipients and counts it in the lease.
+    func rest(_ positions: [Int]) -> RecipientBatch {
+        var rest = RecipientBatch(self.work, .list(positions))
         rest.tried = self.tried
         rest.endedAtMail = self.endedAtMail
         rest.wasRefused = self.wasRefused
         rest.lastVerdict = self.lastVerdict
         rest.isFromPostmaster = self.isFromPostmaster
-        self.lease?.pieces += 1
+        self.lease?.batches += 1
         return rest
     }
 

@@ -128,7 +128,7 @@ struct DeliveryServiceTests {
         try await bench.stop()
     }
 
-    @Test func `a suspension leaves a lease alone of which a piece is behind its final dot`()
+    @Test func `a suspension leaves a lease alone of which a batch is behind its final dot`()
         async throws
     {
         var behaviour = ScriptedServer.Behaviour()

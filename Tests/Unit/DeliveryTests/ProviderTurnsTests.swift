@@ -22,7 +22,7 @@ import Testing
             }
         }
 
-        /// - Parameter refills: a piece of the same kind follows each that leaves.
+        /// - Parameter refills: a batch of the same kind follows each that leaves.
         @discardableResult
         mutating func serve(_ count: Int, refills: Bool = false) -> [Mail] {
             (0..<count).map { _ in
@@ -44,7 +44,7 @@ import Testing
         #expect(next == [.code])
     }
 
-    @Test func `nine of a burst go for each bulk piece`() {
+    @Test func `nine of a burst go for each bulk batch`() {
         var line = Line()
         line.add(100, .bulk)
         line.serve(1)

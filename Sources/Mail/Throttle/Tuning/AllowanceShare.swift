@@ -10,7 +10,7 @@
 // what is left. A smallest share ensures that a single busy node soon uses up the allowance.
 //
 // The shares assume that the record shows a message within `countingTime`. If commits are slower,
-// `Egress` still stops each node when the node's own messages have used up the allowance.
+// `SendingIP` still stops each node when its own messages have used up the allowance.
 
 package import Primitives
 

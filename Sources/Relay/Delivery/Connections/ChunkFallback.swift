@@ -15,14 +15,14 @@ struct ChunkFallback {
 
     /// The result that replaces a 5yz which BDAT may have caused; nil if `result` stands. The host
     /// then gets DATA, and only its answer to that is judged.
-    func retryByData(_ piece: Piece, after result: ClientResult) -> ClientResult? {
+    func retryByData(_ batch: RecipientBatch, after result: ClientResult) -> ClientResult? {
         guard self.connection.isChunked, let reply = result[0].refusal, reply.isPermanent else {
             return nil
         }
         let stage = self.connection.session.refusals[0]
         // It is repeated anyway, and may tell the host's limit of messages on a connection.
         if case .newConnection = result[0], stage == .mail { return nil }
-        var classifier = RefusalClassifier(self.connection, piece)
+        var classifier = RefusalClassifier(self.connection, batch)
         guard self.mayConcernChunk(classifier.masked(reply, of: 0), at: stage) else { return nil }
         self.connection.owner.hostQuirks.note(
             .breaksChunking, of: self.connection.host, self.connection.owner.now)
@@ -36,7 +36,7 @@ struct ChunkFallback {
         if ["bdat", "chunk", "pipelin"].contains(where: { text.contains($0) }) { return true }
         let answered: ReplyStage = stage == .mail ? .mail : stage == .recipient ? .recipient : .data
         let judgement = self.connection.owner.routing.providers.judge(
-            reply, at: answered, provider: self.connection.egress.key.provider, role: .exchanger)
+            reply, at: answered, provider: self.connection.sendingIP.key.provider, role: .exchanger)
         switch judgement.replyClass {
         case .badMailbox, .inactiveMailbox, .mailboxFull, .badDomain, .messageTooLarge,
             .spamContent, .loop, .rateLimited, .greylisted, .reputationBlock:

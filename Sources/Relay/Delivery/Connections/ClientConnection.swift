@@ -41,7 +41,7 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
         case opening
         case idle
         case busy
-        /// A piece is taken and its body is being read or signed.
+        /// A batch is taken and its body is being read or signed.
         case fetching
         /// Closed; carries no more work.
         case ended
@@ -82,8 +82,8 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
     private(set) var wasRefusedByHost = false
     private(set) var hasReachedOwnCluster = false
 
-    /// The running transaction's piece.
-    private(set) var current: Piece?
+    /// The running transaction's batch.
+    private(set) var current: RecipientBatch?
     /// Its last transaction was sent by BDAT.
     private(set) var isChunked = false
     private var outgoing: OutgoingBody?
@@ -111,7 +111,7 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
     /// The `deadline` of the last wait during which the proxy was checked.
     private var checkedWait = NIODeadline.distantFuture
     private var idleSince: NIODeadline
-    /// When it took its last piece; at first, when it was dialled.
+    /// When it took its last batch; at first, when it was dialled.
     private(set) var takenAt: NIODeadline
     private var losses = LossDetector()
 
@@ -121,7 +121,7 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
         self.loader = MessageLoader(contact.owner)
         self.record = ConnectionRecord(contact)
         self.tls = ConnectionTLS(contact)
-        self.quota = contact.egress.quota
+        self.quota = contact.sendingIP.quota
         self.party = party
         self.idleSince = contact.openedAt
         self.takenAt = contact.openedAt
@@ -130,7 +130,7 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
     }
 
     var host: PlannedHost { self.contact.host }
-    var egress: Egress { self.contact.egress }
+    var sendingIP: SendingIP { self.contact.sendingIP }
     var destination: Destination { self.contact.destination }
     var reactions: Reactions { Reactions(contact: self.contact) }
     var blame: NodeBlame { NodeBlame(contact: self.contact) }
@@ -261,7 +261,7 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
         if self.owner.trial?.endsAtOpening(of: self) == true { return }
         if self.destination.key.isProbe { return self.continueProbe() }
         self.tls.keepSession()
-        self.egress.times.opened(after: self.idleSince - self.contact.openedAt)
+        self.sendingIP.times.opened(after: self.idleSince - self.contact.openedAt)
         self.destination.hosts.pause(self.host, until: .distantPast)
         self.destination.connectionOpened()
         self.pull()
@@ -285,13 +285,13 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
 
     // MARK: - 2. Taking a message
 
-    /// Takes the next piece, if any. The SMTP session must be idle.
+    /// Takes the next batch, if any. The SMTP session must be idle.
     func pull() {
         self.state = .idle
         let now = self.owner.now
         let age = TimeAmount(self.owner.routing.connectionAge)
         if self.contact.isStopping || now - self.contact.openedAt > age
-            || self.egress.isOverShare(now)
+            || self.sendingIP.isOverShare(now)
             || self.contact.transactions >= self.contact.messageLimit
             || self.owner.needsSlot(of: self, now)
             || self.destination.wantsSlot(of: self) || !self.destination.provider.redirect(self)
@@ -299,15 +299,15 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
             self.quit()
             return
         }
-        while self.isIdle, let piece = self.destination.next(for: self, now) {
+        while self.isIdle, let batch = self.destination.next(for: self, now) {
             self.takenAt = now
-            guard self.loader.prepare(piece) else {
+            guard self.loader.prepare(batch) else {
                 self.state = .fetching
-                self.current = piece
+                self.current = batch
                 self.deadline = .distantFuture
-                return self.loader.load(piece, for: self)
+                return self.loader.load(batch, for: self)
             }
-            self.begin(piece)
+            self.begin(batch)
         }
         guard self.isIdle else { return }
         if self.isOutSent && self.out.capacity > Self.idleBytes { self.out = ByteBuffer() }
@@ -315,49 +315,49 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
         self.owner.noteIdle(self)
     }
 
-    /// Called by the loader when the current piece is ready, or cannot be read or signed.
+    /// Called by the loader when the current batch is ready, or cannot be read or signed.
     func loaded(_ failure: SigningFailure?) {
-        guard case .fetching = self.state, let piece = self.current.take() else { return }
+        guard case .fetching = self.state, let batch = self.current.take() else { return }
         self.state = .idle
         if let failure {
-            self.owner.settle(piece, unread: failure)
+            self.owner.settle(batch, unread: failure)
             return self.pull()
         }
-        if piece.lease?.isRecalled == true {
+        if batch.lease?.isRecalled == true {
             self.loader.release()
-            self.owner.giveBack(piece)
-        } else if self.egress.isStopped(at: self.owner.now) {
+            self.owner.giveBack(batch)
+        } else if self.sendingIP.isStopped(at: self.owner.now) {
             self.loader.release()
-            self.destination.putBack(piece)
+            self.destination.putBack(batch)
         } else {
-            self.begin(piece)
+            self.begin(batch)
         }
         if self.isIdle { self.pull() }
     }
 
     // MARK: - 3. The envelope
 
-    private func begin(_ piece: Piece) {
-        if let lease = piece.lease, let verdict = self.contact.verdictAfterSigning(for: lease) {
+    private func begin(_ batch: RecipientBatch) {
+        if let lease = batch.lease, let verdict = self.contact.verdictAfterSigning(for: lease) {
             self.loader.release()
-            self.egress.cancelBeginning()
-            return self.destination.returnUntried(piece, verdict)
+            self.sendingIP.cancelBeginning()
+            return self.destination.returnUntried(batch, verdict)
         }
-        let mail = piece.mail(
+        let mail = batch.mail(
             postmaster: self.owner.routing.postmaster, isLMTP: self.isLMTP,
             opening: self.loader.opened, copy: self.loader.copy)
         self.isChunked = false
         self.record.beginTransaction()
         if let result = self.session.obstacle(to: mail) {
             self.loader.release()
-            self.owner.settle(piece, result, on: self)
+            self.owner.settle(batch, result, on: self)
             return
         }
         self.state = .busy
-        self.current = piece
+        self.current = batch
         self.contact.begunAt = self.owner.now
         self.prepareOut()
-        self.isChunked = self.beginChunk(mail, of: piece)
+        self.isChunked = self.beginChunk(mail, of: batch)
         self.perform(self.isChunked ? .proceed : self.session.begin(mail, into: &self.out))
         if !self.isReading { self.flush() }
     }
@@ -366,10 +366,10 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
     /// is likely to be refused again, and waits for 354.
     ///
     /// - Returns: false if the message needs DATA; then nothing has changed.
-    private func beginChunk(_ mail: ClientMail, of piece: Piece) -> Bool {
+    private func beginChunk(_ mail: ClientMail, of batch: RecipientBatch) -> Bool {
         guard self.session.canChunk(mail), self.owner.routing.chunking, self.loader.opened == nil,
-            let lease = piece.lease, lease.delivery.attempt <= 1, piece.tried.isEmpty,
-            piece.restarts == 0,
+            let lease = batch.lease, lease.delivery.attempt <= 1, batch.tried.isEmpty,
+            batch.restarts == 0,
             !self.owner.hostQuirks.knows(.breaksChunking, of: self.host, self.owner.now)
         else { return false }
         let content = self.loader.content(of: lease, isLMTP: self.isLMTP)
@@ -468,8 +468,8 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
     /// Part of the content was sent, and the rest is unreadable or corrupt. Resets the connection
     /// so that the host cannot accept a truncated message.
     private func cannotReadOn(_ error: BodyReadError) {
-        guard let piece = self.current.take() else { unreachable("content without a transaction") }
-        self.owner.bodyMissing(piece, error)
+        guard let batch = self.current.take() else { unreachable("content without a transaction") }
+        self.owner.bodyMissing(batch, error)
         self.cut()
     }
 
@@ -536,17 +536,17 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
     // MARK: - 6. The result
 
     private func finished(_ result: ClientResult) {
-        guard let piece = self.current.take() else { unreachable("a result without a transaction") }
+        guard let batch = self.current.take() else { unreachable("a result without a transaction") }
         // Still set if the host refused the message before its content was sent.
         self.loader.release()
         // The final reply proves that the peer received the whole final write.
         if self.isDotGuarded { self.guardDot(for: .zero) }
         self.idleSince = self.owner.now
-        self.egress.times.finished(after: self.idleSince - self.contact.begunAt)
+        self.sendingIP.times.finished(after: self.idleSince - self.contact.begunAt)
         if self.session.isUnderTLS { self.owner.plaintextFallback.answered(self.host.address) }
-        let retry = self.chunkFallback.retryByData(piece, after: result)
+        let retry = self.chunkFallback.retryByData(batch, after: result)
         if retry != nil { self.contact.isStopping = true }
-        self.owner.settle(piece, retry ?? result, on: self)
+        self.owner.settle(batch, retry ?? result, on: self)
         self.contact.transactions += 1
         self.contact.eximSigns.hear(result[0])
         guard self.session.isIdle else { return self.leave() }
@@ -559,7 +559,7 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
         self.transcribeOpening(failure.speaker == .us ? text : "the host has refused us")
         if !self.isOpening, failure.speaker == .us { self.record.note(text) }
         if self.tls.blamesResumption(for: failure) { return self.leave() }
-        let piece = self.current.take()
+        let batch = self.current.take()
         self.loader.release()
         self.outgoing = nil
         if !self.chunkFallback.blamesChunk(for: failure) {
@@ -571,29 +571,29 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
             self.reactions.missVerdict(failure)
         }
         var isExcused = false
-        if let piece, let result = failure.result {
-            if let retry = self.chunkFallback.retryByData(piece, after: result) {
-                self.owner.settle(piece, retry, on: self)
+        if let batch, let result = failure.result {
+            if let retry = self.chunkFallback.retryByData(batch, after: result) {
+                self.owner.settle(batch, retry, on: self)
                 return self.leave()
             }
-            isExcused = self.owner.settle(piece, result, on: self)
+            isExcused = self.owner.settle(batch, result, on: self)
             if result.isTaken { self.contact.transactions += 1 }
-        } else if let piece {
-            self.destination.putBack(piece)
+        } else if let batch {
+            self.destination.putBack(batch)
         }
         if !self.contact.noteForFallback(failure), self.reactions.hearGreeting(failure, on: self) {
             return self.leave()
         }
-        // A refusal that the egress answers, or that is of one message, does not count against
+        // A refusal that the sending IP answers, or that is of one message, does not count against
         // the host.
-        if isExcused || self.egress.due == nil || self.egress.isStopped(at: self.owner.now),
-            piece != nil,
+        if isExcused || self.sendingIP.due == nil || self.sendingIP.isStopped(at: self.owner.now),
+            batch != nil,
             failure.speaker == .host
         {
             return self.leave(failure.remedy)
         }
         // Some hosts hang up on spam. Three strangers' messages must not suspend the destination.
-        if piece?.lease?.isIncoming == true, failure.stage.isTransaction, failure.result != nil {
+        if batch?.lease?.isIncoming == true, failure.stage.isTransaction, failure.result != nil {
             return self.leave(failure.remedy)
         }
         var reply = failure.reply
@@ -630,14 +630,14 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
         case .idle: self.quit()
         case .dialing, .opening: self.cut()
         case .fetching:
-            if let piece = self.current { self.owner.giveBack(piece) }
+            if let batch = self.current { self.owner.giveBack(batch) }
             self.current = nil
             self.cut()
         case .busy, .ended: break
         }
     }
 
-    /// Closes the channel and notifies the destination. No piece may be in progress.
+    /// Closes the channel and notifies the destination. No batch may be in progress.
     func leave(_ remedy: HostRemedy = .reconnect, _ reply: Reply = closed) {
         guard !self.hasEnded else { return }
         if reply.code >= 400 { self.transcribeOpening(reply.lines.joined(separator: " ")) }
@@ -655,12 +655,12 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
     /// duplicate.
     func cut() {
         guard !self.hasEnded else { return }
-        if let piece = self.current, self.session.stage != .finalDot {
-            self.owner.giveBack(piece)
-        } else if let piece = self.current {
+        if let batch = self.current, self.session.stage != .finalDot {
+            self.owner.giveBack(batch)
+        } else if let batch = self.current {
             let action = self.session.end(.lost(DeliveryLoop.noLongerWaits))
             if case .failed(let failure) = action, let result = failure.result {
-                self.owner.settle(piece, result, on: self)
+                self.owner.settle(batch, result, on: self)
             }
         }
         self.current = nil

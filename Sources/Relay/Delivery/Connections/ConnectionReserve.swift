@@ -67,19 +67,19 @@ struct ConnectionReserve {
     /// Looks at all waiting mail, because a large owner's message may be first in the line.
     func admittedParty(at destination: Destination, of share: FairShare) -> UInt64? {
         var refused: UInt64?
-        func admits(_ piece: Piece) -> Bool {
-            let party = piece.party
+        func admits(_ batch: RecipientBatch) -> Bool {
+            let party = batch.party
             guard party != refused else { return false }
             if share.admits(1, to: self.holding(of: party)) { return true }
             refused = party
             return false
         }
-        if let piece = destination.moved.first(where: admits) { return piece.party }
+        if let batch = destination.moved.first(where: admits) { return batch.party }
         return destination.fresh.first(where: admits)?.party
     }
 }
 
-extension Piece {
+extension RecipientBatch {
     /// An account and the reports about its mail are one party. So is all incoming mail, and so are
     /// all probes.
     fileprivate var party: UInt64 {

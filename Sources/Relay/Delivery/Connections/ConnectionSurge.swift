@@ -8,14 +8,14 @@ import NIOCore
 
 struct ConnectionSurge {
     enum Limit {
-        /// A surge begins with so many new connections within one tick, while so many pieces wait.
+        /// A surge begins with so many new connections within one tick, while so many batches wait.
         /// A loop has only its part of a backlog, which all nodes and their loops share.
         static let connections = 16
         static let waitingAtStart = 100
         static let waitingAtEnd = 20
         /// Mail that waits for throttled providers must not prolong it for ever.
         static let ticks = 30
-        /// During a surge, so many pieces may wait for each connection, and for so long.
+        /// During a surge, so many batches may wait for each connection, and for so long.
         /// A provider's window has more, so that a lasting backlog still gets all connections.
         static let messages = 6
         static let stallTimeout = TimeAmount.seconds(5)

@@ -43,7 +43,7 @@ final class ConnectionTLS {
             !self.owner.hostQuirks.knows(.breaksResumption, of: self.host, self.owner.now)
         else { return tls }
         let key = TLSSessionCache.SessionKey(
-            self.host, level, from: self.contact.egress.address)
+            self.host, level, from: self.contact.sendingIP.address)
         let now = self.owner.now
         let offered =
             self.isResumptionStalled(now)
@@ -56,10 +56,10 @@ final class ConnectionTLS {
     /// Whether another connection to the host hangs since it has offered a session. A ticket makes
     /// the first message larger, which some hosts never answer.
     private func isResumptionStalled(_ now: NIODeadline) -> Bool {
-        self.contact.egress.connections.contains {
+        self.contact.sendingIP.connections.contains {
             $0.tls.resumption?.offered != nil && $0.host.address == self.host.address
                 && now >= $0.takenAt
-                    + self.contact.destination.stallTimeout(of: self.contact.egress)
+                    + self.contact.destination.stallTimeout(of: self.contact.sendingIP)
         }
     }
 

@@ -25,7 +25,7 @@ final class HostContact {
     let host: PlannedHost
     /// Whose mail the connection carries now. It may pass to another destination of the provider.
     var destination: Destination
-    let egress: Egress
+    let sendingIP: SendingIP
     /// This is nil for a direct connection.
     let proxy: Settings.Proxy?
     /// See `Destination.foreignHosts`.
@@ -43,10 +43,10 @@ final class HostContact {
     /// The connection takes no more work.
     var isStopping = false
 
-    init(to host: PlannedHost, _ destination: Destination, from egress: Egress) {
+    init(to host: PlannedHost, _ destination: Destination, from sendingIP: SendingIP) {
         self.host = host
-        self.egress = egress
-        self.proxy = destination.proxy(of: egress, to: host)
+        self.sendingIP = sendingIP
+        self.proxy = destination.proxy(of: sendingIP, to: host)
         self.isForeign = destination.foreignHosts.contains(host.name)
         self.destination = destination
         self.owner = destination.owner
@@ -54,7 +54,7 @@ final class HostContact {
         self.begunAt = self.openedAt
         let routing = destination.owner.routing
         let hostOptions = destination.hostOptions
-        var options = ClientOptions(helo: egress.helo ?? routing.helo, remoteHost: host.name)
+        var options = ClientOptions(helo: sendingIP.helo ?? routing.helo, remoteHost: host.name)
         options.dialect = hostOptions.dialect
         options.tls = host.tls?.level ?? hostOptions.tls
         options.beginsWithTLS = hostOptions.beginsWithTLS
@@ -94,7 +94,7 @@ final class HostContact {
 
     /// The connection is replaced after this many transactions.
     var messageLimit: Int {
-        self.egress.tuner.messagesPerConnection(
+        self.sendingIP.tuner.messagesPerConnection(
             stated: self.destination.hostOptions.messagesPerConnection,
             isEarned: self.eximSigns.areAbsent && self.speaksForProvider)
     }
@@ -103,7 +103,7 @@ final class HostContact {
     var isBeyondUsualLength: Bool {
         self.transactions >= ThrottleTuner.usualMessages
             && self.destination.hostOptions.messagesPerConnection == nil
-            && self.egress.tuner.provider.messagesPerConnection == nil
+            && self.sendingIP.tuner.provider.messagesPerConnection == nil
     }
 
     /// Returns whether the host seems to object to the number of messages. Any host defers some
@@ -121,7 +121,7 @@ final class HostContact {
     }
 
     var origin: ConnectionSource {
-        var origin = ConnectionSource(address: self.egress.address)
+        var origin = ConnectionSource(address: self.sendingIP.address)
         guard self.destination.hasBothFamilies else { return origin }
         origin.family = self.host.family
         origin.isOtherFamilyOpen = self.destination.isOpen(self.host.family.other, self.owner.now)
@@ -182,7 +182,7 @@ final class HostContact {
     // MARK: - Before a transaction
 
     func attempt(of lease: Lease) -> Attempt {
-        var attempt = self.destination.attempt(of: lease, self.egress, self.host)
+        var attempt = self.destination.attempt(of: lease, self.sendingIP, self.host)
         attempt.begunAt = Instant(self.begunAt)
         return attempt
     }
@@ -200,7 +200,7 @@ final class HostContact {
     /// The signing domains are known only after signing, so a message passes the gate twice.
     func verdictAfterSigning(for lease: Lease) -> Verdict? {
         let waiting =
-            lease.signedWith == nil ? nil : self.destination.admit(lease, self.egress, self.host)
+            lease.signedWith == nil ? nil : self.destination.admit(lease, self.sendingIP, self.host)
         guard var verdict = waiting ?? self.domainVerdict(for: lease) else { return nil }
         if verdict.isUntried { self.attempt(of: lease).noteSigners(in: &verdict) }
         return verdict
@@ -210,7 +210,7 @@ final class HostContact {
 
     func countResult(of lease: Lease, isRefused: Bool) {
         guard !lease.isIncoming else { return }
-        self.egress.refusedMail.count(
+        self.sendingIP.refusedMail.count(
             client: lease.delivery.work.throttling.sender, route: lease.nextHost,
             isRefused: isRefused)
     }
@@ -219,7 +219,7 @@ final class HostContact {
     func tellJudge(accepted lease: Lease) -> [SpamRuling] {
         guard
             !lease.delivery.work.throttling.earlier.isEmpty
-                || self.owner.judge.isWatching(lease.delivery, at: self.egress.key.provider),
+                || self.owner.judge.isWatching(lease.delivery, at: self.sendingIP.key.provider),
             self.speaksForProvider
         else { return [] }
         let attempt = self.attempt(of: lease)
@@ -248,14 +248,14 @@ final class HostContact {
         self.destination.compareSources(&attempt, of: lease)
         attempt.isAtSmartHost = self.hostRole == .smartHost
         attempt.isIncoming = lease.delivery.client == .stranger
-        let isUnbound = self.egress.address == nil && self.owner.routing.source.isEmpty
+        let isUnbound = self.sendingIP.address == nil && self.owner.routing.source.isEmpty
         attempt.usesUnstatedIPv6 = isUnbound && !self.host.address.isV4
         attempt.hasOtherFamily =
             attempt.usesUnstatedIPv6 || isUnbound && self.destination.hasBothFamilies
         // A smart host counts the mail of a login, from whichever address it comes.
         if isUnbound, self.options.isRouted { attempt.mayShareAddress = true }
         attempt.isAtKnownProvider =
-            self.egress.tuner.provider.isNamed || self.hostRole != .exchanger
+            self.sendingIP.tuner.provider.isNamed || self.hostRole != .exchanger
     }
 
     /// Whether the mail's retry from another address will show if this refusal is the sender's

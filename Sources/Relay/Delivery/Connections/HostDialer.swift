@@ -27,7 +27,7 @@ struct HostDialer {
         if let proxy = self.contact.proxy {
             return self.dial(through: proxy, initializer: initializer)
         }
-        let source = self.contact.egress.address ?? routing.source(for: self.host.address)
+        let source = self.contact.sendingIP.address ?? routing.source(for: self.host.address)
         Dialer.connect(
             to: self.host.address, port: self.host.port, from: source,
             timeout: self.contact.destination.key.isProbe
@@ -36,12 +36,12 @@ struct HostDialer {
         ).assumeIsolated().whenFailure { error in
             let failure = DialFailure(error)
             // A local failure may be caused by the source address, so name its setting.
-            let setting = self.contact.egress.address == nil ? "delivery.source" : "pool"
+            let setting = self.contact.sendingIP.address == nil ? "delivery.source" : "pool"
             let from = failure.kind == .local ? source.map { " from \($0) (\(setting))" } : nil
             // The host is not at fault if a pool's address has just left this machine.
             let isGone =
-                failure.kind == .local && self.owner.lacks(self.contact.egress.address)
-            if isGone { self.contact.egress.opensFrom = self.owner.now + .seconds(1) }
+                failure.kind == .local && self.owner.lacks(self.contact.sendingIP.address)
+            if isGone { self.contact.sendingIP.opensFrom = self.owner.now + .seconds(1) }
             self.connection.leave(
                 isGone ? .reconnect : .nextHost,
                 FailureTable.reply(

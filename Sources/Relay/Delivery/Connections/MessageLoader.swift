@@ -28,7 +28,7 @@ final class MessageLoader: @unchecked Sendable {
     private struct Request {
         let connection: ClientConnection
         let lease: Lease
-        /// The position of the piece's first recipient.
+        /// The position of the batch's first recipient.
         let position: Int
         let isFromPostmaster: Bool
     }
@@ -43,28 +43,28 @@ final class MessageLoader: @unchecked Sendable {
     private var request: Request?
     /// A streamed body stays here until the host has answered 354.
     private(set) var opened: OpenedBody?
-    /// The feedback headers of the last piece, if it has any.
+    /// The feedback headers of the last batch, if it has any.
     private(set) var copy: RecipientFeedback?
 
     init(_ owner: DeliveryLoop) { self.owner = owner }
 
-    /// Takes the steps for a new piece that need no waiting.
+    /// Takes the steps for a new batch that need no waiting.
     ///
     /// - Returns: whether its transaction can begin. Otherwise, call `load`.
-    func prepare(_ piece: Piece) -> Bool {
+    func prepare(_ batch: RecipientBatch) -> Bool {
         self.copy = nil
-        guard let lease = piece.lease else { return true }
+        guard let lease = batch.lease else { return true }
         self.ruleOutSigning(of: lease)
-        return lease.body != nil && lease.dkim != nil && !piece.isFromPostmaster
-            && self.addFeedback(to: lease, at: piece.positions[0])
+        return lease.body != nil && lease.dkim != nil && !batch.isFromPostmaster
+            && self.addFeedback(to: lease, at: batch.positions[0])
     }
 
     /// Takes the remaining steps, and then calls the connection's `loaded`.
-    func load(_ piece: Piece, for connection: ClientConnection) {
-        guard let lease = piece.lease else { unreachable("a probe has no body") }
+    func load(_ batch: RecipientBatch, for connection: ClientConnection) {
+        guard let lease = batch.lease else { unreachable("a probe has no body") }
         self.request = Request(
-            connection: connection, lease: lease, position: piece.positions[0],
-            isFromPostmaster: piece.isFromPostmaster)
+            connection: connection, lease: lease, position: batch.positions[0],
+            isFromPostmaster: batch.isFromPostmaster)
         self.takeNextStep()
     }
 
@@ -95,7 +95,7 @@ final class MessageLoader: @unchecked Sendable {
         let signatures = if let copy { copy.signatures } else { lease.signatures }
         if let signatures { outgoing.prepend(signatures) }
         if isLMTP {
-            outgoing.prepend(ByteBuffer(string: Piece.returnPath(lease.delivery.sender)))
+            outgoing.prepend(ByteBuffer(string: RecipientBatch.returnPath(lease.delivery.sender)))
         }
         return outgoing
     }

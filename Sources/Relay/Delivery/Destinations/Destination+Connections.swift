@@ -21,78 +21,80 @@ extension Destination {
             let lead = self.nextAdmitted(isOpening: opening > 0, now)
             guard opening < self.waiting, opening == 0 || lead?.lease?.probedCharge == nil
             else { return }
-            let ready = self.readyEgresses(now)
+            let ready = self.readySendingIPs(now)
             if ready.isEmpty { self.provider.windows[self.key.pool]?.lacksAddress = true }
             guard !ready.isEmpty, !self.hasEnoughConnections(now),
                 let host = self.pick(now, from: ready, for: lead)?.planned,
                 case let able = ready.filter({
                     self.mayConnect($0, to: host) && !self.isPaused(lead, $0, host)
                 }),
-                let egress = self.leastUsed(self.withBestProxies(able, to: host)),
-                let party = self.owner.takeSlot(for: self, quota: egress.quota)
+                let sendingIP = self.leastUsed(self.withBestProxies(able, to: host)),
+                let party = self.owner.takeSlot(for: self, quota: sendingIP.quota)
             else { return }
             opening += 1
             self.provider.windows[self.key.pool]?.openedConnections += 1
             let connection = ClientConnection(
-                HostContact(to: host, self, from: egress), party: party)
+                HostContact(to: host, self, from: sendingIP), party: party)
             self.connections.append(connection)
-            egress.connections.append(connection)
+            sendingIP.connections.append(connection)
             self.owner.trial?.dials(connection)
             // If the message is a probe, no second connection must open for the paused mail.
-            if let lease = lead?.lease { _ = self.admit(lease, egress, host) }
+            if let lease = lead?.lease { _ = self.admit(lease, sendingIP, host) }
             connection.dial()
         }
     }
 
     /// Those that may open a connection now. The others ask for a share, or set the provider's
     /// timer.
-    private func readyEgresses(_ now: NIODeadline) -> [Egress] {
-        var ready: [Egress] = []
-        for egress in self.egresses {
-            guard let time = egress.nextOpening(for: self, now) else {
+    private func readySendingIPs(_ now: NIODeadline) -> [SendingIP] {
+        var ready: [SendingIP] = []
+        for sendingIP in self.sendingIPs {
+            guard let time = sendingIP.nextOpening(for: self, now) else {
                 let lease = (self.fresh.first ?? self.moved.first)?.lease
-                egress.requestShare(counted: lease?.delivery.quotaName, now)
+                sendingIP.requestShare(counted: lease?.delivery.quotaName, now)
                 continue
             }
-            if time <= now { ready.append(egress) } else { self.provider.wake(at: time) }
+            if time <= now { ready.append(sendingIP) } else { self.provider.wake(at: time) }
         }
         return ready
     }
 
     /// Foreign hosts get a quarter of a named provider's connections, so that they cannot block it.
-    private func mayConnect(_ egress: Egress, to host: PlannedHost) -> Bool {
-        guard egress.reaches(host.address) else { return false }
+    private func mayConnect(_ sendingIP: SendingIP, to host: PlannedHost) -> Bool {
+        guard sendingIP.reaches(host.address) else { return false }
         return !self.provider.provider.isNamed || !self.foreignHosts.contains(host.name)
-            || egress.connections.count(where: \.contact.isForeign) < max(1, egress.share / 4)
+            || sendingIP.connections.count(where: \.contact.isForeign) < max(1, sendingIP.share / 4)
     }
 
     /// Ties are broken at random, so that sparse mail uses all addresses.
-    private func leastUsed(_ egresses: [Egress]) -> Egress? {
-        let least = egresses.map(\.connections.count).min()
-        let equals = egresses.filter { $0.connections.count == least }
+    private func leastUsed(_ sendingIPs: [SendingIP]) -> SendingIP? {
+        let least = sendingIPs.map(\.connections.count).min()
+        let equals = sendingIPs.filter { $0.connections.count == least }
         return equals.count < 2
             ? equals.first : equals[Int(self.owner.draw() % UInt64(equals.count))]
     }
 
     /// The hosts that are not paused and that one of the source addresses reaches, best first.
-    func reachableHosts(_ now: NIODeadline, from egresses: [Egress]? = nil) -> [HostList.Host] {
+    func reachableHosts(_ now: NIODeadline, from sendingIPs: [SendingIP]? = nil) -> [HostList.Host]
+    {
         self.hosts.up(now).filter { host in
-            (egresses ?? self.egresses).contains { $0.reaches(host.planned.address) }
+            (sendingIPs ?? self.sendingIPs).contains { $0.reaches(host.planned.address) }
         }
     }
 
     /// Picks the host for a new connection. Fresh work gets the most preferred usable host, the
     /// least used among equals. Moved work gets a host that it has not tried.
-    private func pick(_ now: NIODeadline, from egresses: [Egress], for lead: Piece?) -> HostList
+    private func pick(_ now: NIODeadline, from sendingIPs: [SendingIP], for lead: RecipientBatch?)
+        -> HostList
         .Host?
     {
-        var up = self.reachableHosts(now, from: egresses).filter { host in
-            egresses.contains {
+        var up = self.reachableHosts(now, from: sendingIPs).filter { host in
+            sendingIPs.contains {
                 $0.reaches(host.planned.address) && !self.isPaused(lead, $0, host.planned)
             }
         }
-        for piece in self.moved where self.fresh.isEmpty || self.isStranded(piece) {
-            let untried = up.filter { self.may(piece, goTo: $0.planned, now) }
+        for batch in self.moved where self.fresh.isEmpty || self.isStranded(batch) {
+            let untried = up.filter { self.may(batch, goTo: $0.planned, now) }
             if let host = self.preferred(untried).first { return host }
         }
         if self.fresh.isEmpty { return nil }
@@ -166,8 +168,8 @@ extension Destination {
         self.owner.refusingHosts[host.address] = now + .hours(3)
         self.hosts.pause(host, until: now + Limit.hostPause)
         // The host counts as tried. Otherwise mail could wait for two silent backups in turn.
-        for piece in self.take(where: { $0.lastVerdict != nil }) {
-            if let verdict = piece.lastVerdict { self.move(piece, from: host, verdict) }
+        for batch in self.take(where: { $0.lastVerdict != nil }) {
+            if let verdict = batch.lastVerdict { self.move(batch, from: host, verdict) }
         }
         for connection in self.connections where connection.isOpening && connection.host == host {
             connection.cut()
@@ -205,11 +207,11 @@ extension Destination {
         }
     }
 
-    /// Called when a connection has ended and has settled or requeued its piece.
+    /// Called when a connection has ended and has settled or requeued its batch.
     func connectionEnded(_ connection: ClientConnection, _ remedy: HostRemedy, _ reply: Reply) {
         self.owner.trial?.failed(reply)
         self.connections.removeAll { $0 === connection }
-        connection.egress.connections.removeAll { $0 === connection }
+        connection.sendingIP.connections.removeAll { $0 === connection }
         self.owner.giveSlotBack(of: connection)
         let host = connection.host
         if connection.hasReachedOwnCluster { self.keepHosts(betterThan: host) }

@@ -60,10 +60,10 @@ extension Destination {
         return !self.reachableHosts(now).contains { $0.planned.family == family }
     }
 
-    /// Returns whether the piece has yet to try `host`, and may use the host's family.
-    func may(_ piece: Piece, goTo host: PlannedHost, _ now: NIODeadline) -> Bool {
-        !piece.tried.contains(host.address)
-            && piece.family.map { $0 == host.family } ?? self.admits(host, now)
+    /// Returns whether the batch has yet to try `host`, and may use the host's family.
+    func may(_ batch: RecipientBatch, goTo host: PlannedHost, _ now: NIODeadline) -> Bool {
+        !batch.tried.contains(host.address)
+            && batch.family.map { $0 == host.family } ?? self.admits(host, now)
     }
 
     /// Returns only the first family's hosts, if a most preferred host is among them. The first
@@ -78,7 +78,7 @@ extension Destination {
 
     /// Returns the hosts that no block excludes at `time`. The best host comes first.
     func unblockedHosts(_ now: NIODeadline, at time: NIODeadline) -> [HostList.Host] {
-        self.reachableHosts(now, from: self.egresses.filter { !$0.isStopped(at: time) })
+        self.reachableHosts(now, from: self.sendingIPs.filter { !$0.isStopped(at: time) })
     }
 
     /// Returns whether fresh mail would choose the family of `host` for a new connection.
@@ -93,6 +93,6 @@ extension Destination {
         self.hasBothFamilies
             && self.hosts.hosts.contains { $0.planned.family == family && $0.downUntil <= now }
             && (self.key.source != nil
-                || self.egresses.contains { $0.carries(family) && !$0.isStopped(at: now) })
+                || self.sendingIPs.contains { $0.carries(family) && !$0.isStopped(at: now) })
     }
 }

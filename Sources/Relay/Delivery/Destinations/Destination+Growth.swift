@@ -15,12 +15,12 @@ extension Destination {
         let isSurge = self.owner.surge.isOn
         // Further connections wait for the first one's TLS session, and resume it.
         var awaitsFirst = isSurge
-        for egress in self.egresses {
-            let times = egress.times
-            let timeout = self.stallTimeout(of: egress)
+        for sendingIP in self.sendingIPs {
+            let times = sendingIP.times
+            let timeout = self.stallTimeout(of: sendingIP)
             let messages = isSurge ? ConnectionSurge.Limit.messages : times.messagesPerOpening
             if times.hasOpened { awaitsFirst = false }
-            for connection in egress.connections
+            for connection in sendingIP.connections
             where now < connection.takenAt + timeout && self.expectsTurn(on: connection) {
                 let limit = connection.contact.messageLimit
                 room +=
@@ -42,8 +42,8 @@ extension Destination {
     }
 
     /// How long a connection may show no progress before it is not waited for.
-    func stallTimeout(of egress: Egress) -> TimeAmount {
-        self.owner.surge.isOn ? ConnectionSurge.Limit.stallTimeout : egress.times.stallTimeout
+    func stallTimeout(of sendingIP: SendingIP) -> TimeAmount {
+        self.owner.surge.isOn ? ConnectionSurge.Limit.stallTimeout : sendingIP.times.stallTimeout
     }
 
     private func expectsTurn(on connection: ClientConnection) -> Bool {
@@ -58,7 +58,7 @@ extension Destination {
 
     /// The connection has opened, so its stall timeout is no longer a guess.
     func reconsiderGrowth(beside connection: ClientConnection) {
-        guard !connection.egress.isFull, self.provider.waiting > 0 else { return }
-        self.provider.wake(at: connection.takenAt + connection.egress.times.stallTimeout)
+        guard !connection.sendingIP.isFull, self.provider.waiting > 0 else { return }
+        self.provider.wake(at: connection.takenAt + connection.sendingIP.times.stallTimeout)
     }
 }

@@ -1,11 +1,11 @@
 // Destination.swift - one next host's waiting work, its addresses, its connections.
 //
-// Takes     pieces of work; connection events.
-// Gives     pieces to idle connections; outcomes for pieces that no host accepts.
+// Takes     batches of work; connection events.
+// Gives     batches to idle connections; outcomes for batches that no host accepts.
 // Never     opens more connections than the node's share, or than the loop has left.
 // Standard  RFC 5321 §5.1 (hosts in order), §4.5.4.1 (no attempt is spent on a dead destination).
 //
-//   pieces ─▶ fresh ──┐            ┌─▶ connection ── finished ─▶ settle, ask for more
+//   batches ─▶ fresh ──┐            ┌─▶ connection ── finished ─▶ settle, ask for more
 //             moved ──┴─ next(for:)┘        └─ elsewhere ─▶ moved (with the host in `tried`)
 
 import DequeModule
@@ -33,7 +33,7 @@ final class Destination {
         /// A host is unusable, whatever its replies, after this many consecutive connections end
         /// without a transaction while work waits.
         static let fruitless = 3
-        /// Maximum reconnects to a host, per piece and attempt, after failures caused by the
+        /// Maximum reconnects to a host, per batch and attempt, after failures caused by the
         /// previous connection.
         static let restarts = 2
         /// Maximum hosts that receive the full message in one attempt. If one host of a large
@@ -74,8 +74,8 @@ final class Destination {
     /// their own, so these must not speak for the provider.
     var foreignHosts: Set<String> = []
     /// Those that may carry its mail and reach one of its hosts.
-    var egresses: [Egress] = []
-    /// As of the last `chooseEgresses`.
+    var sendingIPs: [SendingIP] = []
+    /// As of the last `chooseSendingIPs`.
     var hasBothFamilies = false
     /// The name under the current routes.
     var name: String { self.key.name }
@@ -90,8 +90,8 @@ final class Destination {
     private(set) var hostOptions: HostOptions
     unowned let owner: DeliveryLoop
     /// Ascending by turn.
-    private(set) var fresh = Deque<Piece>() { didSet { self.recount() } }
-    private(set) var moved: [Piece] = [] { didSet { self.recount() } }
+    private(set) var fresh = Deque<RecipientBatch>() { didSet { self.recount() } }
+    private(set) var moved: [RecipientBatch] = [] { didSet { self.recount() } }
     private(set) var waiting = 0
     var connections: [ClientConnection] = []
     var hosts = HostList()
@@ -125,7 +125,7 @@ final class Destination {
 
     // MARK: - Settings
 
-    /// Applies new settings. Gives back rerouted pieces. The next connection resolves
+    /// Applies new settings. Gives back rerouted batches. The next connection resolves
     /// the hosts again.
     func reload() {
         let routing = self.owner.routing
@@ -139,11 +139,11 @@ final class Destination {
         let hop = self.host.hop.flatMap { routing.table.hop(named: $0.name) }
         let host = routing.nextHost(by: hop, to: self.domain)
         if host.name == self.name { self.lead(to: host) } else { self.isAbandoned = true }
-        for piece in self.takeAll() {
-            if !self.isAbandoned, piece.goes(to: self.host, by: routing) {
-                self.fresh.append(piece)
+        for batch in self.takeAll() {
+            if !self.isAbandoned, batch.goes(to: self.host, by: routing) {
+                self.fresh.append(batch)
             } else {
-                self.owner.giveBack(piece)
+                self.owner.giveBack(batch)
             }
         }
     }
@@ -187,68 +187,68 @@ final class Destination {
 
     // MARK: - Work
 
-    /// - Parameter host: has led the piece here, under the current routes.
-    func add(_ piece: Piece, for host: NextHost) {
+    /// - Parameter host: has led the batch here, under the current routes.
+    func add(_ batch: RecipientBatch, for host: NextHost) {
         if self.isAbandoned { self.lead(to: host) }
-        if let lease = piece.lease { self.approach.opinion = lease.opinion }
-        var piece = piece
-        piece.turn = self.provider.takeTurn(for: piece)
-        self.fresh.insertByTurn(piece, current: self.provider.turns.current)
+        if let lease = batch.lease { self.approach.opinion = lease.opinion }
+        var batch = batch
+        batch.turn = self.provider.takeTurn(for: batch)
+        self.fresh.insertByTurn(batch, current: self.provider.turns.current)
     }
 
-    /// The next piece for an idle connection, skipping pieces that its host has refused.
-    func next(for connection: ClientConnection, _ now: NIODeadline) -> Piece? {
-        guard self.waiting > 0, let due = connection.egress.due else { return nil }
+    /// The next batch for an idle connection, skipping batches that its host has refused.
+    func next(for connection: ClientConnection, _ now: NIODeadline) -> RecipientBatch? {
+        guard self.waiting > 0, let due = connection.sendingIP.due else { return nil }
         guard due <= now else {
             self.provider.wake(at: due)
             return nil
         }
-        while var piece = self.candidate(for: connection) {
-            // Race: 1 a piece is under way; 2 the routes change; 3 the piece is put back.
+        while var batch = self.candidate(for: connection) {
+            // Race: 1 a batch is under way; 2 the routes change; 3 the batch is put back.
             let hasRoute =
-                piece.lease?.host.generation == self.owner.routing.generation
-                || piece.goes(to: self.host, by: self.owner.routing)
-            if piece.lease?.isRecalled == true || !hasRoute {
-                self.owner.giveBack(piece)
+                batch.lease?.host.generation == self.owner.routing.generation
+                || batch.goes(to: self.host, by: self.owner.routing)
+            if batch.lease?.isRecalled == true || !hasRoute {
+                self.owner.giveBack(batch)
                 continue
             }
-            if self.owner.concludeIfLate(piece) { continue }
-            if self.isPaused(piece, connection.egress, connection.host),
-                self.closedWay(of: piece, now) == nil
+            if self.owner.concludeIfLate(batch) { continue }
+            if self.isPaused(batch, connection.sendingIP, connection.host),
+                self.closedWay(of: batch, now) == nil
             {
                 // The mail can leave from another address, which needs another connection.
-                self.putBack(piece)
+                self.putBack(batch)
                 continue
             }
-            if let lease = piece.lease,
+            if let lease = batch.lease,
                 let verdict = self.ruleVerdict(for: lease)
-                    ?? self.owner.holdBack(lease, firstAt: piece.positions[0])
-                    ?? self.admit(lease, connection.egress, connection.host)
+                    ?? self.owner.holdBack(lease, firstAt: batch.positions[0])
+                    ?? self.admit(lease, connection.sendingIP, connection.host)
                     ?? connection.contact.domainVerdict(for: lease)
             {
-                self.returnUntried(piece, verdict)
+                self.returnUntried(batch, verdict)
                 continue
             }
-            switch self.owner.validity(of: piece) {
+            switch self.owner.validity(of: batch) {
             case .holds:
-                if let lease = piece.lease, lease.isStray {
+                if let lease = batch.lease, lease.isStray {
                     self.clearSuspension(of: lease.delivery.destination)
                 }
-                connection.egress.begin(now)
-                self.provider.serves(piece)
-                piece.successBefore = self.owner.failingHosts[self.name]?.judge.lastSuccess
-                return piece
+                connection.sendingIP.begin(now)
+                self.provider.serves(batch)
+                batch.successBefore = self.owner.failingHosts[self.name]?.judge.lastSuccess
+                return batch
             case .lapsed:
-                // Keep the piece until the lease is valid again or the node session is replaced.
-                self.moved.insert(piece, at: 0)
+                // Keep the batch until the lease is valid again or the node session is replaced.
+                self.moved.insert(batch, at: 0)
                 return nil
-            case .ended: self.owner.giveBack(piece)
+            case .ended: self.owner.giveBack(batch)
             }
         }
         return nil
     }
 
-    func candidate(for connection: ClientConnection) -> Piece? {
+    func candidate(for connection: ClientConnection) -> RecipientBatch? {
         guard !self.owner.isStopping else { return nil }
         if !self.moved.isEmpty,
             let i = self.moved.firstIndex(where: { self.fits($0, connection) })
@@ -259,67 +259,67 @@ final class Destination {
         return isAdmitted ? self.fresh.popFirst() : nil
     }
 
-    /// Whether the connection may carry the piece. Its host must be untried. A piece that failed
+    /// Whether the connection may carry the batch. Its host must be untried. A batch that failed
     /// because of connection reuse also needs an unused connection.
-    func fits(_ piece: Piece, _ connection: ClientConnection) -> Bool {
-        self.may(piece, goTo: connection.host, self.owner.now)
-            && (piece.restarts == 0 || connection.contact.transactions == 0)
-            && !self.isPaused(piece, connection.egress, connection.host)
+    func fits(_ batch: RecipientBatch, _ connection: ClientConnection) -> Bool {
+        self.may(batch, goTo: connection.host, self.owner.now)
+            && (batch.restarts == 0 || connection.contact.transactions == 0)
+            && !self.isPaused(batch, connection.sendingIP, connection.host)
     }
 
     func hasWork(for connection: ClientConnection) -> Bool {
         !self.fresh.isEmpty || self.moved.contains { self.fits($0, connection) }
     }
 
-    /// Requeues a piece without marking any host as tried.
-    func putBack(_ piece: Piece) {
-        if self.owner.isStopping || piece.lease?.isRecalled == true {
-            self.owner.giveBack(piece)
+    /// Requeues a batch without marking any host as tried.
+    func putBack(_ batch: RecipientBatch) {
+        if self.owner.isStopping || batch.lease?.isRecalled == true {
+            self.owner.giveBack(batch)
         } else {
-            self.moved.insert(piece, at: 0)
+            self.moved.insert(batch, at: 0)
         }
     }
 
-    /// Requeues a piece that `host` did not accept, for another host.
+    /// Requeues a batch that `host` did not accept, for another host.
     ///
     /// - Parameter verdict: the result if no other host can be tried.
-    func move(_ piece: Piece, from host: PlannedHost, _ verdict: Verdict) {
-        var piece = piece
-        piece.tried.append(host.address)
-        piece.lastVerdict = verdict
-        if self.owner.isStopping || piece.lease?.isRecalled == true {
-            self.owner.giveBack(piece)
+    func move(_ batch: RecipientBatch, from host: PlannedHost, _ verdict: Verdict) {
+        var batch = batch
+        batch.tried.append(host.address)
+        batch.lastVerdict = verdict
+        if self.owner.isStopping || batch.lease?.isRecalled == true {
+            self.owner.giveBack(batch)
         } else {
-            self.moved.append(piece)
+            self.moved.append(batch)
         }
     }
 
-    /// Whether the piece has another host to try if `host` refuses it.
-    func hasAlternative(to host: PlannedHost, for piece: Piece) -> Bool {
-        self.hosts.hasOther(than: host.address, triedBefore: piece.tried, self.owner.now)
+    /// Whether the batch has another host to try if `host` refuses it.
+    func hasAlternative(to host: PlannedHost, for batch: RecipientBatch) -> Bool {
+        self.hosts.hasOther(than: host.address, triedBefore: batch.tried, self.owner.now)
     }
 
-    /// Removes and returns all waiting pieces.
-    func takeAll() -> [Piece] {
+    /// Removes and returns all waiting batches.
+    func takeAll() -> [RecipientBatch] {
         var all = self.moved
         self.moved = []
-        while let piece = self.fresh.popFirst() { all.append(piece) }
+        while let batch = self.fresh.popFirst() { all.append(batch) }
         return all
     }
 
-    /// Removes and returns the waiting pieces that match.
-    func take(where isWanted: (Piece) -> Bool) -> [Piece] {
+    /// Removes and returns the waiting batches that match.
+    func take(where isWanted: (RecipientBatch) -> Bool) -> [RecipientBatch] {
         var taken = self.moved.filter(isWanted)
         self.moved.removeAll(where: isWanted)
         for _ in 0..<self.fresh.count {
-            guard let piece = self.fresh.popFirst() else { break }
-            if isWanted(piece) { taken.append(piece) } else { self.fresh.append(piece) }
+            guard let batch = self.fresh.popFirst() else { break }
+            if isWanted(batch) { taken.append(batch) } else { self.fresh.append(batch) }
         }
         return taken
     }
 
-    /// Marks these deliveries as recalled and removes their waiting pieces. Running ones finish.
-    func take(recalled deliveries: Set<DeliveryID>) -> [Piece] {
+    /// Marks these deliveries as recalled and removes their waiting batches. Running ones finish.
+    func take(recalled deliveries: Set<DeliveryID>) -> [RecipientBatch] {
         for connection in self.connections {
             connection.current?.lease?.recall(ifAmong: deliveries)
         }
@@ -399,7 +399,7 @@ final class Destination {
         case .hosts(let planned):
             self.plan = .hosts(until: now + Limit.planAge)
             self.hosts.use(planned)
-            self.chooseEgresses()
+            self.chooseSendingIPs()
             self.retireConnections(outside: planned)
         case .failed(let reply): self.owner.fail(self.takeAll(), reply)
         case .deferred(let reply):
@@ -426,16 +426,16 @@ final class Destination {
         }
     }
 
-    /// Whether no existing connection can carry the piece.
-    func isStranded(_ piece: Piece) -> Bool {
-        !self.connections.contains { self.fits(piece, $0) }
+    /// Whether no existing connection can carry the batch.
+    func isStranded(_ batch: RecipientBatch) -> Bool {
+        !self.connections.contains { self.fits(batch, $0) }
     }
 
     /// Whether this connection should close so that moved work can connect to another host. It
-    /// takes its own moved work first, or two pieces could close each other's connections for ever.
+    /// takes its own moved work first, or two batches could keep closing each other's connection.
     func wantsSlot(of connection: ClientConnection) -> Bool {
         guard self.moved.contains(where: { self.isStranded($0) }),
-            self.egresses.allSatisfy(\.isFull),
+            self.sendingIPs.allSatisfy(\.isFull),
             !self.moved.contains(where: { self.fits($0, connection) })
         else { return false }
         return self.connections.first { !$0.isOpening } === connection
@@ -444,31 +444,32 @@ final class Destination {
     private func giveUpWhatNoHostTakes(_ now: NIODeadline) {
         guard !self.moved.isEmpty || self.connections.isEmpty else { return }
         let up = self.reachableHosts(now)
-        var kept: [Piece] = []
-        var given: [Piece] = []
-        for piece in self.moved {
-            // The other family may stay busy for as long as the piece's own is blocked.
-            let hosts = piece.family == nil ? up : self.unblockedHosts(now, at: now)
+        var kept: [RecipientBatch] = []
+        var given: [RecipientBatch] = []
+        for batch in self.moved {
+            // The other family may stay busy for as long as the batch's own is blocked.
+            let hosts = batch.family == nil ? up : self.unblockedHosts(now, at: now)
             let hasHost =
-                hosts.contains { self.may(piece, goTo: $0.planned, now) } || !self.isStranded(piece)
-            if hasHost || (piece.tried.isEmpty && !self.connections.isEmpty) {
-                kept.append(piece)
-            } else if piece.tried.isEmpty {
-                // No host was tried, so treat the piece as fresh.
-                self.fresh.append(piece)
+                hosts.contains { self.may(batch, goTo: $0.planned, now) } || !self.isStranded(batch)
+            if hasHost || (batch.tried.isEmpty && !self.connections.isEmpty) {
+                kept.append(batch)
+            } else if batch.tried.isEmpty {
+                // No host was tried, so treat the batch as fresh.
+                self.fresh.append(batch)
             } else {
-                given.append(piece)
+                given.append(batch)
             }
         }
         self.moved = kept
-        for piece in given {
-            if let last = piece.lastVerdict, self.owner.fallBack(piece, after: [last], from: self) {
+        for batch in given {
+            if let last = batch.lastVerdict, self.owner.fallBack(batch, after: [last], from: self) {
                 continue
             }
-            self.fileDeferred(piece)
-            self.owner.putOff(piece)
+            self.fileDeferred(batch)
+            self.owner.putOff(batch)
         }
-        if !self.fresh.isEmpty && self.connections.isEmpty && up.isEmpty && !self.egresses.isEmpty {
+        if !self.fresh.isEmpty && self.connections.isEmpty && up.isEmpty && !self.sendingIPs.isEmpty
+        {
             self.suspend(self.lastFailure ?? Self.noHost)
         }
     }
@@ -486,7 +487,7 @@ final class Destination {
         // A suspension would also stop the mail of other pools.
         defer { self.proxyTrials.excusesHosts = false }
         if self.owner.fallBack(from: self, reply) { return }
-        for piece in self.takeAll() { self.owner.conclude(piece, Verdict(.deferred, reply)) }
+        for batch in self.takeAll() { self.owner.conclude(batch, Verdict(.deferred, reply)) }
     }
 
     // MARK: - Connections

@@ -74,7 +74,7 @@ extension Routing {
 struct LeasePart: Sendable {
     var delivery: LeasedDelivery
     var nextHost: NextHost
-    var positions: Piece.Positions
+    var positions: RecipientBatch.Positions
     /// Shared by all parts of the lease; nil: there is only this one.
     var parts: LeasePartCounter?
     /// The route is not known yet. `nextHost` only names the domain whose provider decides.

@@ -38,10 +38,10 @@ extension DeliveryLoop {
         guard parts.keys.contains(where: { ruled.contains($0) }) else { return false }
         self.loop.execute { [parts] in
             let lease = Lease(leasePart)
-            lease.pieces = parts.count
+            lease.batches = parts.count
             for (provider, positions) in parts.sortedByKey {
                 let verdict = Verdict(ruledAt: provider, earlier: lease.delivery.throttling.earlier)
-                self.conclude(Piece(.mail(lease), .list(positions)), verdict)
+                self.conclude(RecipientBatch(.mail(lease), .list(positions)), verdict)
             }
         }
         return true
@@ -58,10 +58,10 @@ extension Destination {
 
     /// Checks the mail that has waited for the lookup, so that no connection is opened for it.
     func returnRuledMail() {
-        for piece in self.take(where: { $0.lease.flatMap(self.ruleVerdict) != nil }) {
-            guard let verdict = piece.lease.flatMap(self.ruleVerdict) else { continue }
-            self.fileDeferred(piece)
-            self.owner.conclude(piece, verdict)
+        for batch in self.take(where: { $0.lease.flatMap(self.ruleVerdict) != nil }) {
+            guard let verdict = batch.lease.flatMap(self.ruleVerdict) else { continue }
+            self.fileDeferred(batch)
+            self.owner.conclude(batch, verdict)
         }
     }
 }

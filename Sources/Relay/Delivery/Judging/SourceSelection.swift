@@ -99,8 +99,8 @@ extension DeliveryLoop {
             self.throttle?.assign(
                 ProviderAssignment(destination: group, provider: provider, window: 0))
             if attempt.hasOtherSource {
-                lease.pieces = 1
-                return self.giveBack(Piece(.mail(lease), leasePart.positions))
+                lease.batches = 1
+                return self.giveBack(RecipientBatch(.mail(lease), leasePart.positions))
             }
         }
         var verdict = Verdict(leaving: attempt, for: charge?.key ?? attempt.sourceKey)

@@ -107,7 +107,7 @@ extension Lease {
     }
 }
 
-extension Piece {
+extension RecipientBatch {
     /// This is true if a reply in this attempt has bound the mail to its address.
     var keepsAddress: Bool {
         self.lastVerdict?.replyClass?.keepsAddress == true
@@ -154,7 +154,7 @@ extension Destination {
         else { return false }
         var verdict = Verdict(.deferred, reply)
         verdict.facts[number: .nextNode] = NextNode.same.rawValue
-        for piece in self.takeAll() { self.owner.conclude(piece, verdict) }
+        for batch in self.takeAll() { self.owner.conclude(batch, verdict) }
         return true
     }
 
@@ -165,27 +165,27 @@ extension Destination {
         for path in self.waitingPaths {
             self.owner.leaseSource.report(.failed(path, failure, of: nil))
         }
-        for piece in self.take(where: \.keepsAddress) { self.owner.putOff(piece) }
-        let pieces = self.take { $0.lease?.path != nil }
-        guard !pieces.isEmpty else { return }
+        for batch in self.take(where: \.keepsAddress) { self.owner.putOff(batch) }
+        let batches = self.take { $0.lease?.path != nil }
+        guard !batches.isEmpty else { return }
         self.owner.log.notice(
             "mail handed to another node",
             metadata: [
-                "destination": "\(self.name)", "waiting": .stringConvertible(pieces.count),
+                "destination": "\(self.name)", "waiting": .stringConvertible(batches.count),
                 "symptom": "\(failure.symptom.label)", "reply": "\(DeliveryLoop.text(reply))",
             ])
-        self.owner.giveBack(pieces)
+        self.owner.giveBack(batches)
         for probe in self.take(where: { $0.lease == nil }) { self.owner.giveBack(probe) }
     }
 
     private func handOnStrays(_ reply: Reply) {
         var verdict = Verdict(.deferred, reply)
         verdict.facts[number: .nextNode] = NextNode.anotherAtOnce.rawValue
-        let pieces = self.take { piece in
-            guard let lease = piece.lease, !piece.keepsAddress else { return false }
+        let batches = self.take { batch in
+            guard let lease = batch.lease, !batch.keepsAddress else { return false }
             return lease.path == nil && lease.earlierNextNode != .anotherAtOnce
         }
-        for piece in pieces { self.owner.conclude(piece, verdict) }
+        for batch in batches { self.owner.conclude(batch, verdict) }
     }
 
     /// Fails the mail of a missing domain as far as a second node agrees.
@@ -207,8 +207,8 @@ extension Destination {
             for path in self.waitingPaths where isAgreed {
                 self.owner.leaseSource.report(.confirmed(path, PathFailure(.missingDomain, "")))
             }
-            let failed = self.take { piece in
-                guard let lease = piece.lease else { return false }
+            let failed = self.take { batch in
+                guard let lease = batch.lease else { return false }
                 return lease.path == nil
                     ? isFinalHere && lease.earlierNextNode == .anotherAtOnce : isAgreed
             }

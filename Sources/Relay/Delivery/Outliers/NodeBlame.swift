@@ -50,7 +50,7 @@ struct NodeBlame {
         guard failure.speaker == .host, !failure.stage.isTransaction, failure.stage != .idle
         else { return }
         let judgement = self.contact.owner.routing.providers.judge(
-            MaskedReply(failure.reply), at: .connect, provider: self.contact.egress.key.provider,
+            MaskedReply(failure.reply), at: .connect, provider: self.contact.sendingIP.key.provider,
             role: self.contact.hostRole)
         if judgement.replyClass.keepsAddress {
             self.contact.destination.approach.keepsAddress = true
@@ -79,11 +79,13 @@ struct NodeBlame {
     }
 
     /// Says which node retries a deferred recipient, if this node may be the cause.
-    func directed(_ verdict: Verdict, after ending: RecipientEnding, of piece: Piece) -> Verdict {
-        guard verdict.kind == .deferred, let lease = piece.lease, !lease.opinion.isAlone,
+    func directed(_ verdict: Verdict, after ending: RecipientEnding, of batch: RecipientBatch)
+        -> Verdict
+    {
+        guard verdict.kind == .deferred, let lease = batch.lease, !lease.opinion.isAlone,
             verdict.replyClass?.keepsAddress != true
         else { return verdict }
-        let isUnsent = piece.bodiesSent == 0 && !verdict.facts.has(.unanswered)
+        let isUnsent = batch.bodiesSent == 0 && !verdict.facts.has(.unanswered)
         guard let reply = ending.refusal else {
             var verdict = verdict
             // One lost connection does not show that the address of deferred mail is sick.
@@ -113,16 +115,17 @@ struct NodeBlame {
         }
         guard !reply.isPermanent, verdict.scope != .source, !lease.keepsAddress,
             verdict.facts[text: .source].flatMap({ IPAddress($0) }) == nil,
-            !piece.keepsAddress
+            !batch.keepsAddress
         else { return verdict }
         var passed = verdict
-        passed.facts[number: .nextNode] = self.deferred(piece, of: lease, verdict).rawValue
+        passed.facts[number: .nextNode] = self.deferred(batch, of: lease, verdict).rawValue
         return passed
     }
 
     /// Reports a run of 4yz that name no cause in our address, and says which node tries next.
     /// Only LMTP, smart hosts and a refused node's probe come here.
-    private func deferred(_ piece: Piece, of lease: Lease, _ verdict: Verdict) -> NextNode {
+    private func deferred(_ batch: RecipientBatch, of lease: Lease, _ verdict: Verdict) -> NextNode
+    {
         let (isProbe, isFirst) = (lease.opinion.isProbe, lease.earlierNextNode == nil)
         // Greylisting need not say what it is. RFC 3463 §3.4: x.3.z is a fault of the system.
         if !isProbe, self.contact.hostRole != .smartHost, verdict.reply.enhanced?.subject != 3,
@@ -135,7 +138,7 @@ struct NodeBlame {
         // The way to a fallback counts and reports for itself.
         let isRun =
             self.contact.destination.host.hop?.fallback == nil
-            && self.contact.owner.countDeferral(verdict, of: piece, at: self.contact.destination)
+            && self.contact.owner.countDeferral(verdict, of: batch, at: self.contact.destination)
                 == .bypass
         if isProbe || isRun, !lease.hasReportedRefusal {
             lease.hasReportedRefusal = true

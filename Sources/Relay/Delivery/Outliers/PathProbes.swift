@@ -70,7 +70,7 @@ extension Routing {
     }
 }
 
-extension Piece {
+extension RecipientBatch {
     fileprivate var probeRun: ProbeRun? {
         if case .probe(let probe) = self.work { probe.run } else { nil }
     }
@@ -81,6 +81,6 @@ extension Destination {
     var needsPadding: Bool { self.fresh.contains { $0.probeRun?.probe.symptom == .transfer } }
 
     func endProbes(_ result: ProbeRun.Result) {
-        for piece in self.takeAll() { piece.probeRun?.add(result) }
+        for batch in self.takeAll() { batch.probeRun?.add(result) }
     }
 }

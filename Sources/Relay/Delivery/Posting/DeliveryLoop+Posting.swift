@@ -28,22 +28,23 @@ extension DeliveryLoop {
         self.posts.isEmpty ? [] : self.posts.sortedByKey
     }
 
-    func post(_ lease: Lease, _ positions: Piece.Positions) {
+    func post(_ lease: Lease, _ positions: RecipientBatch.Positions) {
         let queue = self.posts[lease.nextHost] ?? PostQueue()
         self.posts[lease.nextHost] = queue
         // The postmaster's mail has its own rules for a refusal; see `spared`.
         let isJoined =
             lease.host.hop?.settings.posting.joinsRecipients == true
             && !lease.delivery.recipients.contains { $0.recipient.domain.isEmpty }
-        lease.pieces = isJoined ? 1 : positions.count
-        for at in 0..<lease.pieces {
-            let piece = Piece(.mail(lease), isJoined ? positions : positions.part(at..<at + 1))
-            queue.waiting.insertByTurn(piece, current: .max)
+        lease.batches = isJoined ? 1 : positions.count
+        for at in 0..<lease.batches {
+            let batch = RecipientBatch(
+                .mail(lease), isJoined ? positions : positions.part(at..<at + 1))
+            queue.waiting.insertByTurn(batch, current: .max)
         }
         self.pump(queue)
     }
 
-    func takePosts(where isWanted: (Piece) -> Bool) -> [Piece] {
+    func takePosts(where isWanted: (RecipientBatch) -> Bool) -> [RecipientBatch] {
         self.orderedPosts.flatMap { $0.value.take(where: isWanted) }
     }
 
@@ -73,9 +74,9 @@ extension DeliveryLoop {
                 queue.running.removeAll { $0.attempt === request.attempt }
                 request.task.cancel()
                 if isUnsent {
-                    self.giveBack(request.piece)
+                    self.giveBack(request.batch)
                 } else {
-                    self.abandon(request.piece)
+                    self.abandon(request.batch)
                 }
             }
         }
@@ -83,26 +84,26 @@ extension DeliveryLoop {
 
     private func pump(_ queue: PostQueue) {
         while let place = queue.next {
-            let piece = queue.waiting[place]
-            let validity = self.validity(of: piece)
+            let batch = queue.waiting[place]
+            let validity = self.validity(of: batch)
             // A renewal may still succeed; the next tick looks again.
             if validity == .lapsed { return }
             queue.waiting.remove(at: place)
-            if self.concludeIfLate(piece) { continue }
-            guard validity == .holds, let lease = piece.lease,
+            if self.concludeIfLate(batch) { continue }
+            guard validity == .holds, let lease = batch.lease,
                 lease.host.generation == self.routing.generation,
                 let route = lease.host.hop?.settings, let url = route.posting.url
             else {
-                self.giveBack(piece)
+                self.giveBack(batch)
                 continue
             }
             let mail = FinalCopy(
                 delivery: lease.delivery,
-                recipient: piece.recipient(0, of: lease, self.routing.postmaster),
-                index: lease.delivery.recipients[piece.positions[0]].index,
+                recipient: batch.recipient(0, of: lease, self.routing.postmaster),
+                index: lease.delivery.recipients[batch.positions[0]].index,
                 signing: lease.signing, owner: self)
-            let addresses = (0..<piece.positions.count).map {
-                piece.recipient($0, of: lease, self.routing.postmaster).address
+            let addresses = (0..<batch.positions.count).map {
+                batch.recipient($0, of: lease, self.routing.postmaster).address
             }
             let attempt = PostAttempt(
                 mail, to: addresses, by: PostClient(route: route, url: url, owner: self))
@@ -111,7 +112,7 @@ extension DeliveryLoop {
                 let ending = await attempt.run()
                 self.loop.execute { self.settle(attempt, of: name, at: url, ending) }
             }
-            queue.running.append(.init(piece: piece, lease: lease, attempt: attempt, task: task))
+            queue.running.append(.init(batch: batch, lease: lease, attempt: attempt, task: task))
         }
     }
 
@@ -123,7 +124,7 @@ extension DeliveryLoop {
             let place = queue.running.firstIndex(where: { $0.attempt === attempt })
         else { return }
         let request = queue.running.remove(at: place)
-        let piece = request.piece
+        let batch = request.batch
         let lease = request.lease
         switch ending {
         case .tried(let result):
@@ -131,9 +132,9 @@ extension DeliveryLoop {
             let verdict = result.verdict(
                 of: url.server.host, attempt: lease.delivery.attempt,
                 isAlone: lease.opinion.isAlone, at: SystemClock.wallTime())
-            self.conclude(piece, self.spared(verdict, lease, piece.positions[0], isRefusal: true))
-        case .unread(let failure): self.settle(piece, unread: failure)
-        case .leaseOver: if !self.concludeIfLate(piece) { self.giveBack(piece) }
+            self.conclude(batch, self.spared(verdict, lease, batch.positions[0], isRefusal: true))
+        case .unread(let failure): self.settle(batch, unread: failure)
+        case .leaseOver: if !self.concludeIfLate(batch) { self.giveBack(batch) }
         }
         self.pump(queue)
         self.endIfDone()

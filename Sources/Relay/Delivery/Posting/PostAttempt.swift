@@ -127,7 +127,7 @@ final class PostAttempt: Sendable {
     /// the envelope's recipient, and never the ORCPT that a client has stated.
     private func fields() async throws -> [UInt8] {
         let recipient = self.mail.recipient
-        var text = Piece.returnPath(self.mail.delivery.sender)
+        var text = RecipientBatch.returnPath(self.mail.delivery.sender)
         text += "Delivered-To: \(recipient.address)\r\n"
         for address in self.addresses { text += "X-Original-To: \(address)\r\n" }
         if let original = recipient.original {

@@ -22,13 +22,13 @@ final class PostQueue {
     }
 
     struct Request {
-        let piece: Piece
+        let batch: RecipientBatch
         let lease: Lease
         let attempt: PostAttempt
         let task: Task<Void, Never>
     }
 
-    var waiting = Deque<Piece>()
+    var waiting = Deque<RecipientBatch>()
     var running: [Request] = []
     private(set) var isDown = false
     private var failed: Set<QueueID> = []
@@ -37,13 +37,13 @@ final class PostQueue {
     private var groups: Set<String> = []
     private var nextRecovery = NIODeadline.distantPast
 
-    /// The place in `waiting` of the piece that may start now.
+    /// The place in `waiting` of the batch that may start now.
     var next: Int? {
         guard self.running.count < Limit.requests else { return nil }
         let retries = self.running.count { $0.lease.delivery.attempt > 1 }
         let busy = self.running.map { $0.lease.delivery.id.message }
-        return self.waiting.firstIndex { piece in
-            guard let lease = piece.lease else { return false }
+        return self.waiting.firstIndex { batch in
+            guard let lease = batch.lease else { return false }
             return (lease.delivery.attempt == 1 || retries < Limit.retries)
                 && !busy.contains(lease.delivery.id.message)
         }
@@ -54,7 +54,7 @@ final class PostQueue {
             && now >= self.nextRecovery
     }
 
-    func take(where isWanted: (Piece) -> Bool) -> [Piece] {
+    func take(where isWanted: (RecipientBatch) -> Bool) -> [RecipientBatch] {
         let taken = Array(self.waiting.filter(isWanted))
         self.waiting.removeAll(where: isWanted)
         return taken

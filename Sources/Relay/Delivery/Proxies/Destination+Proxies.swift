@@ -48,11 +48,11 @@ extension Destination {
     /// A standing says how good a proxy is for one host. The best standing comes first.
     private enum Standing: Comparable { case sound, avoided, missed, down }
 
-    /// Returns the best proxy of the egress's address, or nil if the address has no proxy.
+    /// Returns the best proxy of the sending IP's address, or nil if the address has no proxy.
     private func way(
-        from egress: Egress, to host: PlannedHost
+        from sendingIP: SendingIP, to host: PlannedHost
     ) -> (proxy: Settings.Proxy, standing: Standing)? {
-        self.owner.routing.pools.proxies(of: egress.address).map { proxy in
+        self.owner.routing.pools.proxies(of: sendingIP.address).map { proxy in
             let health = self.owner.proxies.health(of: proxy)
             if health.outage != nil { return (proxy, .down) }
             if self.proxyTrials.hasMissed(host, proxy, self.owner.now) { return (proxy, .missed) }
@@ -60,16 +60,16 @@ extension Destination {
         }.min { $0.standing < $1.standing }
     }
 
-    func proxy(of egress: Egress, to host: PlannedHost) -> Settings.Proxy? {
-        self.way(from: egress, to: host)?.proxy
+    func proxy(of sendingIP: SendingIP, to host: PlannedHost) -> Settings.Proxy? {
+        self.way(from: sendingIP, to: host)?.proxy
     }
 
-    /// Returns the egresses with the best proxies for the host, if any proxy is worth trying.
-    func withBestProxies(_ egresses: [Egress], to host: PlannedHost) -> [Egress] {
-        guard self.owner.routing.pools.hasProxies else { return egresses }
-        let standings = egresses.map { self.way(from: $0, to: host)?.standing ?? .sound }
+    /// Returns the sending IPs with the best proxies for the host, if any proxy is worth trying.
+    func withBestProxies(_ sendingIPs: [SendingIP], to host: PlannedHost) -> [SendingIP] {
+        guard self.owner.routing.pools.hasProxies else { return sendingIPs }
+        let standings = sendingIPs.map { self.way(from: $0, to: host)?.standing ?? .sound }
         guard let best = standings.min(), best < .missed else { return [] }
-        return zip(egresses, standings).filter { $1 == best }.map(\.0)
+        return zip(sendingIPs, standings).filter { $1 == best }.map(\.0)
     }
 
     /// - Returns: whether another proxy should try the host.
@@ -79,7 +79,7 @@ extension Destination {
             $0.until <= now || $0.proxy == proxy && $0.host == host.address
         }
         self.proxyTrials.misses.append((proxy, host.address, now + Limit.hostPause))
-        let open = self.egresses.filter { $0.reaches(host.address) && !$0.isStopped(at: now) }
+        let open = self.sendingIPs.filter { $0.reaches(host.address) && !$0.isStopped(at: now) }
         if self.proxyTrials.misses.count(where: { $0.host == host.address }) < ProxyTrials.perHost,
             !self.withBestProxies(open, to: host).isEmpty
         {

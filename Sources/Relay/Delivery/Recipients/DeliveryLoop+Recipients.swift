@@ -9,12 +9,14 @@ import QueueModel
 import SMTP
 
 extension DeliveryLoop {
-    func learnRecipients(of piece: Piece, _ result: ClientResult, at destination: Destination) {
-        guard let hop = destination.host.hop, hop.provesRecipients, let lease = piece.lease,
+    func learnRecipients(
+        of batch: RecipientBatch, _ result: ClientResult, at destination: Destination
+    ) {
+        guard let hop = destination.host.hop, hop.provesRecipients, let lease = batch.lease,
             destination.host.generation == self.routing.generation
         else { return }
-        for i in 0..<piece.positions.count where result[i].isTaken {
-            let recipient = lease.delivery.recipients[piece.positions[i]].recipient
+        for i in 0..<batch.positions.count where result[i].isTaken {
+            let recipient = lease.delivery.recipients[batch.positions[i]].recipient
             guard let domain = self.routing.servedDomains?.pattern(of: String(recipient.domain)),
                 let own = self.routing.table.hop(for: recipient, from: .stranger),
                 own.provesRecipients, own.name == hop.name

@@ -39,12 +39,12 @@ extension DeliveryLoop {
     /// likely to permit that one. No loop can follow: what comes back has the empty sender again,
     /// and is not a report of ours.
     ///
-    /// - Returns: whether the piece waits again.
+    /// - Returns: whether the batch waits again.
     func resendsReport(
-        _ piece: Piece, after ending: RecipientEnding, on connection: ClientConnection
+        _ batch: RecipientBatch, after ending: RecipientEnding, on connection: ClientConnection
     ) -> Bool {
-        guard let reply = ending.refusal, reply.isPermanent, !piece.isFromPostmaster,
-            let lease = piece.lease, self.isReportForPostmaster(lease),
+        guard let reply = ending.refusal, reply.isPermanent, !batch.isFromPostmaster,
+            let lease = batch.lease, self.isReportForPostmaster(lease),
             connection.session.options.isRouted, connection.session.options.dialect == .smtp
         else { return false }
         let isUnknown =
@@ -56,9 +56,9 @@ extension DeliveryLoop {
                 "id": "\(lease.delivery.id.message.text)", "host": "\(connection.host.name)",
                 "reply": "\(Self.text(reply))",
             ])
-        var piece = piece
-        piece.isFromPostmaster = true
-        connection.destination.putBack(piece)
+        var batch = batch
+        batch.isFromPostmaster = true
+        connection.destination.putBack(batch)
         return true
     }
 

@@ -32,17 +32,17 @@ extension DeliveryLoop {
     /// Settles a lease part whose route refuses or discards it.
     func end(_ leasePart: LeasePart, by route: Settings.Route) {
         let lease = Lease(leasePart)
-        lease.pieces = 1
-        let piece = Piece(.mail(lease), leasePart.positions)
+        lease.batches = 1
+        let batch = RecipientBatch(.mail(lease), leasePart.positions)
         guard let refusal = route.refusal else {
             let reason = route.reply.map { ": \($0.text)" } ?? ""
             var verdict = Verdict(
                 .delivered, Reply(250, EnhancedCode(2, 0, 0), "discarded by a route\(reason)"))
             verdict.facts[number: .discarded] = 1
-            return self.conclude(piece, verdict)
+            return self.conclude(batch, verdict)
         }
-        if refusal.isPermanent { return self.fail([piece], refusal) }
-        self.conclude(piece, Verdict(.deferred, refusal))
+        if refusal.isPermanent { return self.fail([batch], refusal) }
+        self.conclude(batch, Verdict(.deferred, refusal))
     }
 
     /// A move files new mail under the pool that its route had when the move began. If the route
@@ -69,8 +69,8 @@ extension DeliveryLoop {
     /// Settles a lease part that is not tried.
     func end(_ leasePart: LeasePart, _ verdict: Verdict) {
         let lease = Lease(leasePart)
-        lease.pieces = 1
-        self.conclude(Piece(.mail(lease), leasePart.positions), verdict)
+        lease.batches = 1
+        self.conclude(RecipientBatch(.mail(lease), leasePart.positions), verdict)
     }
 
     /// Passes on the mail of a destination that has no usable host.
@@ -93,37 +93,37 @@ extension DeliveryLoop {
                 "reply": "\(Self.text(reply))",
             ])
         let passed = destination.takeForFallback()
-        for piece in destination.takeAll() { self.putOff(piece) }
+        for batch in destination.takeAll() { self.putOff(batch) }
         self.passToFallback(passed, from: destination)
         return true
     }
 
-    /// Passes on a piece that all addresses of its host have deferred, if the host seems to defer
+    /// Passes on a batch that all addresses of its host have deferred, if the host seems to defer
     /// all mail.
     ///
-    /// - Parameter verdicts: the verdicts for all recipients of the piece.
-    /// - Returns: false if the caller must still settle the piece.
+    /// - Parameter verdicts: the verdicts for all recipients of the batch.
+    /// - Returns: false if the caller must still settle the batch.
     func fallBack(
-        _ piece: Piece, after verdicts: [Verdict], from destination: Destination
+        _ batch: RecipientBatch, after verdicts: [Verdict], from destination: Destination
     ) -> Bool {
         guard destination.host.hop?.fallback != nil, !destination.isAbandoned, !self.isStopping,
-            !piece.wasRefused, let lease = piece.lease, let verdict = verdicts.first,
+            !batch.wasRefused, let lease = batch.lease, let verdict = verdicts.first,
             verdicts.allSatisfy({ $0.allowsFallback(isRouted: destination.hostOptions.isRouted) })
         else { return false }
-        let step = self.countDeferral(verdict, of: piece, at: destination)
+        let step = self.countDeferral(verdict, of: batch, at: destination)
         // A second node tries this host before the fallback gets the mail.
         if step != .wait, lease.wantsSecondRefusal,
-            piece.bodiesSent == 0, verdict.replyClass?.keepsAddress != true
+            batch.bodiesSent == 0, verdict.replyClass?.keepsAddress != true
         {
-            self.conclude(piece, self.refused(verdict, of: lease, isUnsent: true))
+            self.conclude(batch, self.refused(verdict, of: lease, isUnsent: true))
             return true
         }
         let isSecond = lease.earlierNextNode == .anotherAtOnce && verdict.replyClass != .rateLimited
         if isSecond { _ = self.refused(verdict, of: lease, isUnsent: false) }
         switch step {
-        case .wait: if !isSecond || lease.pieces > 1 { return false }
+        case .wait: if !isSecond || lease.batches > 1 { return false }
         // A part of a lease would be given back, and would come to this host again at once.
-        case .pass: if lease.pieces > 1 { return false }
+        case .pass: if lease.batches > 1 { return false }
         case .bypass:
             self.noteBypassed(destination, verdict.reply)
             self.service?.openCircuit(for: destination.name)
@@ -135,22 +135,22 @@ extension DeliveryLoop {
                 "reply": "\(Self.text(verdict.reply))",
             ])
         let waiting = step == .bypass ? destination.takeForFallback() : []
-        self.passToFallback([piece] + waiting, from: destination)
+        self.passToFallback([batch] + waiting, from: destination)
         return true
     }
 
     func countDeferral(
-        _ verdict: Verdict, of piece: Piece, at destination: Destination
+        _ verdict: Verdict, of batch: RecipientBatch, at destination: Destination
     ) -> RouteJudge.Step {
-        guard let lease = piece.lease else { return .wait }
+        guard let lease = batch.lease else { return .wait }
         return self.failingHost(destination.name).judge.deferred(
-            lease.mail(at: piece.positions[0]), isAtMail: piece.endedAtMail,
+            lease.mail(at: batch.positions[0]), isAtMail: batch.endedAtMail,
             isRateLimit: verdict.replyClass == .rateLimited, isIncoming: lease.isIncoming,
             at: Instant(self.now))
     }
 
-    private func passToFallback(_ pieces: [Piece], from destination: Destination) {
-        self.pass(pieces, from: destination) { host in
+    private func passToFallback(_ batches: [RecipientBatch], from destination: Destination) {
+        self.pass(batches, from: destination) { host in
             // A host of earlier settings stays as it is, and `enqueue` gives its mail back.
             guard host.generation == self.routing.generation,
                 let next = self.routing.fallback(of: host)
@@ -169,11 +169,11 @@ extension Destination {
 
     /// Removes the waiting mail that no reply in this attempt keeps from a fallback. Recipient
     /// probes stay, since a fallback need not know the mailboxes.
-    fileprivate func takeForFallback() -> [Piece] {
+    fileprivate func takeForFallback() -> [RecipientBatch] {
         let isRouted = self.hostOptions.isRouted
-        return self.take { piece in
-            guard piece.lease != nil, !piece.wasRefused else { return false }
-            guard let last = piece.lastVerdict, last.kind == .deferred else { return true }
+        return self.take { batch in
+            guard batch.lease != nil, !batch.wasRefused else { return false }
+            guard let last = batch.lastVerdict, last.kind == .deferred else { return true }
             return last.allowsFallback(isRouted: isRouted)
         }
     }

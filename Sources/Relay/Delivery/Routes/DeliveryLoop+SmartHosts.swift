@@ -67,7 +67,7 @@ extension DeliveryLoop {
     }
 
     /// Call after the refusals of the same transaction have been reviewed.
-    func noteAccepted(_ piece: Piece, _ result: ClientResult, on contact: HostContact) {
+    func noteAccepted(_ batch: RecipientBatch, _ result: ClientResult, on contact: HostContact) {
         let name = contact.destination.name
         guard !self.failingHosts.isEmpty, let host = self.failingHosts[name] else { return }
         if host.judge.endDeferrals() { self.service?.closeCircuit(for: name) }
@@ -75,10 +75,10 @@ extension DeliveryLoop {
             self.failingHosts[name] = nil
             return
         }
-        guard contact.hasCurrentRoute, let lease = piece.lease else { return }
-        for i in 0..<piece.positions.count where result[i].isTaken {
+        guard contact.hasCurrentRoute, let lease = batch.lease else { return }
+        for i in 0..<batch.positions.count where result[i].isTaken {
             host.judge.accepted(
-                lease.mail(at: piece.positions[i]), from: lease.senderAttributes,
+                lease.mail(at: batch.positions[i]), from: lease.senderAttributes,
                 begunAt: Instant(contact.begunAt), at: Instant(self.now))
         }
         self.noteSuccess(at: contact.destination)
@@ -86,10 +86,10 @@ extension DeliveryLoop {
 
     /// Defers a recipient whose 5yz from a route's host is not known to be its own.
     func reviewed(
-        _ verdict: Verdict, _ refusal: SmartHostRefusal, of piece: Piece, at position: Int,
+        _ verdict: Verdict, _ refusal: SmartHostRefusal, of batch: RecipientBatch, at position: Int,
         on connection: ClientConnection
     ) -> Verdict {
-        guard let lease = piece.lease, refusal.cause != .plain else { return verdict }
+        guard let lease = batch.lease, refusal.cause != .plain else { return verdict }
         var deferred = verdict
         deferred.kind = .deferred
         guard connection.contact.hasCurrentRoute else { return deferred }
@@ -108,7 +108,7 @@ extension DeliveryLoop {
             host.judge.refused(message, from: lease.senderAttributes, at: time)
         }
         let isFinal = host.judge.isFinal(
-            lease.mail(at: position), refusal.wording, successBefore: piece.successBefore, at: time)
+            lease.mail(at: position), refusal.wording, successBefore: batch.successBefore, at: time)
         if isFinal, mayFail { return verdict }
         if !mayFail, !refusal.isPartial, !isFinal {
             host.judge.refused(message, from: lease.senderAttributes, at: time)
@@ -119,14 +119,14 @@ extension DeliveryLoop {
             deferred.facts[number: .scope] = UInt64(ReplyScope.message.rawValue)
         }
         if self.throttle != nil, !verdict.facts.has(.wait),
-            piece.bodiesSent > 0 || !lease.wantsSecondRefusal,
+            batch.bodiesSent > 0 || !lease.wantsSecondRefusal,
             let wait = host.judge.probeWait(of: message, at: time)
         {
             deferred.facts[number: .wait] = UInt64(max(1, wait.inMilliseconds / 1000))
             deferred.facts[number: .probe] = 1
         }
         if host.judge.refusesAll {
-            let index = (0..<piece.positions.count).first { piece.positions[$0] == position }
+            let index = (0..<batch.positions.count).first { batch.positions[$0] == position }
             self.noteRefusesAll(connection, verdict, at: index ?? 0)
         }
         return deferred

@@ -54,7 +54,7 @@ extension DKIMKeyStore {
 }
 
 extension DeliveryLoop {
-    func forbid(_ piece: Piece, _ why: String) {
-        self.conclude(piece, Verdict(.failed, Reply(550, EnhancedCode(5, 7, 1), why)))
+    func forbid(_ batch: RecipientBatch, _ why: String) {
+        self.conclude(batch, Verdict(.failed, Reply(550, EnhancedCode(5, 7, 1), why)))
     }
 }

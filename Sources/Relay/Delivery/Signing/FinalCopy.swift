@@ -57,11 +57,11 @@ struct FinalCopy: Sendable {
 }
 
 extension DeliveryLoop {
-    func settle(_ piece: Piece, unread failure: SigningFailure) {
+    func settle(_ batch: RecipientBatch, unread failure: SigningFailure) {
         switch failure {
-        case .body(let error): self.bodyMissing(piece, error)
-        case .noKey(let why): self.keyMissing(piece, why)
-        case .forbidden(let why): self.forbid(piece, why)
+        case .body(let error): self.bodyMissing(batch, error)
+        case .noKey(let why): self.keyMissing(batch, why)
+        case .forbidden(let why): self.forbid(batch, why)
         }
     }
 }

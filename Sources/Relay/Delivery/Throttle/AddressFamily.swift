@@ -58,7 +58,7 @@ struct ConnectionSource {
     }
 }
 
-extension Piece {
+extension RecipientBatch {
     /// The family to which a refusal in this attempt has bound it.
     var family: AddressFamily? {
         self.lastVerdict?.facts[text: .source].flatMap(AddressFamily.init(source:))

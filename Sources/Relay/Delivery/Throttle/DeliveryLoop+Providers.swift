@@ -43,7 +43,7 @@ extension DeliveryLoop {
         self.leaveProvider(destination)
         destination.provider = self.providerQueue(provider)
         destination.provider.destinations.append(destination)
-        destination.chooseEgresses()
+        destination.chooseSendingIPs()
     }
 
     func leaveProvider(_ destination: Destination) {
@@ -52,18 +52,20 @@ extension DeliveryLoop {
         if provider.isUnused(self.now) { self.providers[provider.name] = nil }
     }
 
-    /// Sends waiting pieces on, each to the loop of its next host after `change`. A lease with a
-    /// running piece is given back.
-    func pass(_ pieces: [Piece], from destination: Destination, change: (inout NextHost) -> Void) {
+    /// Sends waiting batches on, each to the loop of its next host after `change`. A lease with a
+    /// running batch is given back.
+    func pass(
+        _ batches: [RecipientBatch], from destination: Destination, change: (inout NextHost) -> Void
+    ) {
         func way(from old: NextHost) -> (host: NextHost, loop: DeliveryLoop) {
             var host = old
             change(&host)
             return (host, self.service?.loop(of: host.provider) ?? self)
         }
-        var groups: [(lease: Lease, pieces: [Piece])] = []
+        var groups: [(lease: Lease, batches: [RecipientBatch])] = []
         var places: [ObjectIdentifier: Int] = [:]
-        for piece in pieces {
-            switch piece.work {
+        for batch in batches {
+            switch batch.work {
             case .probe(let probe):
                 let (host, other) = way(from: destination.host)
                 other.loop.execute { other.probe(probe, host) }
@@ -71,16 +73,16 @@ extension DeliveryLoop {
                 let place = places[ObjectIdentifier(lease)] ?? groups.count
                 if place == groups.count { groups.append((lease, [])) }
                 places[ObjectIdentifier(lease)] = place
-                groups[place].pieces.append(piece)
+                groups[place].batches.append(batch)
             }
         }
-        for (lease, pieces) in groups {
-            guard pieces.count == lease.pieces, !lease.isRecalled else {
-                self.giveBack(pieces)
+        for (lease, batches) in groups {
+            guard batches.count == lease.batches, !lease.isRecalled else {
+                self.giveBack(batches)
                 continue
             }
-            let positions = pieces.flatMap { piece in
-                (0..<piece.positions.count).map { piece.positions[$0] }
+            let positions = batches.flatMap { batch in
+                (0..<batch.positions.count).map { batch.positions[$0] }
             }
             let (host, other) = way(from: lease.host)
             let leasePart = lease.leasePart(of: .list(positions.sorted()), for: host)

@@ -28,7 +28,7 @@ extension DeliveryService: ProviderObserver {
         let owner = self.loop(of: provider)
         owner.loop.execute {
             answer(
-                (owner.providers[provider]?.egresses ?? []).map {
+                (owner.providers[provider]?.sendingIPs ?? []).map {
                     SourceUse(
                         source: $0.key.source, connections: UInt32(clamping: $0.connections.count),
                         share: UInt32(clamping: $0.share), hourly: $0.reachedRate)

@@ -1,6 +1,6 @@
 // Destination+Provider.swift - a destination's provider, source addresses and stopped mail.
 //
-// Takes     the hosts; the state of the provider's egresses.
+// Takes     the hosts; the state of the provider's sending IPs.
 // Gives     to the queue: the provider of waiting or deferred mail; leases that this node cannot
 //           use.
 // Order     the provider is proposed BEFORE leases are given back. Otherwise the leader would not
@@ -54,30 +54,30 @@ extension Destination {
         }
         self.owner.service?.learn(provider: provider.name, of: self.host)
         self.retireConnections(outside: [])
-        let pieces = self.takeAll()
+        let batches = self.takeAll()
         guard self.owner.isHome(of: provider.name) else {
-            self.owner.pass(pieces, from: self) { $0.provider = provider.name }
+            self.owner.pass(batches, from: self) { $0.provider = provider.name }
             return false
         }
         self.owner.move(self, to: provider)
-        for piece in pieces { self.add(piece, for: self.host) }
+        for batch in batches { self.add(batch, for: self.host) }
         return true
     }
 
     /// Call when the hosts, the provider or the settings have changed.
-    func chooseEgresses() {
+    func chooseSendingIPs() {
         self.hasBothFamilies = self.findBothFamilies()
-        self.egresses = self.sources.map { self.provider.egress($0) }.filter { egress in
-            self.hosts.hosts.contains { egress.reaches($0.planned.address) }
+        self.sendingIPs = self.sources.map { self.provider.sendingIP($0) }.filter { sendingIP in
+            self.hosts.hosts.contains { sendingIP.reaches($0.planned.address) }
         }
         guard !self.hosts.hosts.isEmpty else { return }
-        for connection in self.connections where !self.uses(connection.egress) {
+        for connection in self.connections where !self.uses(connection.sendingIP) {
             connection.contact.isStopping = true
             connection.quit()
         }
     }
 
-    private var sources: [Egress.Source] {
+    private var sources: [SendingIP.Source] {
         if let pool = self.pool {
             return (self.boundAddresses(in: pool) ?? self.usableAddresses(in: pool)).map {
                 .pool($0)
@@ -111,13 +111,13 @@ extension Destination {
         self.key.source.flatMap { pool.isOwn($0) ? [$0] : nil }
     }
 
-    /// Whether the egress may carry its mail. A connection outlasts its place in a `PoolWindow`.
-    func uses(_ egress: Egress) -> Bool {
-        guard self.egresses.count >= PoolWindow.leastWidth, let pool = self.pool,
-            let address = egress.address, !self.key.excluded.contains(address)
-        else { return self.egresses.contains { $0 === egress } }
-        return pool.isOwn(address) && egress.key.provider == self.provider.name
-            && self.hosts.hosts.contains { egress.reaches($0.planned.address) }
+    /// Whether the IP may carry the mail. A connection outlasts its place in a `PoolWindow`.
+    func uses(_ sendingIP: SendingIP) -> Bool {
+        guard self.sendingIPs.count >= PoolWindow.leastWidth, let pool = self.pool,
+            let address = sendingIP.address, !self.key.excluded.contains(address)
+        else { return self.sendingIPs.contains { $0 === sendingIP } }
+        return pool.isOwn(address) && sendingIP.key.provider == self.provider.name
+            && self.hosts.hosts.contains { sendingIP.reaches($0.planned.address) }
     }
 
     var pool: Pools.Pool? {
@@ -161,7 +161,7 @@ extension Destination {
 
     /// With each tick: tells the queue the provider of mail that waits or is busy.
     func fileLeases() {
-        guard self.owner.throttle != nil, !self.egresses.isEmpty,
+        guard self.owner.throttle != nil, !self.sendingIPs.isEmpty,
             let lease = self.fresh.last?.lease ?? self.busyLease, self.isMisfiled(lease)
         else { return }
         self.assignProvider(of: lease)
@@ -169,8 +169,8 @@ extension Destination {
 
     /// Call before a deferral. The mail may never have waited here, but it will wait in the queue,
     /// where it belongs to the provider's backlog.
-    func fileDeferred(_ piece: Piece) {
-        guard let lease = piece.lease, lease.delivery.throttling.provider != self.provider.name,
+    func fileDeferred(_ batch: RecipientBatch) {
+        guard let lease = batch.lease, lease.delivery.throttling.provider != self.provider.name,
             self.isOwnGroup(lease)
         else { return }
         self.assignProvider(of: lease)
@@ -201,23 +201,23 @@ extension Destination {
             })
     }
 
-    /// Removes those of these leases of which all pieces wait for their first host.
-    func take(untried deliveries: Set<DeliveryID>) -> [Piece] {
+    /// Removes those of these leases of which all batches wait for their first host.
+    func take(untried deliveries: Set<DeliveryID>) -> [RecipientBatch] {
         guard !self.hosts.hosts.isEmpty else { return [] }
         var untried: [DeliveryID: Int] = [:]
-        for piece in self.fresh {
-            guard let lease = piece.lease, !lease.isShared, deliveries.contains(lease.delivery.id)
+        for batch in self.fresh {
+            guard let lease = batch.lease, !lease.isShared, deliveries.contains(lease.delivery.id)
             else { continue }
             untried[lease.delivery.id, default: 0] += 1
         }
         guard !untried.isEmpty else { return [] }
-        return self.take { $0.lease.map { untried[$0.delivery.id] == $0.pieces } ?? false }
+        return self.take { $0.lease.map { untried[$0.delivery.id] == $0.batches } ?? false }
     }
 
     /// Gives back or defers mail that has waited too long without an address or a share.
     func giveUpIfStuck(_ now: NIODeadline) {
         guard self.waiting > 0, self.connections.isEmpty, !self.hosts.hosts.isEmpty,
-            case let open = self.openEgresses(now), open.allSatisfy({ $0.share == 0 })
+            case let open = self.openSendingIPs(now), open.allSatisfy({ $0.share == 0 })
         else {
             self.sharelessSince = nil
             return
@@ -229,7 +229,7 @@ extension Destination {
             return
         }
         var waitLimit = TimeAmount(self.owner.leaseSource.sessionTimeout)
-        if self.egresses.contains(where: \.isScarce) { waitLimit = WaitLimit.scarce }
+        if self.sendingIPs.contains(where: \.isScarce) { waitLimit = WaitLimit.scarce }
         if isStopped, self.owner.throttle != nil { waitLimit = WaitLimit.stopped }
         let since = self.sharelessSince ?? now
         self.sharelessSince = since
@@ -240,26 +240,26 @@ extension Destination {
     }
 
     /// Those that are not paused for long, and reach a host that the waiting mail may go to.
-    private func openEgresses(_ now: NIODeadline) -> [Egress] {
+    private func openSendingIPs(_ now: NIODeadline) -> [SendingIP] {
         let hosts = self.unblockedHosts(now, at: now + WaitLimit.pause).map(\.planned).filter {
             host in
             self.admits(host, now) || self.moved.contains { self.may($0, goTo: host, now) }
         }
-        return self.egresses.filter { egress in
-            !egress.isStopped(at: now + WaitLimit.pause)
-                && hosts.contains { egress.reaches($0.address) }
+        return self.sendingIPs.filter { sendingIP in
+            !sendingIP.isStopped(at: now + WaitLimit.pause)
+                && hosts.contains { sendingIP.reaches($0.address) }
         }
     }
 
     /// The leader holds back mail only if it can see that none of the node's addresses may send.
-    private func giveUp(_ pieces: [Piece], isStopped: Bool, _ now: NIODeadline) {
+    private func giveUp(_ batches: [RecipientBatch], isStopped: Bool, _ now: NIODeadline) {
         let own = self.pool?.own.count ?? 1
-        let leaderSees = self.egresses.count { $0.isStopped(at: now) } == own
-        var given: [Piece] = []
+        let leaderSees = self.sendingIPs.count { $0.isStopped(at: now) } == own
+        var given: [RecipientBatch] = []
         var assigned: String?
-        for piece in pieces {
-            guard let lease = piece.lease else {
-                self.owner.giveBack(piece)
+        for batch in batches {
+            guard let lease = batch.lease else {
+                self.owner.giveBack(batch)
                 continue
             }
             // Mail that is bound to this node would come back at once.
@@ -269,24 +269,24 @@ extension Destination {
                 || lease.isConfined
             let mayReturn = !isBound && leaderSees
             if isStopped, own > 0, !mayReturn || !self.isOwnGroup(lease) {
-                self.fileDeferred(piece)
-                self.owner.conclude(piece, self.stopVerdict(lease, now))
+                self.fileDeferred(batch)
+                self.owner.conclude(batch, self.stopVerdict(lease, now))
                 continue
             }
             if assigned != lease.delivery.destination, self.isMisfiled(lease) {
                 assigned = lease.delivery.destination
                 self.assignProvider(of: lease)
             }
-            given.append(piece)
+            given.append(batch)
         }
         self.owner.giveBack(given)
     }
 
     private func stopVerdict(_ lease: Lease, _ now: NIODeadline) -> Verdict {
-        let stops = self.egresses.filter { egress in
-            egress.isStopped(at: now)
+        let stops = self.sendingIPs.filter { sendingIP in
+            sendingIP.isStopped(at: now)
                 && self.hosts.hosts.contains {
-                    egress.reaches($0.planned.address) && self.admits($0.planned, now)
+                    sendingIP.reaches($0.planned.address) && self.admits($0.planned, now)
                 }
         }
         let stopped = stops.min { $0.tuner.stop ?? .zero < $1.tuner.stop ?? .zero }

@@ -14,10 +14,10 @@ extension ProviderQueue {
     func waits(of ids: Set<DeliveryID>, _ now: NIODeadline) -> [LeaseWait] {
         // The mail of one pool shares the pool's addresses.
         var lines: [String: [Entry]] = [:]
-        for destination in self.destinations where !destination.egresses.isEmpty {
-            for piece in destination.moved + destination.fresh {
-                guard let id = piece.lease?.delivery.id else { continue }
-                lines[destination.key.pool, default: []].append((id, piece.turn, destination))
+        for destination in self.destinations where !destination.sendingIPs.isEmpty {
+            for batch in destination.moved + destination.fresh {
+                guard let id = batch.lease?.delivery.id else { continue }
+                lines[destination.key.pool, default: []].append((id, batch.turn, destination))
             }
         }
         let running = Set(
@@ -39,8 +39,8 @@ extension ProviderQueue {
 extension Destination {
     /// Returns nil if a connection is being opened for the message.
     fileprivate func wait(atRank rank: Int, _ now: NIODeadline) -> (WaitCause, Duration)? {
-        let open = self.egresses.filter { !$0.isStopped(at: now) }
-        let due = (open.isEmpty ? self.egresses : open).compactMap(\.due).min() ?? now
+        let open = self.sendingIPs.filter { !$0.isStopped(at: now) }
+        let due = (open.isEmpty ? self.sendingIPs : open).compactMap(\.due).min() ?? now
         let start = Duration.nanoseconds(max(now, due).uptimeNanoseconds - now.uptimeNanoseconds)
         guard !open.isEmpty else { return (.providerPaused, start) }
         let rates = open.compactMap(\.allowedPerSecond)

@@ -1,7 +1,7 @@
 // ProviderQueue.swift - this node's mail for one provider: whose message goes next, and where.
 //
 // Takes     the provider's destinations; connections that have become idle; the loop's tick.
-// Gives     a turn for each piece, by start-time fair queueing between senders; to an idle
+// Gives     a turn for each batch, by start-time fair queueing between senders; to an idle
 //           connection the destination with the earliest turn, if its host will do for it.
 // Cost      a provider may have thousands of destinations, and all are pumped in a row. So the pump
 //           of one must not visit all the others.
@@ -20,10 +20,10 @@ final class ProviderQueue {
     var provider: Provider
     private unowned let owner: DeliveryLoop
     var destinations: [Destination] = []
-    /// The waiting pieces of all destinations, which keep this sum.
+    /// The waiting batches of all destinations, which keep this sum.
     var waiting = 0
-    private(set) var egresses: [Egress] = []
-    private var egressesBySource: [Egress.Source: Egress] = [:]
+    private(set) var sendingIPs: [SendingIP] = []
+    private var sendingIPsBySource: [SendingIP.Source: SendingIP] = [:]
     /// By pool, for the large ones. They are independent, so their order does not matter.
     var windows: [String: PoolWindow] = [:]
     private(set) var turns = ProviderTurns()
@@ -53,39 +53,41 @@ final class ProviderQueue {
     var name: String { self.provider.name }
     /// Without those that have sent QUIT.
     var connectionCount: Int {
-        self.egresses.reduce(0) { sum, egress in sum + egress.connections.count { !$0.isLeaving } }
+        self.sendingIPs.reduce(0) { sum, sendingIP in
+            sum + sendingIP.connections.count { !$0.isLeaving }
+        }
     }
 
     func isUnused(_ now: NIODeadline) -> Bool {
-        self.destinations.isEmpty && self.egresses.allSatisfy { $0.isUnused(now) }
+        self.destinations.isEmpty && self.sendingIPs.allSatisfy { $0.isUnused(now) }
     }
 
-    func egress(_ source: Egress.Source) -> Egress {
-        if let known = self.egressesBySource[source] { return known }
-        let egress = Egress(source, at: self.provider, owner: self.owner)
-        self.egresses.append(egress)
-        self.egressesBySource[source] = egress
-        return egress
+    func sendingIP(_ source: SendingIP.Source) -> SendingIP {
+        if let known = self.sendingIPsBySource[source] { return known }
+        let sendingIP = SendingIP(source, at: self.provider, owner: self.owner)
+        self.sendingIPs.append(sendingIP)
+        self.sendingIPsBySource[source] = sendingIP
+        return sendingIP
     }
 
     /// The leases that keep the provider's connections busy on all nodes.
     var window: UInt32 {
         let listed = self.owner.routing.pools.all.reduce(0) { $0 + $1.addresses.count }
-        let isShared = self.egresses.allSatisfy { $0.source == .cluster }
+        let isShared = self.sendingIPs.allSatisfy { $0.source == .cluster }
         let addresses = isShared ? 0 : max(listed, self.owner.throttle?.owners.count ?? 0)
-        let connections = self.egresses.map(\.tuner.connections).max() ?? 0
+        let connections = self.sendingIPs.map(\.tuner.connections).max() ?? 0
         return UInt32(clamping: Self.leasesPerConnection * connections * max(1, addresses))
     }
 
     // MARK: Turns.
 
-    func takeTurn(for piece: Piece) -> UInt64 {
-        guard let lease = piece.lease else { return self.turns.current }
+    func takeTurn(for batch: RecipientBatch) -> UInt64 {
+        guard let lease = batch.lease else { return self.turns.current }
         return self.turns.take(
             for: lease.delivery.throttling)
     }
 
-    func serves(_ piece: Piece) { self.turns.serve(piece.turn) }
+    func serves(_ batch: RecipientBatch) { self.turns.serve(batch.turn) }
 
     func isNext(_ destination: Destination) -> Bool {
         self.destinations.allSatisfy { $0 === destination || destination.nextTurn < $0.nextTurn }
@@ -99,14 +101,14 @@ final class ProviderQueue {
         guard self.destinations.count > 1, own.moved.isEmpty else { return true }
         var (usable, starved) = (own.fresh.isEmpty ? nil : own, Destination?.none)
         for other in self.destinations where other.nextTurn < usable?.nextTurn ?? .max {
-            guard other.uses(connection.egress) else { continue }
+            guard other.uses(connection.sendingIP) else { continue }
             if !other.fresh.isEmpty, other.canUse(connection) {
                 usable = other
             } else if other.connections.isEmpty, other.nextTurn < starved?.nextTurn ?? .max {
                 starved = other
             }
         }
-        if let starved, self.mustYield(connection.egress, to: starved, insteadOf: usable) {
+        if let starved, self.mustYield(connection.sendingIP, to: starved, insteadOf: usable) {
             return false
         }
         if let usable, usable !== own { usable.adopt(connection) }
@@ -114,10 +116,14 @@ final class ProviderQueue {
     }
 
     /// One sender's mail waits for the connection's end; reconnecting for each message is slow.
-    private func mustYield(_ egress: Egress, to starved: Destination, insteadOf next: Destination?)
+    private func mustYield(
+        _ sendingIP: SendingIP, to starved: Destination, insteadOf next: Destination?
+    )
         -> Bool
     {
-        guard egress.isFull, !egress.connections.contains(where: \.isLeaving) else { return false }
+        guard sendingIP.isFull, !sendingIP.connections.contains(where: \.isLeaving) else {
+            return false
+        }
         guard let next else { return true }
         return starved.nextTurn < next.nextTurn && starved.nextSender != next.nextSender
     }
@@ -125,8 +131,8 @@ final class ProviderQueue {
     /// Offers the idle connections of other destinations.
     func offerIdle(to destination: Destination) {
         guard self.destinations.count > 1 else { return }
-        for egress in destination.egresses {
-            for connection in egress.connections
+        for sendingIP in destination.sendingIPs {
+            for connection in sendingIP.connections
             where destination.waiting > 0 && connection.isIdle
                 && connection.destination !== destination && self.mayClaim(destination, connection)
             {
@@ -142,7 +148,7 @@ final class ProviderQueue {
         if !destination.fresh.isEmpty, destination.canUse(connection) { return true }
         let next = own.fresh.isEmpty ? nil : own
         return destination.connections.isEmpty
-            && self.mustYield(connection.egress, to: destination, insteadOf: next)
+            && self.mustYield(connection.sendingIP, to: destination, insteadOf: next)
     }
 
     // MARK: Events.
@@ -185,19 +191,19 @@ final class ProviderQueue {
     /// share; busy ones close after their transaction.
     func refresh(_ now: NIODeadline) {
         self.readRecords()
-        for egress in self.egresses {
-            egress.refresh(self.provider, now)
-            for connection in egress.connections
-            where connection.isIdle && egress.isOverShare(now) {
+        for sendingIP in self.sendingIPs {
+            sendingIP.refresh(self.provider, now)
+            for connection in sendingIP.connections
+            where connection.isIdle && sendingIP.isOverShare(now) {
                 connection.quit()
             }
-            for connection in egress.connections
-            where connection.isOpening && egress.isOverShare(now) {
+            for connection in sendingIP.connections
+            where connection.isOpening && sendingIP.isOverShare(now) {
                 connection.cut()
             }
         }
         for destination in self.destinations where destination.key.source != nil {
-            destination.chooseEgresses()
+            destination.chooseSendingIPs()
         }
     }
 
@@ -214,10 +220,12 @@ final class ProviderQueue {
         let paused = self.records.filter {
             $0.stoppedSince != .zero && time < $0.stoppedSince + Threshold.Limit.lastingCharge
         }
-        for egress in self.egresses {
-            egress.tick(
-                hasWaitingMail: waiting.contains { $0.uses(egress) },
-                mayStepUp: paused.allSatisfy { $0.key == egress.key || $0.key.senderDomain != nil })
+        for sendingIP in self.sendingIPs {
+            sendingIP.tick(
+                hasWaitingMail: waiting.contains { $0.uses(sendingIP) },
+                mayStepUp: paused.allSatisfy {
+                    $0.key == sendingIP.key || $0.key.senderDomain != nil
+                })
         }
     }
 }
@@ -238,42 +246,43 @@ extension ProviderQueue {
     /// - Returns: false if the pool has no further addresses.
     func widen(_ pool: Pools.Pool) -> Bool {
         guard self.windows[pool.name]?.widen(in: pool) == true else { return false }
-        self.chooseEgresses(in: pool)
+        self.chooseSendingIPs(in: pool)
         self.wake(at: self.owner.now)
         return true
     }
 
-    private func chooseEgresses(in pool: Pools.Pool) {
+    private func chooseSendingIPs(in pool: Pools.Pool) {
         for destination in self.destinations where destination.pool?.name == pool.name {
-            destination.chooseEgresses()
+            destination.chooseSendingIPs()
         }
     }
 
     private func moveWindows(_ now: NIODeadline) {
-        guard !self.windows.isEmpty || self.egresses.count(where: { $0.address == nil }) > 1 else {
+        guard !self.windows.isEmpty || self.sendingIPs.count(where: { $0.address == nil }) > 1
+        else {
             return
         }
         let hasWaitingMail = self.waiting > 0
         for pool in self.owner.routing.pools.all
         where self.windows[pool.name]?.tick(in: pool, hasWaitingMail: hasWaitingMail) == true {
-            self.chooseEgresses(in: pool)
+            self.chooseSendingIPs(in: pool)
         }
-        guard self.destinations.allSatisfy({ $0.egresses.count < self.egresses.count }) else {
+        guard self.destinations.allSatisfy({ $0.sendingIPs.count < self.sendingIPs.count }) else {
             return
         }
-        let chosen = Set(self.destinations.lazy.flatMap(\.egresses).map { ObjectIdentifier($0) })
-        self.egresses.removeAll { egress in
-            guard !chosen.contains(ObjectIdentifier(egress)), egress.isUnused(now) else {
+        let chosen = Set(self.destinations.lazy.flatMap(\.sendingIPs).map { ObjectIdentifier($0) })
+        self.sendingIPs.removeAll { sendingIP in
+            guard !chosen.contains(ObjectIdentifier(sendingIP)), sendingIP.isUnused(now) else {
                 return false
             }
-            self.egressesBySource[egress.source] = nil
+            self.sendingIPsBySource[sendingIP.source] = nil
             return true
         }
     }
 
     func heloChanged(of address: IPAddress, _ now: NIODeadline) {
-        guard let egress = self.egressesBySource[.pool(address)] else { return }
-        egress.refresh(self.provider, now)
+        guard let sendingIP = self.sendingIPsBySource[.pool(address)] else { return }
+        sendingIP.refresh(self.provider, now)
         // The answers for many addresses arrive together, and one pump serves them all.
         self.wake(at: now + .milliseconds(1))
     }

@@ -2,15 +2,15 @@
 //
 // A provider allows only a few connections, so mail waits for them. In order of arrival,
 // one sender's backlog would delay all other senders. This file uses start-time fair queueing
-// instead. Each "piece", which is the mail for one transaction, gets a turn in virtual time, and
+// instead. Each "batch", which is the mail for one transaction, gets a turn in virtual time, and
 // the lowest turn is sent next. A sender's turns follow each other at a distance that depends on
 // the sender's weight. A sender without waiting mail starts at the current virtual time.
 //
 // Each sender has separate virtual times for transactional and bulk mail, and transactional mail
-// wins ties. While a sender's bulk mail waits, up to 90 of its transactional pieces borrow earlier
+// wins ties. While a sender's bulk mail waits, up to 90 of its transactional batches borrow earlier
 // turns. The sender's later bulk mail pays those turns back, so other senders keep their share.
 //
-// For example, 100 pieces of a shop's newsletter wait when the shop sends a login code. The code
+// For example, 100 batches of a shop's newsletter wait when the shop sends a login code. The code
 // gets the current turn and passes the newsletter. The shop's later bulk mail moves back by one
 // turn.
 //
@@ -23,13 +23,13 @@ import SMTP
 
 struct ProviderTurns {
     private static let passes = UInt64(MailStream.passesPerBulk)
-    /// A piece costs this much virtual time, divided by its sender's weight.
+    /// A batch costs this much virtual time, divided by its sender's weight.
     private static let cost = 16 * passes
-    /// So many transactional pieces may borrow turns from their sender's bulk.
+    /// So many transactional batches may borrow turns from their sender's bulk.
     private static let burst: UInt64 = 90
 
     private struct Line {
-        /// The next piece of each stream starts at this virtual time.
+        /// The next batch of each stream starts at this virtual time.
         var transactional: UInt64 = 0
         var bulk: UInt64 = 0
         /// The sender's bulk mail must still pay back this much virtual time.
@@ -74,28 +74,28 @@ struct ProviderTurns {
     }
 }
 
-extension Piece {
+extension RecipientBatch {
     var isBulk: Bool { self.lease?.delivery.work.throttling.isBulk == true }
 }
 
-extension Deque<Piece> {
+extension Deque<RecipientBatch> {
     /// Keeps the turns ascending.
     ///
     /// A provider's other destinations may have been served far beyond the turns that wait here. So
-    /// other mail also passes the first bulk pieces whose turn is over, each only so often.
-    mutating func insertByTurn(_ piece: consuming Piece, current: UInt64) {
+    /// other mail also passes the first bulk batches whose turn is over, each only so often.
+    mutating func insertByTurn(_ batch: consuming RecipientBatch, current: UInt64) {
         var place = self.count
-        while place > 0, self[place - 1].turn > piece.turn { place -= 1 }
+        while place > 0, self[place - 1].turn > batch.turn { place -= 1 }
         let passes = MailStream.passesPerBulk
-        if place > 0, self[0].turn < current, !piece.isBulk,
+        if place > 0, self[0].turn < current, !batch.isBulk,
             let late = (0..<Swift.min(place, 2 * Int(passes))).first(where: {
                 self[$0].turn < current && self[$0].isBulk && self[$0].passes < passes
             })
         {
             self[late].passes += 1
-            piece.turn = self[late].turn
+            batch.turn = self[late].turn
             place = late
         }
-        self.insert(piece, at: place)
+        self.insert(batch, at: place)
     }
 }

@@ -5,7 +5,7 @@
 // let a single sender stop all mail. A connection therefore handles a refusal in these steps:
 //
 // 1. It classifies the reply. The class and the scope become part of the recipient's result.
-// 2. It passes the refusal to the `Egress`, which learns the limits of one source address at one
+// 2. It passes the refusal to the `SendingIP`, which learns the limits of one source address at one
 //    provider and proposes them to the cluster.
 // 3. After a reply about a rate or a block, the message tries one more host, and new connections
 //    prefer the other hosts. If no host takes the message, the node's judge decides about a pause.
@@ -57,7 +57,7 @@ struct Reactions {
     let contact: HostContact
 
     private var owner: DeliveryLoop { self.contact.owner }
-    private var egress: Egress { self.contact.egress }
+    private var sendingIP: SendingIP { self.contact.sendingIP }
     private var destination: Destination { self.contact.destination }
     private var host: PlannedHost { self.contact.host }
 
@@ -74,7 +74,7 @@ struct Reactions {
     func handleRefusal(_ masked: MaskedReply, at stage: ReplyStage, of lease: Lease?) -> Judgement?
     {
         guard self.owner.throttle != nil else { return nil }
-        let (provider, reply) = (self.egress.tuner.provider, masked.whole)
+        let (provider, reply) = (self.sendingIP.tuner.provider, masked.whole)
         var judgement = self.owner.routing.providers.judge(
             masked, at: stage, provider: provider.name, role: self.contact.hostRole)
         if stage == .connect, reply.isTransient, self.hostWorks {
@@ -112,7 +112,7 @@ struct Reactions {
         case .fewerConnections, .fewerMessages:
             if judgement.action == .fewerMessages { self.contact.isStopping = true }
             let isLast =
-                judgement.action == .fewerConnections && self.egress.tuner.connections == 1
+                judgement.action == .fewerConnections && self.sendingIP.tuner.connections == 1
             if isLast {
                 // Even one is refused, so the provider may count new connections and not open ones.
                 judgement.action = .slower
@@ -126,7 +126,7 @@ struct Reactions {
             else { break }
             let domain = ThrottleKey(provider: provider.name, sender: lease?.delivery.sender ?? "")
             if self.propose(
-                refusal, for: judgement.scope == .senderDomain ? domain : self.egress.key)
+                refusal, for: judgement.scope == .senderDomain ? domain : self.sendingIP.key)
             {
                 self.tell(reply, judgement)
             }
@@ -145,16 +145,16 @@ struct Reactions {
         self.contact.isStopping = true
         var refusal = ThrottleTuner.Refusal(reply, .messageLimit, begunAt: self.contact.beginning)
         refusal.messages = ThrottleTuner.usualMessages
-        _ = self.egress.react(to: refusal, nodes: 1, self.owner.now)
+        _ = self.sendingIP.react(to: refusal, nodes: 1, self.owner.now)
     }
 
     /// Handles a reply about a rate or a block, once for each transaction.
     ///
-    /// - Returns: whether the piece tries another host.
+    /// - Returns: whether the batch tries another host.
     func handleThrottling(
-        _ reply: Reply, _ judgement: Judgement, at stage: ReplyStage, of piece: Piece
+        _ reply: Reply, _ judgement: Judgement, at stage: ReplyStage, of batch: RecipientBatch
     ) -> Bool {
-        guard let lease = piece.lease else { return false }
+        guard let lease = batch.lease else { return false }
         let others = self.destination.reachableHosts(self.owner.now).filter {
             $0.planned.family == self.host.family
                 && $0.planned.address != self.host.address
@@ -168,17 +168,17 @@ struct Reactions {
         // In a pool, the next connection could come from another address, which would be evasion.
         if others.contains(where: {
             !isLasting || self.owner.refusingHosts[$0.planned.address] == nil
-        }), !changesFamily, piece.tried.isEmpty, lease.probedCharge == nil,
-            self.destination.egresses.count(where: { $0.carries(self.host.family) })
+        }), !changesFamily, batch.tried.isEmpty, lease.probedCharge == nil,
+            self.destination.sendingIPs.count(where: { $0.carries(self.host.family) })
                 == 1
         {
             return true
         }
         var attempt = self.contact.attempt(of: lease)
-        attempt.recipient = lease.delivery.recipients[piece.positions[0]].recipient.address
+        attempt.recipient = lease.delivery.recipients[batch.positions[0]].recipient.address
         self.contact.describeSource(&attempt, of: lease)
-        attempt.isAtSecondHost = !piece.tried.isEmpty
-        let reached = self.destination.provider.egresses.reduce(0) {
+        attempt.isAtSecondHost = !batch.tried.isEmpty
+        let reached = self.destination.provider.sendingIPs.reduce(0) {
             $0 + Int($1.reachedRate)
         }
         attempt.domains.providerRate = UInt32(clamping: reached * attempt.domains.nodes)
@@ -203,7 +203,7 @@ struct Reactions {
         var refusal = ThrottleTuner.Refusal(reply, judgement, begunAt: self.contact.beginning)
         refusal.pause = pause
         // The copy stops all mail, so one company or a message's late retries must not cause it.
-        if self.egress.hasOverflow,
+        if self.sendingIP.hasOverflow,
             lease.earlierRefusal == nil || pause.charge.strikes < 4,
             self.owner.routing.providers.tenant(of: pause.charge) == nil
         {
@@ -216,20 +216,20 @@ struct Reactions {
     /// - Returns: whether the record of this connection's address must change.
     @discardableResult
     private func lowerLimits(after heard: ThrottleTuner.Refusal) -> Bool {
-        guard !self.egress.refusedMail.isException || !heard.judgement.isThrottling else {
+        guard !self.sendingIP.refusedMail.isException || !heard.judgement.isThrottling else {
             return false
         }
         var refusal = heard
         refusal.messages = self.contact.transactions
-        let nodes = self.owner.throttle?.nodes(sharing: self.egress.key.source) ?? 1
-        return self.egress.react(to: refusal, nodes: nodes, self.owner.now)
+        let nodes = self.owner.throttle?.nodes(sharing: self.sendingIP.key.source) ?? 1
+        return self.sendingIP.react(to: refusal, nodes: nodes, self.owner.now)
     }
 
-    /// Changes a record without holding up this connection's egress. Returns whether it changes.
+    /// Changes a record without holding up this sending IP. Returns whether the record changes.
     private func propose(_ refusal: ThrottleTuner.Refusal, for key: ThrottleKey?) -> Bool {
         guard let key, let throttle = self.owner.throttle,
             let record = self.owner.tuner(
-                self.egress.tuner.provider, key, throttle, now: throttle.now
+                self.sendingIP.tuner.provider, key, throttle, now: throttle.now
             )
             .reacting(to: refusal)
         else { return false }
@@ -251,12 +251,12 @@ struct Reactions {
 
     private func tell(_ reply: Reply, _ judgement: Judgement) {
         var metadata: Logger.Metadata = [
-            "site": "\(self.egress.key.provider)", "class": "\(judgement.replyClass.label)",
+            "site": "\(self.sendingIP.key.provider)", "class": "\(judgement.replyClass.label)",
             "scope": "\(judgement.scope.label)", "rule": "\(judgement.rule)",
             "reply": "\(DeliveryLoop.text(reply))",
             "remedy": "Run `posthouse why \(self.destination.domain)`.",
         ]
-        metadata["source"] = self.egress.key.source.nilIfEmpty.map { "\($0)" }
+        metadata["source"] = self.sendingIP.key.source.nilIfEmpty.map { "\($0)" }
         if judgement.alerts {
             self.owner.log.warning("a site refuses our mail", metadata: metadata)
         } else {
@@ -266,31 +266,31 @@ struct Reactions {
 
     /// Handles a refusal of the connection itself.
     ///
-    /// - Returns: true if the egress has reacted, so the host is not at fault.
+    /// - Returns: true if the sending IP has reacted, so the host is not at fault.
     func hearGreeting(_ failure: ClientFailure, on connection: ClientConnection) -> Bool {
         guard failure.speaker == .host, [.greeting, .hello].contains(failure.stage),
             let judgement = self.handleRefusal(MaskedReply(failure.reply), at: .connect, of: nil),
             judgement.concernsSource, judgement.action != .fewerMessages
         else { return false }
-        self.egress.opensFrom = self.owner.now + .seconds(1)
+        self.sendingIP.opensFrom = self.owner.now + .seconds(1)
         if !self.hostWorks { self.avoidHost() }
         // The message that this connection was opened for carries the reply to the queue.
         guard !self.hostWorks, judgement.isThrottling,
-            let piece = self.destination.candidate(for: connection)
+            let batch = self.destination.candidate(for: connection)
         else { return true }
         let verdict = self.contact.origin.annotate(
             Verdict(.deferred, failure.reply, remoteHost: self.host.name), judgement)
-        guard let lease = piece.lease else {
-            self.owner.conclude(piece, verdict)
+        guard let lease = batch.lease else {
+            self.owner.conclude(batch, verdict)
             return true
         }
-        if self.handleThrottling(failure.reply, judgement, at: .connect, of: piece) {
+        if self.handleThrottling(failure.reply, judgement, at: .connect, of: batch) {
             self.destination.move(
-                piece, from: self.host, self.contact.bound(verdict, of: lease))
+                batch, from: self.host, self.contact.bound(verdict, of: lease))
         } else {
-            self.destination.fileDeferred(piece)
+            self.destination.fileDeferred(batch)
             self.owner.conclude(
-                piece, self.contact.judged(verdict, judgement, of: lease, at: piece.positions[0]))
+                batch, self.contact.judged(verdict, judgement, of: lease, at: batch.positions[0]))
         }
         lease.probedCharge = nil
         return true

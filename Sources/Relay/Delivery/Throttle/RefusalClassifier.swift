@@ -20,7 +20,7 @@ struct SmartHostRefusal {
 
 struct RefusalClassifier {
     private let connection: ClientConnection
-    private let piece: Piece
+    private let batch: RecipientBatch
     /// The reply that holds for all recipients without one of their own.
     private var shared: MaskedReply?
     private var last: (reply: MaskedReply, judgement: Judgement?)?
@@ -29,14 +29,14 @@ struct RefusalClassifier {
     /// A refusal has a cause that does not lie with the host, so the host stays in use.
     private(set) var excusesHost = false
 
-    init(_ connection: ClientConnection, _ piece: Piece) {
+    init(_ connection: ClientConnection, _ batch: RecipientBatch) {
         self.connection = connection
-        self.piece = piece
+        self.batch = batch
     }
 
     /// - Parameter index: of the recipient in the transaction.
     mutating func judge(_ ending: RecipientEnding, of index: Int) -> Judgement? {
-        guard let refusal = ending.refusal, let lease = self.piece.lease else { return nil }
+        guard let refusal = ending.refusal, let lease = self.batch.lease else { return nil }
         let reply = self.masked(refusal, of: index)
         if self.last?.reply != reply {
             let heard = self.connection.reactions.handleRefusal(
@@ -45,14 +45,14 @@ struct RefusalClassifier {
         }
         guard var judgement = self.last?.judgement else { return nil }
         // One reply for several recipients does not say which of them it means.
-        if judgement.scope == .recipient || judgement.blamesAddress, self.piece.positions.count > 1,
+        if judgement.scope == .recipient || judgement.blamesAddress, self.batch.positions.count > 1,
             !self.isOwn(index)
         {
             judgement.scope = .message
         }
         if judgement.isThrottling, self.movesThrottledMail == nil {
             self.movesThrottledMail = self.connection.reactions.handleThrottling(
-                refusal, judgement, at: self.stage(of: index), of: self.piece)
+                refusal, judgement, at: self.stage(of: index), of: self.batch)
         }
         self.excusesHost = self.excusesHost || judgement.blamesMail || judgement.isThrottling
         return judgement
@@ -67,7 +67,7 @@ struct RefusalClassifier {
         else { return nil }
         // A stranger has chosen the sender, so a sender that does not exist is no fault of ours.
         let deniesSender = ["sender-address", "sender-verification"].contains(judgement?.rule)
-        if deniesSender, self.piece.lease?.isIncoming == true,
+        if deniesSender, self.batch.lease?.isIncoming == true,
             self.connection.contact.hostRole == .routed,
             self.connection.loader.copy?.returnAddress == nil
         {
@@ -91,15 +91,15 @@ struct RefusalClassifier {
     }
 
     private func senderText(of index: Int) -> SenderText {
-        guard let lease = self.piece.lease else { return SenderText(sender: "", recipients: []) }
+        guard let lease = self.batch.lease else { return SenderText(sender: "", recipients: []) }
         let postmaster = self.connection.owner.routing.postmaster
         let stage = self.connection.session.refusals[index]
-        let count = stage == .mail ? 0 : self.piece.positions.count
+        let count = stage == .mail ? 0 : self.batch.positions.count
         let indexes = self.isOwn(index) ? index..<index + 1 : 0..<count
         var text = SenderText(
-            sender: self.connection.loader.copy?.returnAddress ?? self.piece.sender(postmaster),
+            sender: self.connection.loader.copy?.returnAddress ?? self.batch.sender(postmaster),
             envid: lease.delivery.envelope.envid,
-            recipients: indexes.map { self.piece.recipient($0, of: lease, postmaster) })
+            recipients: indexes.map { self.batch.recipient($0, of: lease, postmaster) })
         text.keepDomainsToMask()
         text.ownNames = [self.connection.session.options.helo]
         if let address = self.connection.localAddress?.ipAddress {

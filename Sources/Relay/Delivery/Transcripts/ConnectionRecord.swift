@@ -107,10 +107,10 @@ final class ConnectionRecord {
         let key = "\(self.host.place) \(failure)"
         let draft = self.draft(session, hasFailed: true)
         let facts = self.factsOfFailedOpening(session)
-        for piece in waiting where !piece.tried.contains(self.host.address) {
+        for batch in waiting where !batch.tried.contains(self.host.address) {
             // Mail that another host has answered ends with that host's reply.
-            if isAlone, piece.lastVerdict == nil { piece.lease?.failedConnection = facts }
-            guard let lease = piece.lease, !lease.failedOpenings.contains(key),
+            if isAlone, batch.lastVerdict == nil { batch.lease?.failedConnection = facts }
+            guard let lease = batch.lease, !lease.failedOpenings.contains(key),
                 lease.failedOpenings.count < Self.openingsMax
             else { continue }
             lease.failedOpenings.append(key)
@@ -122,15 +122,16 @@ final class ConnectionRecord {
 
     /// Keeps a transaction if it has failed for any recipient, or if a rule selects it.
     func transcribe(
-        _ result: ClientResult, of piece: Piece, _ lease: Lease, _ session: borrowing ClientSession
+        _ result: ClientResult, of batch: RecipientBatch, _ lease: Lease,
+        _ session: borrowing ClientSession
     ) {
         lease.failedConnection = nil
-        let indexes = 0..<piece.positions.count
+        let indexes = 0..<batch.positions.count
         let hasFailed = indexes.contains { !result[$0].isTaken }
         guard let recorder = self.contact.owner.transcripts, hasFailed || recorder.hasRules,
             recorder.isOn
         else { return }
-        let recipients = indexes.map { lease.delivery.recipients[piece.positions[$0]].recipient }
+        let recipients = indexes.map { lease.delivery.recipients[batch.positions[$0]].recipient }
         let rules = self.rules(of: recorder, selecting: recipients, of: lease)
         guard hasFailed || !rules.isEmpty else { return }
         if case .unfit(let reply) = result[0] { self.note(reply.summary) }
@@ -147,7 +148,7 @@ final class ConnectionRecord {
             delivery.envelope, receivedFrom: delivery.receivedFrom, bytes: delivery.originalBytes)
         mail.id = delivery.id.message
         mail.group = lease.nextHost
-        mail.provider = self.contact.egress.key.provider
+        mail.provider = self.contact.sendingIP.key.provider
         mail.pool = self.contact.destination.key.pool
         mail.source = self.sourceAddress?.description
         var found = Set(recorder.rules(selecting: mail, to: recipients))
@@ -209,15 +210,15 @@ final class ConnectionRecord {
     /// The address that the connection comes from, as far as this machine knows it.
     private var sourceAddress: IPAddress? {
         guard self.host.socket == nil else { return nil }
-        return self.contact.egress.address ?? self.localAddress
+        return self.contact.sendingIP.address ?? self.localAddress
             ?? self.contact.owner.routing.source(for: self.host.address)
     }
 
     private func commonFacts(_ session: borrowing ClientSession) -> Facts<AttemptFact> {
         var facts = Facts<AttemptFact>()
-        facts[text: .provider] = self.contact.egress.key.provider
-        facts[text: .source] = self.contact.egress.address?.description
-        if self.contact.egress.address != nil {
+        facts[text: .provider] = self.contact.sendingIP.key.provider
+        facts[text: .source] = self.contact.sendingIP.address?.description
+        if self.contact.sendingIP.address != nil {
             facts[text: .pool] = self.contact.destination.key.pool
         }
         facts[text: .address] =
@@ -226,10 +227,10 @@ final class ConnectionRecord {
         if !self.contact.options.isRouted { facts[text: .atMX] = "" }
         facts[text: .tlsCheck] =
             self.host.tls?.label ?? (self.contact.options.tls == .verify ? "verify" : nil)
-        if self.contact.egress.address == nil {
+        if self.contact.sendingIP.address == nil {
             facts[text: .localAddress] = self.sourceAddress?.description
         }
-        if self.contact.egress.address == nil, !self.contact.options.isRouted {
+        if self.contact.sendingIP.address == nil, !self.contact.options.isRouted {
             self.addPublicAddress(to: &facts)
         }
         facts[text: .cipher] = self.cipher
@@ -245,7 +246,7 @@ final class ConnectionRecord {
     }
 
     private func addPublicAddress(to facts: inout Facts<AttemptFact>) {
-        if case .node(let address) = self.contact.egress.source {
+        if case .node(let address) = self.contact.sendingIP.source {
             facts[text: .publicAddress] = address.description
         } else if let address = self.contact.owner.routing.pools.node.publicAddress {
             facts[text: .publicAddress] = address.description

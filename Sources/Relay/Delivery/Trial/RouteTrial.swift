@@ -97,7 +97,7 @@ final class RouteTrial {
         self.step = .opening
         self.report.refused = nil
         let host = connection.host
-        let source = connection.egress.address.map { " from \($0)" } ?? ""
+        let source = connection.sendingIP.address.map { " from \($0)" } ?? ""
         let proxy = connection.contact.proxy.map { " through \($0)" } ?? ""
         let address = host.name.hasPrefix("[") ? "" : " [\(host.address)]"
         let place = host.socket ?? "\(host.name)\(address) port \(host.port)"

@@ -1,9 +1,9 @@
-// Egress.swift - one source address at one provider, on this node: its connections and its turn.
+// SendingIP.swift - one source address at one provider, on this node: its connections and its turn.
 //
 // Takes     the node's shares, the replicated record; refusals and successes; the loop's tick.
 // Gives     whether a connection may open or a message begin; records to propose.
 // Order     after a refusal nothing begins here until the record answers it, whoever changed it.
-// Families  without a pool, IPv4 and IPv6 share one egress and its limits.
+// Families  without a pool, IPv4 and IPv6 share one sending IP and its limits.
 // Threads   confined to the provider's loop.
 // See       ThrottleTuner (decisions), Throttler (spacing), ProviderQueue (whose message is next).
 
@@ -15,7 +15,7 @@ import QueueModel
 import Settings
 import Throttle
 
-final class Egress {
+final class SendingIP {
     private enum Limit {
         /// A connection opens this long before its first message is due.
         static let lead = Duration.seconds(1)
