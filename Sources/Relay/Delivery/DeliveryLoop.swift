@@ -48,9 +48,10 @@ final class DeliveryLoop: @unchecked Sendable {
     var judge = SharedJudge(throttle: nil)
     private(set) var routing: Routing
     private(set) var isStopping = false
-    private var destinations: [Destination.Key: Destination] = [:]
-    /// The values of `destinations`, in a deterministic order.
+    /// The destinations, in a deterministic order.
     private var list: [Destination] = []
+    /// The index of each destination in `list`.
+    private var places: [Destination.Key: Int] = [:]
     /// The keys are names.
     var providers: [String: ProviderQueue] = [:]
     var heloNames: [IPAddress: HeloName] = [:]
@@ -143,7 +144,7 @@ final class DeliveryLoop: @unchecked Sendable {
     /// The machine has gained or lost addresses.
     func use(_ pools: Pools) {
         self.routing.pools = pools
-        self.forEachDestination { $0.chooseSendingIPs() }
+        self.forEachDestination { $0.chooseSources() }
         self.sharesChanged()
     }
 
@@ -200,7 +201,7 @@ final class DeliveryLoop: @unchecked Sendable {
         }
         if !lease.delivery.work.throttling.ruledProviders.isEmpty,
             self.returnsForRule(
-                leasePart, providers, at: self.destinations[key]?.provider.name ?? host.provider)
+                leasePart, providers, at: self.destination(key)?.provider.name ?? host.provider)
         {
             return
         }
@@ -256,40 +257,40 @@ final class DeliveryLoop: @unchecked Sendable {
             key.waivesTLSPolicy = QueueGroup(path.destination).isTLSOptional
         }
         let destination = self.destination(key, host)
-        if let run = probe.run {
-            destination.approach.opinion.openingSeconds = run.probe.openingSeconds
-        }
         destination.add(RecipientBatch(.probe(probe), .range(0..<1)), for: host)
         destination.pump()
     }
 
+    private func destination(_ key: Destination.Key) -> Destination? {
+        self.places[key].map { self.list[$0] }
+    }
+
     private func destination(_ key: Destination.Key, _ host: NextHost) -> Destination {
-        if let known = self.destinations[key] { return known }
+        if let known = self.destination(key) { return known }
         let provider = self.providerQueue(self.routing.providers.provider(named: host.provider))
         let destination = Destination(key, host: host, provider: provider, owner: self)
         provider.destinations.append(destination)
-        destination.place = self.list.count
+        self.places[key] = self.list.count
         self.list.append(destination)
-        self.destinations[key] = destination
         return destination
     }
 
     func forgetIfUnused(_ destination: Destination) {
-        guard destination.isUnused, self.destinations[destination.key] === destination else {
-            return
-        }
-        self.destinations[destination.key] = nil
+        guard destination.isUnused, let place = self.places[destination.key],
+            self.list[place] === destination
+        else { return }
+        self.places[destination.key] = nil
         self.leaveProvider(destination)
         // Move the last destination into the gap.
         let last = self.list.removeLast()
         guard last !== destination else { return }
-        last.place = destination.place
-        self.list[last.place] = last
+        self.places[last.key] = place
+        self.list[place] = last
     }
 
     func pumpSoon(_ destination: Destination) {
         let key = destination.key
-        self.loop.execute { [self] in self.destinations[key]?.pump() }
+        self.loop.execute { [self] in self.destination(key)?.pump() }
     }
 
     /// Iterates backwards, so removing a destination during the loop skips no other.
@@ -317,7 +318,9 @@ final class DeliveryLoop: @unchecked Sendable {
     ///
     /// - Returns: the party to which the connection is charged, or nil if none may be opened.
     func takeSlot(for destination: Destination, quota: String) -> UInt64? {
-        let party = self.hasFreeSlot ? destination.nextParty : self.smallParty(at: destination)
+        let party =
+            self.hasFreeSlot
+            ? ConnectionReserve.nextParty(at: destination) : self.smallParty(at: destination)
         guard let party else {
             if self.slots.wait(destination) { self.slots.nextIdle()?.quit() }
             return nil
@@ -328,6 +331,8 @@ final class DeliveryLoop: @unchecked Sendable {
         self.surge.dial(waiting: self.waitingBatches)
         return party
     }
+
+    func awaitsSlot(_ destination: Destination) -> Bool { self.slots.isWaiting(destination) }
 
     /// Returns a party with mail for the destination that may take another slot, even one of the
     /// reserve.
@@ -360,7 +365,7 @@ final class DeliveryLoop: @unchecked Sendable {
         self.slots.reserved += 1
         self.loop.execute { [self] in
             self.slots.reserved -= 1
-            self.destinations[key]?.pump()
+            self.destination(key)?.pump()
             if !self.isStopping { self.offerSlot() }
         }
     }
@@ -472,7 +477,7 @@ final class DeliveryLoop: @unchecked Sendable {
         self.stopped = nil
         self.ticker?.cancel()
         self.ticker = nil
-        self.destinations = [:]
+        self.places = [:]
         self.list = []
         for provider in self.providers.values { provider.destinations = [] }
         self.providers = [:]

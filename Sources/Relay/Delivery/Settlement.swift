@@ -95,7 +95,7 @@ extension DeliveryLoop {
             destination.putBack(rest)
         }
         if steps.verdicts.contains(where: { $0.verdict.kind == .deferred }) {
-            destination.fileDeferred(batch)
+            destination.filing.fileDeferred(batch)
         }
         if result.isTaken {
             self.conclude(lease, steps.verdicts, circumstances)
@@ -136,7 +136,8 @@ extension DeliveryLoop {
         let stepRules = NextStepRules(
             host: connection.host.name,
             canMove: batch.bodiesSent < Destination.Limit.wholeMessages
-                && connection.destination.hasAlternative(to: connection.host, for: batch),
+                && connection.destination.hosts.hasAlternative(
+                    to: connection.host, for: batch, self.now),
             canRestart: batch.restarts < Destination.Limit.restarts, earlier: batch.lastVerdict)
         var steps = Steps()
         steps.verdicts.reserveCapacity(batch.positions.count)
@@ -242,7 +243,8 @@ extension DeliveryLoop {
         let (destination, host) = (connection.destination, connection.host)
         guard case .probe(let probe) = batch.work else { return }
         let stepRules = NextStepRules(
-            host: host.name, canMove: destination.hasAlternative(to: host, for: batch),
+            host: host.name,
+            canMove: destination.hosts.hasAlternative(to: host, for: batch, self.now),
             canRestart: batch.restarts < Destination.Limit.restarts, earlier: nil)
         switch stepRules.nextStep(result[0]) {
         case .settle(let verdict):
@@ -260,7 +262,7 @@ extension DeliveryLoop {
                 probe.answer(isClear ? .invalid(verdict.reply.passedOn) : .unknown)
             case .failed, .deferred:
                 let isOnlyHost =
-                    destination.hosts.hosts.count == 1
+                    destination.hosts.all.count == 1
                     && self.routing.table.deliversOnlyToCheckedHost(
                         Recipient(address: probe.address))
                 probe.answer(Self.answer(withoutVerdict: result[0], isOnlyHost: isOnlyHost))

@@ -92,6 +92,7 @@ package enum Limits {
     static let largeFiles = [
         "Sources/State/MailQueue/Core/QueueCore.swift",
         "Sources/Relay/Delivery/Connections/ClientConnection.swift",
+        "Sources/Relay/Delivery/Destinations/Destination.swift",
     ]
     static let largeFileLines = 900
     package static let lineColumns = 100

@@ -232,7 +232,7 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
             self.perform(self.session.use(token: token, into: &self.out))
         case .failure(let failure):
             // The host was reached, so its mail waits for it, as after a wrong password.
-            self.destination.wasRefused = true
+            self.destination.noteRefusal()
             self.owner.trial?.note("no OAuth token: \(failure.reason); \(failure.remedy)")
             self.perform(
                 self.session.lackToken(TokenFailure.replyPrefix + failure.reason, into: &self.out))
@@ -262,18 +262,18 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
         if self.destination.key.isProbe { return self.continueProbe() }
         self.tls.keepSession()
         self.sendingIP.times.opened(after: self.idleSince - self.contact.openedAt)
-        self.destination.hosts.pause(self.host, until: .distantPast)
-        self.destination.connectionOpened()
+        self.destination.opened(self)
         self.pull()
-        self.destination.reconsiderGrowth(beside: self)
+        self.destination.growth.reconsiderGrowth(beside: self)
     }
 
     /// The host is ready for mail, or has answered the padding.
     private func continueProbe() {
-        self.awaitsPadding = self.destination.needsPadding && !self.awaitsPadding
+        self.awaitsPadding =
+            self.destination.fresh.contains(where: \.needsPadding) && !self.awaitsPadding
         guard self.awaitsPadding else {
             self.state = .idle
-            self.destination.endProbes(.reached)
+            self.destination.handover.endProbes(.reached, at: self.destination)
             self.destination.connectionOpened()
             return self.quit()
         }

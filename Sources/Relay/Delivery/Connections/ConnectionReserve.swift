@@ -64,6 +64,10 @@ struct ConnectionReserve {
         return FairShare.Holding(party: whole, member: isBulk ? all : transactional)
     }
 
+    static func nextParty(at destination: Destination) -> UInt64 {
+        (destination.moved.first ?? destination.fresh.first)?.party ?? 0
+    }
+
     /// Looks at all waiting mail, because a large owner's message may be first in the line.
     func admittedParty(at destination: Destination, of share: FairShare) -> UInt64? {
         var refused: UInt64?
@@ -89,8 +93,4 @@ extension RecipientBatch {
             platform << ConnectionReserve.platformShift | UInt64(Sender.party(ofNumber: sender))
         return self.isBulk ? party | ConnectionReserve.bulkBit : party
     }
-}
-
-extension Destination {
-    var nextParty: UInt64 { (self.moved.first ?? self.fresh.first)?.party ?? 0 }
 }

@@ -26,6 +26,9 @@ struct ConnectionSlots {
     private var starved = Deque<Destination>()
     /// The destinations are in order of arrival, without duplicates.
     private var waiting = Deque<Destination>()
+    /// The members of `starved` and of `waiting`.
+    private var starvedIDs: Set<ObjectIdentifier> = []
+    private var waitingIDs: Set<ObjectIdentifier> = []
     /// These connections were idle when they were added. The list has no duplicates.
     private var idle = Deque<ClientConnection>()
 
@@ -34,21 +37,25 @@ struct ConnectionSlots {
 
     /// - Returns: false if the destination is already waiting.
     mutating func wait(_ destination: Destination) -> Bool {
-        if !destination.awaitsFirstSlot, destination.provider.connectionCount == 0 {
-            destination.awaitsFirstSlot = true
+        let id = ObjectIdentifier(destination)
+        if !self.starvedIDs.contains(id), destination.provider.connectionCount == 0 {
+            self.starvedIDs.insert(id)
             self.starved.append(destination)
         }
-        guard !destination.awaitsSlot else { return false }
-        destination.awaitsSlot = true
+        guard self.waitingIDs.insert(id).inserted else { return false }
         self.waiting.append(destination)
         return true
+    }
+
+    func isWaiting(_ destination: Destination) -> Bool {
+        self.waitingIDs.contains(ObjectIdentifier(destination))
     }
 
     /// Returns whether a provider with work has no connection, and waits for a slot.
     mutating func hasStarved() -> Bool {
         while let first = self.starved.first {
             if first.waiting > 0, first.provider.connectionCount == 0 { return true }
-            self.starved.removeFirst().awaitsFirstSlot = false
+            self.starvedIDs.remove(ObjectIdentifier(self.starved.removeFirst()))
         }
         return false
     }
@@ -58,14 +65,14 @@ struct ConnectionSlots {
     mutating func nextStarved() -> Destination? {
         guard self.hasStarved() else { return nil }
         let next = self.starved.removeFirst()
-        next.awaitsFirstSlot = false
+        self.starvedIDs.remove(ObjectIdentifier(next))
         return next
     }
 
     /// Removes and returns the next waiting destination that still has work.
     mutating func nextWaiting() -> Destination? {
         while let next = self.waiting.popFirst() {
-            next.awaitsSlot = false
+            self.waitingIDs.remove(ObjectIdentifier(next))
             if next.waiting > 0 { return next }
         }
         return nil

@@ -2,7 +2,7 @@
 //
 // Why       its own handshakes and signatures then slow every connection down. That looks like
 //           stalled hosts, and further connections would make it worse.
-// See       Destination+Growth, which fills the present connections during a surge.
+// See       ConnectionGrowth, which fills the present connections during a surge.
 
 import NIOCore
 

@@ -59,7 +59,7 @@ final class ConnectionTLS {
         self.contact.sendingIP.connections.contains {
             $0.tls.resumption?.offered != nil && $0.host.address == self.host.address
                 && now >= $0.takenAt
-                    + self.contact.destination.stallTimeout(of: self.contact.sendingIP)
+                    + self.contact.destination.growth.stallTimeout(of: self.contact.sendingIP)
         }
     }
 

@@ -28,7 +28,7 @@ final class HostContact {
     let sendingIP: SendingIP
     /// This is nil for a direct connection.
     let proxy: Settings.Proxy?
-    /// See `Destination.foreignHosts`.
+    /// See `HostSelector.isForeign`.
     let isForeign: Bool
     let options: ClientOptions
     /// Why the connection does not try TLS.
@@ -46,8 +46,8 @@ final class HostContact {
     init(to host: PlannedHost, _ destination: Destination, from sendingIP: SendingIP) {
         self.host = host
         self.sendingIP = sendingIP
-        self.proxy = destination.proxy(of: sendingIP, to: host)
-        self.isForeign = destination.foreignHosts.contains(host.name)
+        self.proxy = destination.proxies.proxy(of: sendingIP, to: host)
+        self.isForeign = destination.hosts.isForeign(host)
         self.destination = destination
         self.owner = destination.owner
         self.openedAt = destination.owner.now
@@ -60,7 +60,7 @@ final class HostContact {
         options.beginsWithTLS = hostOptions.beginsWithTLS
         options.credentials = hostOptions.credentials
         options.credentials?.isToken = hostOptions.oauth != nil
-        options.hiddenExtensions = destination.hiddenExtensions
+        options.hiddenExtensions = Self.hiddenExtensions(at: destination)
         options.isRouted = hostOptions.isRouted
         options.relaysForUs = destination.owner.relaying.contains(destination.name)
         // Send a password without TLS only to loopback, or if the route disables TLS.
@@ -78,6 +78,24 @@ final class HostContact {
         }
         options.timeouts = routing.timeouts
         self.options = options
+    }
+
+    /// The offers to ignore: those of the route, of the provider and of the provider "*".
+    private static func hiddenExtensions(at destination: Destination) -> Set<String> {
+        let byProvider = destination.owner.routing.hiddenExtensions
+        guard !byProvider.isEmpty else { return destination.hostOptions.hiddenExtensions }
+        var provider = destination.host.provider
+        // A loop without throttling, such as that of `check route`, has not joined the provider.
+        if case .domain(let domain, _) = destination.target {
+            let exchangers = destination.hosts.all.map {
+                (preference: $0.preference, host: $0.name)
+            }
+            provider =
+                destination.owner.routing.providers.provider(domain: domain, exchangers: exchangers)
+                .name
+        }
+        let words = [Settings.Provider.allName, provider].flatMap { byProvider[$0] ?? [] }
+        return destination.hostOptions.hiddenExtensions.union(words)
     }
 
     var hostRole: HostRole {
@@ -122,9 +140,11 @@ final class HostContact {
 
     var origin: ConnectionSource {
         var origin = ConnectionSource(address: self.sendingIP.address)
-        guard self.destination.hasBothFamilies else { return origin }
+        guard self.destination.sources.hasBothFamilies else { return origin }
         origin.family = self.host.family
-        origin.isOtherFamilyOpen = self.destination.isOpen(self.host.family.other, self.owner.now)
+        let now = self.owner.now
+        origin.isOtherFamilyOpen = self.destination.sources.isOpen(
+            self.host.family.other, to: self.destination.hosts.up(now), now)
         return origin
     }
 
@@ -148,8 +168,8 @@ final class HostContact {
             guard case .exchangers(let domain, let port) = self.destination.target,
                 domain != self.host.name || port == self.owner.routing.port
             else { return false }
-        } else if self.destination.hosts.hosts.contains(where: {
-            $0.planned.preference < self.host.preference
+        } else if self.destination.hosts.all.contains(where: {
+            $0.preference < self.host.preference
         }) {
             // A backup MX waits for the better host, since any route may bring the mail back here.
             return true
@@ -174,7 +194,7 @@ final class HostContact {
         guard failure.reply.isPermanent else {
             return self.destination.connections.allSatisfy(\.isOpening)
         }
-        self.destination.wasRefused = true
+        self.destination.noteRefusal()
         self.owner.service?.closeCircuit(for: self.destination.name)
         return false
     }
@@ -182,7 +202,7 @@ final class HostContact {
     // MARK: - Before a transaction
 
     func attempt(of lease: Lease) -> Attempt {
-        var attempt = self.destination.attempt(of: lease, self.sendingIP, self.host)
+        var attempt = self.destination.gate.attempt(of: lease, self.sendingIP, self.host)
         attempt.begunAt = Instant(self.begunAt)
         return attempt
     }
@@ -200,7 +220,8 @@ final class HostContact {
     /// The signing domains are known only after signing, so a message passes the gate twice.
     func verdictAfterSigning(for lease: Lease) -> Verdict? {
         let waiting =
-            lease.signedWith == nil ? nil : self.destination.admit(lease, self.sendingIP, self.host)
+            lease.signedWith == nil
+            ? nil : self.destination.gate.admit(lease, self.sendingIP, self.host)
         guard var verdict = waiting ?? self.domainVerdict(for: lease) else { return nil }
         if verdict.isUntried { self.attempt(of: lease).noteSigners(in: &verdict) }
         return verdict
@@ -245,13 +266,13 @@ final class HostContact {
 
     /// Adds what the judge must know about the source address to review a refusal.
     func describeSource(_ attempt: inout Attempt, of lease: Lease) {
-        self.destination.compareSources(&attempt, of: lease)
+        self.destination.gate.compareSources(&attempt, of: lease)
         attempt.isAtSmartHost = self.hostRole == .smartHost
         attempt.isIncoming = lease.delivery.client == .stranger
         let isUnbound = self.sendingIP.address == nil && self.owner.routing.source.isEmpty
         attempt.usesUnstatedIPv6 = isUnbound && !self.host.address.isV4
         attempt.hasOtherFamily =
-            attempt.usesUnstatedIPv6 || isUnbound && self.destination.hasBothFamilies
+            attempt.usesUnstatedIPv6 || isUnbound && self.destination.sources.hasBothFamilies
         // A smart host counts the mail of a login, from whichever address it comes.
         if isUnbound, self.options.isRouted { attempt.mayShareAddress = true }
         attempt.isAtKnownProvider =
@@ -268,7 +289,7 @@ final class HostContact {
         let kind = FailureKind(judgement, reply, isSigned: attempt.mail[.signingDomain] != nil)
         let mayBeSPF = kind == .spf || kind == .unauthenticated && reply.mayConcernSPF
         guard mayBeSPF || kind == .hostName else { return false }
-        self.destination.compareSources(&attempt, of: lease)
+        self.destination.gate.compareSources(&attempt, of: lease)
         return attempt.substitute != .none
     }
 

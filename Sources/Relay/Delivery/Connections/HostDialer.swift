@@ -3,7 +3,7 @@
 // A failure ends the connection with a remedy that depends on whose fault it is. For example, a
 // refused connection leads to the next host, but a broken proxy leads to another proxy.
 //
-// See       Destination+Proxies.swift.
+// See       ProxySelector.
 
 import NIOCore
 import Networking
@@ -19,7 +19,7 @@ struct HostDialer {
     private var host: PlannedHost { self.contact.host }
 
     func dial(initializer: @escaping ChannelSetup) {
-        self.contact.destination.approach.symptom = .connection
+        self.contact.destination.handover.note(.connection)
         let routing = self.owner.routing
         if let path = self.host.socket {
             return self.dial(socket: path, initializer: initializer)
@@ -94,13 +94,14 @@ struct HostDialer {
         let isProxys = self.owner.proxies.note(
             missed: self.contact.destination.name, through: proxy,
             SOCKSFailure(failure.kind, "\(self.host.place): \(failure.detail)"))
+        let destination = self.contact.destination
         guard !self.connection.hasEnded,
-            !self.contact.destination.miss(self.host, through: proxy)
+            !destination.proxies.miss(self.host, through: proxy, at: destination)
         else {
             self.owner.trial?.note("failed: \(text)")
             return self.connection.leave()
         }
-        if isProxys { self.contact.destination.proxyTrials.excusesHosts = true }
+        if isProxys { destination.proxies.excuseHosts() }
         self.connection.leave(.nextHost, FailureTable.reply(at: .connect, .lost(text)))
     }
 }

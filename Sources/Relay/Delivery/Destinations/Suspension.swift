@@ -16,7 +16,7 @@ import SMTP
 /// Caches whether all mail of a queue group routes to one next host.
 struct GroupRouteCache {
     /// How long an answer is cached. A suspension lasts at least as long.
-    private static let answerAge = Destination.Limit.hostPause
+    private static let answerAge = HostSelector.Limit.pause
     private var answers: [String: (isWhole: Bool, until: NIODeadline)] = [:]
     /// Batches that wait for the queue's answer, by group.
     private var unsure: [String: [(batch: RecipientBatch, reply: Reply)]] = [:]

@@ -47,21 +47,3 @@ extension DeliveryLoop {
         return true
     }
 }
-
-extension Destination {
-    func ruleVerdict(for lease: Lease) -> Verdict? {
-        guard lease.delivery.work.throttling.ruledProviders.contains(self.provider.name) else {
-            return nil
-        }
-        return Verdict(ruledAt: self.provider.name, earlier: lease.delivery.throttling.earlier)
-    }
-
-    /// Checks the mail that has waited for the lookup, so that no connection is opened for it.
-    func returnRuledMail() {
-        for batch in self.take(where: { $0.lease.flatMap(self.ruleVerdict) != nil }) {
-            guard let verdict = batch.lease.flatMap(self.ruleVerdict) else { continue }
-            self.fileDeferred(batch)
-            self.owner.conclude(batch, verdict)
-        }
-    }
-}

@@ -1,8 +1,7 @@
 // SourceSelection.swift - keeps a lease from this node's addresses that its mail may not use.
 //
 // Takes     the charges; the source addresses of all nodes; the facts of the mail's last deferral.
-// Gives     the addresses that a destination leaves out; a verdict if this node has no usable one;
-//           the inputs for the judge's decisions about the source address.
+// Gives     the addresses that a destination leaves out; a verdict if this node has no usable one.
 // Cost      a first attempt at a provider without charges builds no list of addresses.
 // See       SourceChoice.swift and NodeJudge+Sources.swift, which have the rules.
 
@@ -106,31 +105,5 @@ extension DeliveryLoop {
         var verdict = Verdict(leaving: attempt, for: charge?.key ?? attempt.sourceKey)
         if !attempt.hasOtherSource, let charge { verdict = Verdict(pausedBy: charge, attempt) }
         self.loop.execute { [verdict] in self.end(leasePart, verdict) }
-    }
-}
-
-extension Destination {
-    /// Tells the attempt about the other addresses of its pool that reach one of these hosts.
-    func compareSources(_ attempt: inout Attempt, of lease: Lease) {
-        let families = Set(self.hosts.up(self.owner.now).map(\.planned.family))
-        let own = attempt.mail[.source]
-        let places = self.owner.places(for: lease, at: self.provider.name).filter {
-            $0.source == own || AddressFamily(source: $0.source).map(families.contains) ?? true
-        }
-        attempt.compare(with: places, charges: self.owner.judge.with { $0.charges })
-    }
-
-    /// Returns the verdict for mail that a throttle record stops, which costs no attempt. Returns
-    /// nil if the stop has ended.
-    func waitingVerdict(for lease: Lease, stoppedBy record: ThrottleRecord) -> Verdict? {
-        var attempt = self.owner.attempt(of: lease, at: self.provider.name, from: record.key.source)
-        guard let until = record.stop(at: attempt.time) else { return nil }
-        self.compareSources(&attempt, of: lease)
-        // The record for all nodes or for one family names no address that the mail could leave.
-        let isOfAddress = record.key.isOfNode || IPAddress(record.key.source) != nil
-        let isBound = self.key.source != nil || lease.keepsAddress || lease.opinion.isBound
-        let mayLeave = isOfAddress && (!isBound || ThrottleState(record).alerts)
-        return Verdict(
-            stoppedBy: record.key, record.verdict.reply, until: until, mayLeave: mayLeave, attempt)
     }
 }

@@ -28,7 +28,7 @@ struct LossDetector {
             self.write = (state, deadline, now)
             return false
         }
-        return now - write.since >= Approach.Limit.silence
+        return now - write.since >= NodeHandover.Limit.silence
     }
 }
 
@@ -39,7 +39,7 @@ struct NodeBlame {
     let contact: HostContact
 
     func noteSymptom(of failure: ClientFailure) {
-        self.contact.destination.approach.symptom =
+        let symptom: Symptom =
             switch failure.stage {
             case .startTLS, .handshake: .tls
             case .authentication: .signIn
@@ -47,13 +47,14 @@ struct NodeBlame {
                 .quit:
                 .connection
             }
+        self.contact.destination.handover.note(symptom)
         guard failure.speaker == .host, !failure.stage.isTransaction, failure.stage != .idle
         else { return }
         let judgement = self.contact.owner.routing.providers.judge(
             MaskedReply(failure.reply), at: .connect, provider: self.contact.sendingIP.key.provider,
             role: self.contact.hostRole)
         if judgement.replyClass.keepsAddress {
-            self.contact.destination.approach.keepsAddress = true
+            self.contact.destination.handover.bindToAddress()
         }
     }
 
@@ -75,7 +76,7 @@ struct NodeBlame {
         else { return }
         let proof: ReachReport.Proof = isRescued ? .rescued : result.isTaken ? .accepted : .answered
         self.contact.owner.leaseSource.report(
-            .reached(path, proof, seconds: self.contact.destination.approach.openingSeconds))
+            .reached(path, proof, seconds: self.contact.destination.handover.openingSeconds))
     }
 
     /// Says which node retries a deferred recipient, if this node may be the cause.

@@ -40,7 +40,7 @@ final class ProbeRun: Sendable {
         self.answer = answer
     }
 
-    fileprivate func add(_ result: Result) {
+    func add(_ result: Result) {
         switch result {
         case .reached: self.answer(nil)
         case .turnedAway(let failure):
@@ -71,16 +71,10 @@ extension Routing {
 }
 
 extension RecipientBatch {
-    fileprivate var probeRun: ProbeRun? {
+    var probeRun: ProbeRun? {
         if case .probe(let probe) = self.work { probe.run } else { nil }
     }
-}
 
-extension Destination {
-    /// Whether a waiting probe must show that full packets arrive.
-    var needsPadding: Bool { self.fresh.contains { $0.probeRun?.probe.symptom == .transfer } }
-
-    func endProbes(_ result: ProbeRun.Result) {
-        for batch in self.takeAll() { batch.probeRun?.add(result) }
-    }
+    /// Whether it is a probe that must show that full packets arrive.
+    var needsPadding: Bool { self.probeRun?.probe.symptom == .transfer }
 }

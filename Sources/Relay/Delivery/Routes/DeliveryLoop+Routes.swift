@@ -82,7 +82,7 @@ extension DeliveryLoop {
         guard self.trial == nil, !destination.isAbandoned, !destination.wasRefused,
             let fallback = self.routing.fallback(of: destination.host)
         else { return false }
-        if !destination.proxyTrials.excusesHosts {
+        if !destination.proxies.excusesHosts {
             self.noteBypassed(destination, reply)
             self.service?.openCircuit(for: destination.name)
         }
@@ -92,7 +92,7 @@ extension DeliveryLoop {
                 "destination": "\(destination.name)", "fallback": "\(fallback.name)",
                 "reply": "\(Self.text(reply))",
             ])
-        let passed = destination.takeForFallback()
+        let passed = self.takeForFallback(from: destination)
         for batch in destination.takeAll() { self.putOff(batch) }
         self.passToFallback(passed, from: destination)
         return true
@@ -134,7 +134,7 @@ extension DeliveryLoop {
                 "id": "\(lease.delivery.id.message.text)", "destination": "\(destination.name)",
                 "reply": "\(Self.text(verdict.reply))",
             ])
-        let waiting = step == .bypass ? destination.takeForFallback() : []
+        let waiting = step == .bypass ? self.takeForFallback(from: destination) : []
         self.passToFallback([batch] + waiting, from: destination)
         return true
     }
@@ -149,6 +149,17 @@ extension DeliveryLoop {
             at: Instant(self.now))
     }
 
+    /// Removes the waiting mail that no reply in this attempt keeps from a fallback. Recipient
+    /// probes stay, since a fallback need not know the mailboxes.
+    private func takeForFallback(from destination: Destination) -> [RecipientBatch] {
+        let isRouted = destination.hostOptions.isRouted
+        return destination.take { batch in
+            guard batch.lease != nil, !batch.wasRefused else { return false }
+            guard let last = batch.lastVerdict, last.kind == .deferred else { return true }
+            return last.allowsFallback(isRouted: isRouted)
+        }
+    }
+
     private func passToFallback(_ batches: [RecipientBatch], from destination: Destination) {
         self.pass(batches, from: destination) { host in
             // A host of earlier settings stays as it is, and `enqueue` gives its mail back.
@@ -156,25 +167,6 @@ extension DeliveryLoop {
                 let next = self.routing.fallback(of: host)
             else { return }
             host = self.service?.firstAvailable(from: next) ?? next
-        }
-    }
-}
-
-extension Destination {
-    /// The destination's host answers, but defers one message after another.
-    var defersAll: Bool { self.owner.failingHosts[self.name]?.judge.defersAll == true }
-
-    /// The destination's host defers one incoming message after another.
-    var defersIncoming: Bool { self.owner.failingHosts[self.name]?.judge.defersIncoming == true }
-
-    /// Removes the waiting mail that no reply in this attempt keeps from a fallback. Recipient
-    /// probes stay, since a fallback need not know the mailboxes.
-    fileprivate func takeForFallback() -> [RecipientBatch] {
-        let isRouted = self.hostOptions.isRouted
-        return self.take { batch in
-            guard batch.lease != nil, !batch.wasRefused else { return false }
-            guard let last = batch.lastVerdict, last.kind == .deferred else { return true }
-            return last.allowsFallback(isRouted: isRouted)
         }
     }
 }

@@ -2,7 +2,7 @@
 //
 // Why       a machine with both has two source addresses, and receivers judge each by itself.
 //           Refused mail that came back from the other one would look like evasion.
-// See       Destination+Families (the choice of hosts); Docs/Guides/Throttling.md#throttling.
+// See       HostSelector (the choice of hosts); Docs/Guides/Throttling.md#throttling.
 
 import Primitives
 import SMTP

@@ -39,13 +39,6 @@ extension DeliveryLoop {
         return queue
     }
 
-    func move(_ destination: Destination, to provider: Provider) {
-        self.leaveProvider(destination)
-        destination.provider = self.providerQueue(provider)
-        destination.provider.destinations.append(destination)
-        destination.chooseSendingIPs()
-    }
-
     func leaveProvider(_ destination: Destination) {
         let provider = destination.provider
         provider.destinations.removeAll { $0 === destination }

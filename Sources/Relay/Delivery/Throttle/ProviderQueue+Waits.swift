@@ -14,7 +14,7 @@ extension ProviderQueue {
     func waits(of ids: Set<DeliveryID>, _ now: NIODeadline) -> [LeaseWait] {
         // The mail of one pool shares the pool's addresses.
         var lines: [String: [Entry]] = [:]
-        for destination in self.destinations where !destination.sendingIPs.isEmpty {
+        for destination in self.destinations where !destination.sources.all.isEmpty {
             for batch in destination.moved + destination.fresh {
                 guard let id = batch.lease?.delivery.id else { continue }
                 lines[destination.key.pool, default: []].append((id, batch.turn, destination))
@@ -26,7 +26,7 @@ extension ProviderQueue {
         for line in lines.values where line.contains(where: { ids.contains($0.id) }) {
             for (rank, entry) in line.sorted(by: { $0.turn < $1.turn }).enumerated()
             where ids.contains(entry.id) && !running.contains(entry.id) {
-                guard let (cause, time) = entry.destination.wait(atRank: rank, now) else {
+                guard let (cause, time) = Self.wait(at: entry.destination, rank: rank, now) else {
                     continue
                 }
                 waits.append(LeaseWait(id: entry.id, cause: cause, time: time))
@@ -34,18 +34,18 @@ extension ProviderQueue {
         }
         return waits
     }
-}
 
-extension Destination {
     /// Returns nil if a connection is being opened for the message.
-    fileprivate func wait(atRank rank: Int, _ now: NIODeadline) -> (WaitCause, Duration)? {
-        let open = self.sendingIPs.filter { !$0.isStopped(at: now) }
-        let due = (open.isEmpty ? self.sendingIPs : open).compactMap(\.due).min() ?? now
+    private static func wait(at destination: Destination, rank: Int, _ now: NIODeadline) -> (
+        WaitCause, Duration
+    )? {
+        let open = destination.sources.all.filter { !$0.isStopped(at: now) }
+        let due = (open.isEmpty ? destination.sources.all : open).compactMap(\.due).min() ?? now
         let start = Duration.nanoseconds(max(now, due).uptimeNanoseconds - now.uptimeNanoseconds)
         guard !open.isEmpty else { return (.providerPaused, start) }
         let rates = open.compactMap(\.allowedPerSecond)
         let isThrottled = rates.count == open.count
-        if rank < self.connections.count(where: \.isOpening), start == .zero { return nil }
+        if rank < destination.connections.count(where: \.isOpening), start == .zero { return nil }
         let reached = open.reduce(0) { $0 + Double($1.reachedRate) } / 3600
         let perSecond = isThrottled ? rates.reduce(0, +) : reached
         let time = start + .seconds(perSecond > 0 ? Double(rank) / perSecond : 0)

@@ -131,7 +131,7 @@ final class ProviderQueue {
     /// Offers the idle connections of other destinations.
     func offerIdle(to destination: Destination) {
         guard self.destinations.count > 1 else { return }
-        for sendingIP in destination.sendingIPs {
+        for sendingIP in destination.sources.all {
             for connection in sendingIP.connections
             where destination.waiting > 0 && connection.isIdle
                 && connection.destination !== destination && self.mayClaim(destination, connection)
@@ -203,7 +203,7 @@ final class ProviderQueue {
             }
         }
         for destination in self.destinations where destination.key.source != nil {
-            destination.chooseSendingIPs()
+            destination.chooseSources()
         }
     }
 
@@ -252,8 +252,8 @@ extension ProviderQueue {
     }
 
     private func chooseSendingIPs(in pool: Pools.Pool) {
-        for destination in self.destinations where destination.pool?.name == pool.name {
-            destination.chooseSendingIPs()
+        for destination in self.destinations where destination.sources.pool?.name == pool.name {
+            destination.chooseSources()
         }
     }
 
@@ -267,10 +267,10 @@ extension ProviderQueue {
         where self.windows[pool.name]?.tick(in: pool, hasWaitingMail: hasWaitingMail) == true {
             self.chooseSendingIPs(in: pool)
         }
-        guard self.destinations.allSatisfy({ $0.sendingIPs.count < self.sendingIPs.count }) else {
+        guard self.destinations.allSatisfy({ $0.sources.all.count < self.sendingIPs.count }) else {
             return
         }
-        let chosen = Set(self.destinations.lazy.flatMap(\.sendingIPs).map { ObjectIdentifier($0) })
+        let chosen = Set(self.destinations.lazy.flatMap(\.sources.all).map { ObjectIdentifier($0) })
         self.sendingIPs.removeAll { sendingIP in
             guard !chosen.contains(ObjectIdentifier(sendingIP)), sendingIP.isUnused(now) else {
                 return false

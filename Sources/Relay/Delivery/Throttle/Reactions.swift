@@ -155,9 +155,9 @@ struct Reactions {
         _ reply: Reply, _ judgement: Judgement, at stage: ReplyStage, of batch: RecipientBatch
     ) -> Bool {
         guard let lease = batch.lease else { return false }
-        let others = self.destination.reachableHosts(self.owner.now).filter {
-            $0.planned.family == self.host.family
-                && $0.planned.address != self.host.address
+        let others = self.destination.hosts.reachable(self.owner.now).filter {
+            $0.family == self.host.family
+                && $0.address != self.host.address
         }
         let changesFamily = self.contact.origin.changesFamily(after: judgement)
         let isLasting = lease.probedCharge != nil || lease.earlierRefusal != nil
@@ -167,9 +167,9 @@ struct Reactions {
         }
         // In a pool, the next connection could come from another address, which would be evasion.
         if others.contains(where: {
-            !isLasting || self.owner.refusingHosts[$0.planned.address] == nil
+            !isLasting || self.owner.refusingHosts[$0.address] == nil
         }), !changesFamily, batch.tried.isEmpty, lease.probedCharge == nil,
-            self.destination.sendingIPs.count(where: { $0.carries(self.host.family) })
+            self.destination.sources.all.count(where: { $0.carries(self.host.family) })
                 == 1
         {
             return true
@@ -245,8 +245,8 @@ struct Reactions {
             !judgement.isStated
         else { return false }
         if case .pause = judgement.action { return true }
-        return self.destination.defersAll
-            || lease.isIncoming && self.destination.defersIncoming
+        guard let host = self.owner.failingHosts[self.destination.name] else { return false }
+        return host.judge.defersAll || lease.isIncoming && host.judge.defersIncoming
     }
 
     private func tell(_ reply: Reply, _ judgement: Judgement) {
@@ -288,7 +288,7 @@ struct Reactions {
             self.destination.move(
                 batch, from: self.host, self.contact.bound(verdict, of: lease))
         } else {
-            self.destination.fileDeferred(batch)
+            self.destination.filing.fileDeferred(batch)
             self.owner.conclude(
                 batch, self.contact.judged(verdict, judgement, of: lease, at: batch.positions[0]))
         }

@@ -251,7 +251,8 @@ final class SendingIP {
         let unused = self.connections.count {
             // A host that hangs must not keep the provider's other domains from connecting.
             let mayServe =
-                $0.destination === destination || now - $0.contact.begunAt < Approach.Limit.silence
+                $0.destination === destination
+                || now - $0.contact.begunAt < NodeHandover.Limit.silence
             return $0.isOpening && mayServe || $0.isIdle && $0.destination.hasWork(for: $0)
         }
         guard

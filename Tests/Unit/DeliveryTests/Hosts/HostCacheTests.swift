@@ -103,10 +103,10 @@ struct HostCacheTests {
     }
 
     @Test func `a pause of this process is no stall of the host`() {
-        var approach = Approach()
+        let handover = NodeHandover()
         let start = NIODeadline.uptimeNanoseconds(1)
         let seconds: [Int64] = [100, 101, 161, 162]
-        let waits = seconds.map { approach.waited(until: start + .seconds($0)) }
+        let waits = seconds.map { handover.waited(until: start + .seconds($0)) }
         let milliseconds: [Int64] = [0, 1000, 2250, 3250]
         #expect(waits == milliseconds.map(TimeAmount.milliseconds))
     }

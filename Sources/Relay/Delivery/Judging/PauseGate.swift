@@ -1,4 +1,4 @@
-// Destination+Pauses.swift - returns paused mail to the queue before a connection opens for it.
+// PauseGate.swift - returns paused mail to the queue before a connection opens for it.
 //
 // A provider that blocks us should not even see connections, except for one probe after each pause.
 // A "way" is a source address together with a host. A batch waits if all its ways are paused.
@@ -14,7 +14,12 @@ import QueueModel
 import SMTP
 import Throttle
 
-extension Destination {
+struct PauseGate {
+    let destination: Destination
+
+    private var owner: DeliveryLoop { self.destination.owner }
+    private var provider: ProviderQueue { self.destination.provider }
+
     func attempt(of lease: Lease, _ sendingIP: SendingIP, _ host: PlannedHost) -> Attempt {
         var attempt = self.owner.attempt(
             of: lease, at: sendingIP.key.provider, from: self.source(sendingIP, host))
@@ -60,12 +65,11 @@ extension Destination {
     func closedWay(of batch: RecipientBatch, _ now: NIODeadline) -> (SendingIP, PlannedHost)? {
         var closed: (SendingIP, PlannedHost)?
         for family in AddressFamily.allCases {
-            let host = self.hosts.hosts.first {
-                $0.planned.family == family && $0.downUntil <= now
-                    && self.may(batch, goTo: $0.planned, now)
+            let host = self.destination.hosts.up(now).first {
+                $0.family == family && self.destination.hosts.may(batch, goTo: $0, now)
             }
-            guard let host = host?.planned else { continue }
-            for sendingIP in self.sendingIPs
+            guard let host else { continue }
+            for sendingIP in self.destination.sources.all
             where sendingIP.carries(family) && !sendingIP.isStopped(at: now) {
                 guard self.isPaused(batch, sendingIP, host) else { return nil }
                 closed = closed ?? (sendingIP, host)
@@ -79,37 +83,31 @@ extension Destination {
     /// - Parameter isOpening: a connection is already being opened, so a probe needs no other.
     func nextAdmitted(isOpening: Bool, _ now: NIODeadline) -> RecipientBatch? {
         // A connection without mail cannot show that a provider accepts mail again.
-        if self.key.isProbe,
+        if self.destination.key.isProbe,
             self.owner.judge.pauses(of: self.provider.name).contains(where: {
-                [nil, self.name].contains($0.attributes[.route])
+                [nil, self.destination.name].contains($0.attributes[.route])
             })
         {
-            for batch in self.takeAll() { self.owner.giveBack(batch) }
+            for batch in self.destination.takeAll() { self.owner.giveBack(batch) }
         }
         func next() -> RecipientBatch? {
             let isNext = { (batch: RecipientBatch) in !isOpening || batch.lease?.probedCharge == nil
             }
-            return self.moved.first(where: isNext) ?? self.fresh.first(where: isNext)
-                ?? self.fresh.first
+            return self.destination.moved.first(where: isNext) ?? self.destination.fresh.first(
+                where: isNext)
+                ?? self.destination.fresh.first
         }
         guard let first = next(), self.closedWay(of: first, now) != nil else { return next() }
-        for batch in self.take(where: { self.closedWay(of: $0, now) != nil }) {
+        for batch in self.destination.take(where: { self.closedWay(of: $0, now) != nil }) {
             if let lease = batch.lease, let (sendingIP, host) = self.closedWay(of: batch, now),
                 let verdict = self.admit(lease, sendingIP, host)
             {
-                self.returnUntried(batch, verdict)
+                self.destination.returnUntried(batch, verdict)
             } else {
-                self.putBack(batch)
+                self.destination.putBack(batch)
             }
         }
         return next()
-    }
-
-    /// If another host has deferred the batch in this attempt, that reply is the result.
-    func returnUntried(_ batch: RecipientBatch, _ verdict: Verdict) {
-        self.fileDeferred(batch)
-        self.owner.conclude(
-            batch, batch.lastVerdict.flatMap { $0.kind == .deferred ? $0 : nil } ?? verdict)
     }
 
     private func source(_ sendingIP: SendingIP, _ host: PlannedHost) -> String {
@@ -121,7 +119,7 @@ extension Destination {
         -> Attempt?
     {
         guard self.owner.judge.isCharged(lease.delivery, at: sendingIP.key.provider),
-            self.hostOptions.dialect == .smtp
+            self.destination.hostOptions.dialect == .smtp
         else { return nil }
         var attempt = self.attempt(of: lease, sendingIP, host)
         let charges = self.owner.judge.with { $0.charges.covering(attempt.mail, at: attempt.time) }
@@ -140,5 +138,73 @@ extension Destination {
         return self.provider.stoppedRecords.first {
             [host.family.rawValue, self.source(sendingIP, host)].contains($0.key.source)
         }
+    }
+
+    /// Tells the attempt about the other addresses of its pool that reach one of these hosts.
+    func compareSources(_ attempt: inout Attempt, of lease: Lease) {
+        let families = Set(self.destination.hosts.up(self.owner.now).map(\.family))
+        let own = attempt.mail[.source]
+        let places = self.owner.places(for: lease, at: self.provider.name).filter {
+            $0.source == own || AddressFamily(source: $0.source).map(families.contains) ?? true
+        }
+        attempt.compare(with: places, charges: self.owner.judge.with { $0.charges })
+    }
+
+    func verdict(for lease: Lease, stoppedBy record: ThrottleRecord) -> Verdict {
+        if let waiting = self.waitingVerdict(for: lease, stoppedBy: record) { return waiting }
+        var verdict = record.verdict
+        if self.destination.key.source != nil || self.destination.key.family != nil
+            || lease.keepsAddress
+            || lease.opinion.isBound
+        {
+            verdict.facts = lease.delivery.throttling.earlier
+            verdict.facts[number: .nextNode] = nil
+        }
+        return verdict
+    }
+
+    /// Returns the verdict for mail that a throttle record stops, which costs no attempt. Returns
+    /// nil if the stop has ended.
+    private func waitingVerdict(for lease: Lease, stoppedBy record: ThrottleRecord) -> Verdict? {
+        var attempt = self.owner.attempt(of: lease, at: self.provider.name, from: record.key.source)
+        guard let until = record.stop(at: attempt.time) else { return nil }
+        self.compareSources(&attempt, of: lease)
+        // The record for all nodes or for one family names no address that the mail could leave.
+        let isOfAddress = record.key.isOfNode || IPAddress(record.key.source) != nil
+        let isBound =
+            self.destination.key.source != nil || lease.keepsAddress || lease.opinion.isBound
+        let mayLeave = isOfAddress && (!isBound || ThrottleState(record).alerts)
+        return Verdict(
+            stoppedBy: record.key, record.verdict.reply, until: until, mayLeave: mayLeave, attempt)
+    }
+
+    // MARK: - Standing rules; see RuledMail.swift
+
+    func ruleVerdict(for lease: Lease) -> Verdict? {
+        guard lease.delivery.work.throttling.ruledProviders.contains(self.provider.name) else {
+            return nil
+        }
+        return Verdict(ruledAt: self.provider.name, earlier: lease.delivery.throttling.earlier)
+    }
+
+    /// Checks the mail that has waited for the lookup, so that no connection is opened for it.
+    func returnRuledMail() {
+        for batch in self.destination.take(where: { $0.lease.flatMap(self.ruleVerdict) != nil }) {
+            guard let verdict = batch.lease.flatMap(self.ruleVerdict) else { continue }
+            self.destination.filing.fileDeferred(batch)
+            self.owner.conclude(batch, verdict)
+        }
+    }
+}
+
+extension ThrottleRecord {
+    /// For mail that is not attempted because of this record.
+    var verdict: Verdict {
+        let who = self.key.senderDomain.map(String.init) ?? self.key.source
+        let why =
+            self.reason.map { "is paused after: \($0.summary)" }
+            ?? "has used today's warm-up allowance"
+        let text = "mail \(who.isEmpty ? "" : "from \(who) ")to \(self.key.provider) \(why)"
+        return Verdict(.deferred, Reply(451, EnhancedCode(4, 7, 0), text))
     }
 }

@@ -1,4 +1,4 @@
-// Destination+Proxies.swift - chooses a connection's SOCKS5 proxy, and handles its failures.
+// ProxySelector.swift - chooses a connection's SOCKS5 proxy, and handles its failures.
 //
 // A broken proxy looks like a broken mail host, but must not stop the mail for that host. Each
 // connection takes the healthiest proxy of its source address. An address with proxies never
@@ -24,29 +24,33 @@ import Networking
 import Primitives
 import Settings
 
-/// Each destination stores the recent failures of its proxies here.
-struct ProxyTrials {
+/// Each destination has one, with the recent failures of its proxies. Confined to its loop.
+final class ProxySelector {
     /// This many proxies try a host before the host counts as unreachable.
-    static let perHost = 3
+    private static let perHost = 3
 
-    fileprivate var misses: [(proxy: Settings.Proxy, host: IPAddress, until: NIODeadline)] = []
-    /// This many proxy checks are under way to decide about a host. No connection opens meanwhile.
-    fileprivate(set) var checks = 0
-    /// Since the last connection, a host was given up through a proxy that is doubted.
-    var excusesHosts = false
-
-    fileprivate func hasMissed(_ host: PlannedHost, _ proxy: Settings.Proxy, _ now: NIODeadline)
-        -> Bool
-    {
-        self.misses.contains {
-            $0.proxy == proxy && $0.host == host.address && $0.until > now
-        }
-    }
-}
-
-extension Destination {
     /// A standing says how good a proxy is for one host. The best standing comes first.
     private enum Standing: Comparable { case sound, avoided, missed, down }
+
+    private unowned let owner: DeliveryLoop
+    private var misses: [(proxy: Settings.Proxy, host: IPAddress, until: NIODeadline)] = []
+    private var checks = 0
+    /// Since the last connection, a host was given up through a proxy that is doubted.
+    private(set) var excusesHosts = false
+
+    init(owner: DeliveryLoop) { self.owner = owner }
+
+    /// A check of a proxy is under way to decide about a host. No connection opens meanwhile.
+    var isChecking: Bool { self.checks > 0 }
+
+    func excuseHosts() { self.excusesHosts = true }
+
+    func endExcuse() { self.excusesHosts = false }
+
+    private func hasMissed(_ host: PlannedHost, _ proxy: Settings.Proxy, _ now: NIODeadline) -> Bool
+    {
+        self.misses.contains { $0.proxy == proxy && $0.host == host.address && $0.until > now }
+    }
 
     /// Returns the best proxy of the sending IP's address, or nil if the address has no proxy.
     private func way(
@@ -55,7 +59,7 @@ extension Destination {
         self.owner.routing.pools.proxies(of: sendingIP.address).map { proxy in
             let health = self.owner.proxies.health(of: proxy)
             if health.outage != nil { return (proxy, .down) }
-            if self.proxyTrials.hasMissed(host, proxy, self.owner.now) { return (proxy, .missed) }
+            if self.hasMissed(host, proxy, self.owner.now) { return (proxy, .missed) }
             return (proxy, health.isAvoided(at: SystemClock.bootTime()) ? .avoided : .sound)
         }.min { $0.standing < $1.standing }
     }
@@ -73,20 +77,24 @@ extension Destination {
     }
 
     /// - Returns: whether another proxy should try the host.
-    func miss(_ host: PlannedHost, through proxy: Settings.Proxy) -> Bool {
+    func miss(_ host: PlannedHost, through proxy: Settings.Proxy, at destination: Destination)
+        -> Bool
+    {
         let now = self.owner.now
-        self.proxyTrials.misses.removeAll {
+        self.misses.removeAll {
             $0.until <= now || $0.proxy == proxy && $0.host == host.address
         }
-        self.proxyTrials.misses.append((proxy, host.address, now + Limit.hostPause))
-        let open = self.sendingIPs.filter { $0.reaches(host.address) && !$0.isStopped(at: now) }
-        if self.proxyTrials.misses.count(where: { $0.host == host.address }) < ProxyTrials.perHost,
+        self.misses.append((proxy, host.address, now + HostSelector.Limit.pause))
+        let open = destination.sources.all.filter {
+            $0.reaches(host.address) && !$0.isStopped(at: now)
+        }
+        if self.misses.count(where: { $0.host == host.address }) < Self.perHost,
             !self.withBestProxies(open, to: host).isEmpty
         {
             return true
         }
         // From here on the host's pause decides, and an operator's retry can end that.
-        self.proxyTrials.misses.removeAll { $0.host == host.address }
+        self.misses.removeAll { $0.host == host.address }
         return false
     }
 
@@ -95,12 +103,12 @@ extension Destination {
         guard let proxy = connection.contact.proxy, !connection.wasRefusedByHost,
             self.owner.trial == nil
         else { return blame() }
-        self.proxyTrials.checks += 1
-        let owner = self.owner
+        self.checks += 1
+        let (owner, destination) = (self.owner, connection.destination)
         owner.proxies.check(proxy).hop(to: owner.loop).assumeIsolated().whenSuccess { works in
-            self.proxyTrials.checks -= 1
+            self.checks -= 1
             if works { blame() }
-            owner.pumpSoon(self)
+            owner.pumpSoon(destination)
         }
     }
 }
