@@ -19,6 +19,7 @@ final class HostSession: ChannelInboundHandler {
     let node: String
     let source: String
     let domain: String
+    let address: IPAddress
     private let servers: MailServers
     /// The recipient of the last `RCPT`.
     private(set) var recipient = ""
@@ -41,6 +42,8 @@ final class HostSession: ChannelInboundHandler {
         self.node = near.process.name
         self.source = source
         self.domain = servers.domain(at: host)
+        self.address = host
+        servers.whenDialled(self)
         servers.truth.connectionBegan(self)
         near.whenReleased = { servers.truth.connectionEnded(self) }
         near.whenFlushed = { [unowned near] in self.watch($0, guardedFor: near.userTimeout) }

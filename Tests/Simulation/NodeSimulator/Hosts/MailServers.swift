@@ -34,6 +34,17 @@ final class MailServers {
     /// What becomes of an attempt to connect.
     enum Reception { case accepted, refused, dropped }
 
+    /// How one address of a host behaves, whatever the host's mode.
+    enum Address {
+        case answers, refuses, drops
+        /// It accepts connections, and never greets.
+        case mute
+        case greets(after: Duration)
+        /// It answers every recipient with 451.
+        case defers
+    }
+
+    static let addressesMax = 8
     static let port = 25
     /// A route leads this domain's mail to a host of the same name.
     static let routed = "hub.example"
@@ -50,6 +61,9 @@ final class MailServers {
     var script: (Stage, HostSession) -> Answer? = { _, _ in nil }
     /// Each domain also has the backup host `mx.backup.DOMAIN`.
     var hasBackups = false
+    /// The hosts of these domains have several addresses. Any other host has one, which answers.
+    var addresses: [String: [Address]] = [:]
+    var whenDialled: (HostSession) -> Void = { _ in }
     var reception = Reception.accepted
     /// The host of `routed` refuses every node's connections.
     var isRouteDown = false {
@@ -73,6 +87,18 @@ final class MailServers {
     func address(of domain: String) -> IPAddress {
         if !self.domains.contains(domain) { self.domains.append(domain) }
         return IPAddress(v4: 0xC633_6400 + UInt32(self.domains.firstIndex(of: domain) ?? 0))
+    }
+
+    /// A host's addresses differ in their third part.
+    func allAddresses(of domain: String) -> [IPAddress] {
+        let last = UInt32(self.address(of: domain).bytes[3])
+        return (0..<self.addresses[domain, default: [.answers]].count).map {
+            IPAddress(v4: 0xC633_6400 + UInt32($0) << 8 + last)
+        }
+    }
+
+    private func behaviour(in session: HostSession) -> Address {
+        self.addresses[session.domain]?[Int(session.address.bytes[2]) - 0x64] ?? .answers
     }
 
     func domain(at address: IPAddress) -> String { self.domains[Int(address.bytes[3])] }
@@ -103,7 +129,11 @@ final class MailServers {
         let sickness = self.world.sicknesses[session.node]
         if sickness == .portDropped { return .dropped }
         if sickness == .portRefused || self.mode(session.domain) == .refuses { return .refused }
-        return self.reception
+        switch self.behaviour(in: session) {
+        case .refuses: return .refused
+        case .drops: return .dropped
+        case .answers, .mute, .greets, .defers: return self.reception
+        }
     }
 
     /// Returns the time that a final dot spends on the way, beyond the network's latency.
@@ -119,6 +149,12 @@ final class MailServers {
             return Answer(reply: nil, wait: .seconds(600))
         }
         if let answer = self.script(stage, session) { return answer }
+        switch (self.behaviour(in: session), stage) {
+        case (.mute, .greeting): return Answer(reply: nil, wait: .seconds(3600))
+        case (.greets(let delay), .greeting): return .usual(at: stage, after: delay)
+        case (.defers, .recipient): return Answer(reply: Reply(451, EnhancedCode(4, 3, 0), "later"))
+        case _: break
+        }
         let mode = self.mode(session.domain)
         switch stage {
         case .greeting:

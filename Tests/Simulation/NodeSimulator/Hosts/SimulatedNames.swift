@@ -27,8 +27,8 @@ struct SimulatedNames: @unchecked Sendable {
                 self.answer(found, denial: .noDomain, failure: MXAnswer.failed, on: loop, done)
             },
             addresses: { host, _, loop, done in
-                let address = self.servers.address(of: String(host.trimmingPrefix("mx.")))
-                let found = AddressAnswer.addresses([address], secure: false)
+                let addresses = self.servers.allAddresses(of: String(host.trimmingPrefix("mx.")))
+                let found = AddressAnswer.addresses(addresses, secure: false)
                 self.answer(found, denial: .noDomain, failure: AddressAnswer.failed, on: loop, done)
             })
         service.findsNames = { $1(self.sickness != .dnsLying) }

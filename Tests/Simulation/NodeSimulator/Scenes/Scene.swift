@@ -3,7 +3,7 @@
 // A scene needs minutes of a cluster's time, and its checks depend on the order of events. In
 // virtual time it takes about a second, and each seed gives another order.
 //
-// See       PauseScenes.swift; HostScenes.swift.
+// See       PauseScenes.swift; HostScenes.swift; AddressScenes.swift.
 
 import Primitives
 import SMTP
@@ -11,11 +11,15 @@ import Settings
 
 package enum Scene: String, CaseIterable, Sendable {
     case blocked, publishedWait, misconfiguredBackup, silentBackup, slowGreeting, freshMail
+    case silentExchanger, silentSmartHost, deadDomain, deferringAddress, oneLiveAddress,
+        slowSmartHost
 
-    fileprivate var nodes: Int {
+    fileprivate func nodes(seed: UInt64) -> Int {
         switch self {
         case .blocked, .publishedWait, .slowGreeting, .freshMail: 3
-        case .misconfiguredBackup, .silentBackup: 1
+        case .misconfiguredBackup, .silentBackup, .deferringAddress, .oneLiveAddress: 1
+        case .silentExchanger, .silentSmartHost, .deadDomain, .slowSmartHost:
+            seed.isMultiple(of: 3) ? 3 : 1
         }
     }
 }
@@ -34,6 +38,7 @@ final class Stage {
     let servers: MailServers
     private let run: SimulationRun
     private(set) var steps: [Step] = []
+    private(set) var dials: [HostSession] = []
     /// The script returns nil for the usual answer.
     var script: (MailServers.Stage, HostSession) -> MailServers.Answer? = { _, _ in nil }
     private var sent = 0
@@ -42,6 +47,7 @@ final class Stage {
         self.run = run
         self.truth = truth
         self.servers = run.start(truth)
+        self.servers.whenDialled = { [unowned self] in self.dials.append($0) }
         self.servers.script = { [unowned self] stage, session in
             self.steps.append(Step(stage: stage, time: self.now, session: session))
             return self.script(stage, session)
@@ -94,8 +100,15 @@ final class Stage {
 
 extension SimulationRun {
     func run(_ scene: Scene, in world: World) -> RunReport {
-        var scenario = Scenario(nodes: scene.nodes)
+        var scenario = Scenario(nodes: scene.nodes(seed: self.seed))
         if scene == .blocked { scenario.adjust = Stage.pauseAfterBlock }
+        if scene == .silentSmartHost || scene == .slowSmartHost {
+            scenario.adjust = Stage.routeWithFallback
+        }
+        // With a single connection, the addresses can only be tried one after the other.
+        if [.silentExchanger, .silentSmartHost, .deadDomain].contains(scene), self.seed % 3 == 2 {
+            scenario.connectionsPerDestination = 1
+        }
         let stage = Stage(self, Truth(world, scenario))
         switch scene {
         case .blocked: stage.playBlocked()
@@ -104,6 +117,11 @@ extension SimulationRun {
         case .silentBackup: stage.playSilentBackup()
         case .slowGreeting: stage.playSlowGreeting()
         case .freshMail: stage.playFreshMail()
+        case .silentExchanger, .silentSmartHost: stage.playSilentHost()
+        case .deadDomain: stage.playDeadDomain()
+        case .deferringAddress: stage.playDeferringAddress()
+        case .oneLiveAddress: stage.playOneLiveAddress()
+        case .slowSmartHost: stage.playSlowSmartHost()
         }
         stage.expect(!stage.truth.mail.contains(where: \.isReport), "a message bounces")
         return self.end(stage.truth)

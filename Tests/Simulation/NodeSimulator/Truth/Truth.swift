@@ -14,6 +14,7 @@ import QueueModel
 import Raft
 import Replication
 import SMTP
+import Settings
 import Spool
 import Tables
 
@@ -81,6 +82,8 @@ final class Truth: @unchecked Sendable {
     let world: World
     let scenario: Scenario
     let routes: RouteTable
+    /// The most next hops that one attempt may try.
+    let hops: Int
     private(set) var nodes: [SimulatedNode] = []
     /// Every committed entry, applied once.
     var queue = MailQueue()
@@ -131,6 +134,8 @@ final class Truth: @unchecked Sendable {
     var dotCounts: [String: Int] = [:]
     /// The nodes have not closed these connections to mail servers.
     var connections: [HostSession] = []
+    /// The present leases, with the sweep that first saw each. The keys are only looked up.
+    var leases: [DeliveryID: (holder: SessionID, since: Instant)] = [:]
     var counts: [Count: Int] = [:]
     var tables = TableTruth()
     var erasures = ErasureTruth()
@@ -142,7 +147,9 @@ final class Truth: @unchecked Sendable {
     init(_ world: World, _ scenario: Scenario) {
         self.world = world
         self.scenario = scenario
-        self.routes = RouteTable(scenario.settings(0, nil))
+        let settings = scenario.settings(0, nil)
+        self.routes = RouteTable(settings)
+        self.hops = 1 + (settings.routes.map(\.fallbacks.count).max() ?? 0)
         guard scenario.hasErasures else { return }
         self.tables.counted.formUnion([
             KeptMessage.table.id, KeptCopy.table.id, HistoryErasure.table.id,
@@ -204,6 +211,7 @@ final class Truth: @unchecked Sendable {
         }
         for place in self.live { self.checkCopies(self.mail[place].queueID, "in passing") }
         self.checkKeptBodies()
+        self.checkLeaseTimes()
         for session in self.queue.roster.openSessions {
             let count =
                 self.queue.leases(of: session).count

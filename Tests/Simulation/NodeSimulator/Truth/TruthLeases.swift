@@ -1,4 +1,5 @@
-// TruthLeases.swift - who may deliver, by its own belief and by the committed state (invariant 6).
+// TruthLeases.swift - who may deliver, by its own belief and by the committed state (invariant 6),
+// and for how long (invariant 22).
 
 import Cluster
 import MailQueue
@@ -10,6 +11,25 @@ import Settings
 import Spool
 
 extension Truth {
+    /// An attempt has ten minutes at each next hop. The simulated transactions need less than one.
+    static let leaseTime = Duration.seconds(660)
+
+    /// Every lease ends in time: with an outcome, or by its return to the queue.
+    func checkLeaseTimes() {
+        let (now, earlier) = (self.world.timeline.now, self.leases)
+        self.leases = [:]
+        for session in self.queue.roster.openSessions {
+            for delivery in self.queue.leases(of: session) {
+                let since =
+                    earlier[delivery].flatMap { $0.holder == session ? $0.since : nil } ?? now
+                self.leases[delivery] = (session, since)
+                self.check(
+                    22, now - since <= Self.leaseTime * self.hops,
+                    "the lease of \(delivery.message.text) has no outcome after \(now - since)")
+            }
+        }
+    }
+
     /// A node's leases hold only while its session is open for all. The holder's time must be over
     /// before the leader's, however fast or slow their clocks are.
     func checkLease(of node: SimulatedNode) {
