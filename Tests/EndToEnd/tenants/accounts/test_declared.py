@@ -18,7 +18,8 @@ class DeclaringRig(Rig):
         relay.settings["relay"]["allow"] += [OFFICE, PLANT]
 
     def apply(self, *accounts: Table, options: str = "--yes") -> subprocess.CompletedProcess[str]:
-        (file := self.folder / "cluster.toml").write_text(toml({"account": list(accounts)}))
+        settings = {"account": list(accounts)} if accounts else {"delivery": {"expire": "4d"}}
+        (file := self.folder / "cluster.toml").write_text(toml(settings))
         ended = self.relay.run("config", "apply", str(file), options)
         # The warnings are a part of the difference.
         ended.stderr += ended.stdout
@@ -46,7 +47,7 @@ def test_both_ways_give_the_same_account(rig: DeclaringRig) -> None:
     rig.start()
     stated = {"rate": "5/m", "max_queued_bytes": "5MB", "keep_content": "3650d",
               "keep_content_bytes": "1GB", "reports": "events", "stream": "bulk"}
-    for kind, clients in (("customer", {}), ("own", {"users": "jo"})):
+    for kind, clients in (("customer", {}), ("own", {"from": "a.test"})):
         options = stated | clients
         table = options | {name: [value] for name, value in clients.items()}
         rig.exits(rig.apply({"name": f"{kind}-file"} | table), 0)
@@ -119,7 +120,7 @@ def test_a_removal_ends_access_and_deletes_nothing(rig: DeclaringRig) -> None:
     rig.equal("the key once it is declared again", app.request("/v1/account").status, 200)
     rig.begins(rig.offer(OFFICE, "a@shop.test", "left@far.test"), "RCPT: 550")
     rig.exits(rig.apply({"name": "shop"}), 0)
-    rig.exits(rig.apply({"name": "other"}), 0)
+    rig.exits(rig.apply(), 0)
     node.command("account", "update", "shop", "--enable", "--networks", OFFICE)
     rig.exits(rig.apply({"name": "third"}), 0)
     rig.equal("the key once commands have the account", app.request("/v1/account").status, 200)
@@ -189,11 +190,11 @@ def test_no_customer_inherits_from_another(rig: DeclaringRig) -> None:
         rig.exits(rig.apply({"name": "shop", "keep_suppressions": keeps}), 0)
         wait_for("the row", lambda: node.call("account resume shop").returncode == 0)
         rig.equal("the list", listed(), ["left@far.test"] if keeps else [])
-        rig.exits(rig.apply({"name": "other"}), 0)
+        rig.exits(rig.apply(), 0)
         node.command("account", "delete", "shop", "--no-keep-suppressions", "--yes")
     with rig.case("a removed own account keeps its name"):
         rig.exits(rig.apply({"name": "shop", "own": True}), 0)
-        rig.exits(rig.apply({"name": "other"}), 0)
+        rig.exits(rig.apply(), 0)
         rig.exits(node.call("account create shop"), 65, "account delete shop")
         node.command("account", "delete", "shop", "--yes")
     with rig.case("an own account takes a customer's list over only on request"):

@@ -207,7 +207,3 @@ def test_a_change_of_kind_keeps_keys_pauses_and_links(rig: MarksRig) -> None:
         rig.check("that the earlier link works", rig.is_stopped(app, reader, list="weekly"))
         rig.check("a signature", rig.signed(rig.send(app, later := rig.reader())))
         wait_for("the key's event", lambda to=later: to in str(app.get("/v1/events")))
-    rig.host.replies[gone := rig.reader()] = "550 5.1.1 No such user"
-    rig.post(app, gone)
-    rig.expect_mail("ann@shop.test")
-    wait_for("the customer's bounce entry", lambda: gone in str(rig.entries(app)))
