@@ -34,6 +34,7 @@ package struct OwnerGuard: Sendable {
         let accounts = try await self.node.readRows(AccountRow.self).all()
         let domains = try await self.node.readRows(SigningDomain.self).all()
         var before = Ownership(old, accounts)
+        before.addDeclared(accounts)
         before.addDeclarations(of: old)
         before.addRows(try await self.node.readRows(APIKey.self).all(), domains)
         var after = Ownership(new, accounts)
@@ -145,7 +146,10 @@ extension Ownership.Move {
             return "a token stays with its owner, so keep the name or generate a new token"
         }
         guard self.cause != .precedence else {
-            return "first take it from \(self.from), or keep that account before \(self.to)"
+            return "first take it from \(self.from), or declare \(self.to) after that account"
+        }
+        guard self.cause != .declaration else {
+            return "name it in the new [[account]], or first take it away with account update"
         }
         guard self.cause != .removal else {
             return "removing or renaming \(self.from) would end its restrictions, its pause and "

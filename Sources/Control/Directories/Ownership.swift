@@ -26,6 +26,13 @@ struct Ownership {
         case domain(String)
         /// Many accounts may use one name or one URL.
         case webhook(name: String, url: String)
+
+        fileprivate var isClient: Bool {
+            switch self {
+            case .user, .localUser, .network: true
+            case .key, .domain, .webhook: false
+            }
+        }
     }
 
     struct Move: Equatable {
@@ -36,6 +43,8 @@ struct Ownership {
             case removal
             /// The account still names the client, but another account now comes first.
             case precedence
+            /// A new declaration replaces the options that commands have set, and omits the client.
+            case declaration
         }
 
         let object: Object
@@ -45,8 +54,9 @@ struct Ownership {
         let cause: Cause
     }
 
-    /// The accounts that are neither disabled nor deleted.
-    private var accounts: Set<String> = []
+    /// The accounts of the settings, and the enabled accounts of the commands.
+    private let declared: Set<String>
+    private let created: Set<String>
     private var objects: [Object] = []
     /// The accounts that name each object, in the order of their precedence. Never iterated.
     private var claims: [Object: [String]] = [:]
@@ -60,12 +70,21 @@ struct Ownership {
         let created = rows.filter {
             $0.life == .active && !$0.isDeclared && !$0.isDisabled && !declared.contains($0.name)
         }
-        self.accounts = declared.union(created.map(\.name))
+        self.declared = declared
+        self.created = Set(created.map(\.name))
         let withClients = created.filter(\.options.hasClients)
         for row in withClients.sorted(by: { ($0.createdAt, $0.name) < ($1.createdAt, $1.name) }) {
             self.addClients(row.options, of: row.name)
         }
         for account in settings.accounts { self.addClients(account.options, of: account.name) }
+    }
+
+    /// Adds the accounts that only their rows declare, because this node's settings are outdated
+    /// or lost.
+    mutating func addDeclared(_ rows: [AccountRow]) {
+        for row in rows where row.life == .active && row.isDeclared && self.lacks(row.name) {
+            self.addClients(row.options, of: row.name)
+        }
     }
 
     private mutating func addClients(_ options: AccountOptions, of name: String) {
@@ -117,7 +136,8 @@ struct Ownership {
     }
 
     private func lacks(_ owner: String) -> Bool {
-        !owner.isEmpty && Platform.name(ofOwner: owner) == nil && !self.accounts.contains(owner)
+        !owner.isEmpty && Platform.name(ofOwner: owner) == nil
+            && !self.declared.contains(owner) && !self.created.contains(owner)
     }
 
     /// The account that a client gets, or an empty name.
@@ -132,31 +152,39 @@ struct Ownership {
     /// Returns what leaves an account. An object that has had no account loses nothing by a move.
     func moves(to next: Ownership) -> [Move] {
         self.objects.compactMap { object in
-            let before = self.claims[object] ?? []
-            let after = next.claims[object] ?? []
-            let from: String
-            let to: String?
-            switch object {
-            case .user, .localUser, .network:
-                from = self.account(ofClient: object)
-                // A wider network of another account has hidden this one, and is compared itself.
-                to = before.contains(from) ? next.account(ofClient: object) : nil
-            case .key:
-                from = before[0]
-                to = after.first
-            case .domain, .webhook:
-                // What several accounts share, or what its account keeps, does not move.
-                let owners = before.filter { !$0.isEmpty }
-                guard owners.count == 1, next.lacks(owners[0]) || !after.contains(owners[0]) else {
-                    return nil
-                }
-                from = owners[0]
-                to = after.first { !before.contains($0) }
+            guard let (from, to) = self.owners(of: object, next), to != from, !from.isEmpty else {
+                return nil
             }
-            guard let to, to != from, !from.isEmpty else { return nil }
-            let cause: Move.Cause =
-                next.lacks(from) ? .removal : after.contains(from) ? .precedence : .stated
+            let cause = self.cause(ofTaking: object, from: from, next)
             return Move(object: object, from: from, to: to, cause: cause)
         }
+    }
+
+    private func owners(of object: Object, _ next: Ownership) -> (from: String, to: String)? {
+        let before = self.claims[object] ?? []
+        let after = next.claims[object] ?? []
+        switch object {
+        case .user, .localUser, .network:
+            let (from, to) = (self.account(ofClient: object), next.account(ofClient: object))
+            // Otherwise a wider network hides this one, and is compared itself.
+            return before.contains(from) || after.contains(to) ? (from, to) : nil
+        case .key:
+            return after.first.map { (before[0], $0) }
+        case .domain, .webhook:
+            // What several accounts share, or what its account keeps, does not move.
+            let owners = before.filter { !$0.isEmpty }
+            guard owners.count == 1, next.lacks(owners[0]) || !after.contains(owners[0]) else {
+                return nil
+            }
+            return after.first { !before.contains($0) }.map { (owners[0], $0) }
+        }
+    }
+
+    private func cause(ofTaking object: Object, from name: String, _ next: Ownership) -> Move.Cause
+    {
+        if next.lacks(name) { return .removal }
+        if next.claims[object]?.contains(name) == true { return .precedence }
+        let isNewlyDeclared = next.declared.contains(name) && self.created.contains(name)
+        return isNewlyDeclared && object.isClient ? .declaration : .stated
     }
 }

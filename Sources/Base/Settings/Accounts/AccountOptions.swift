@@ -48,8 +48,11 @@ package struct AccountOptions: SettingsTable {
 
     package var isOwn: Bool { self.own ?? (self.hasClients || !self.from.isEmpty) }
 
-    /// Whether only its clients make this one of the operator's own accounts.
-    package var isOwnByClients: Bool { self.own == nil && self.hasClients && self.from.isEmpty }
+    /// Clients alone do not make a new account own if it has a domain, since they could then send
+    /// from any domain.
+    package func beginsAsOwn(hasDomain: Bool) -> Bool {
+        self.own ?? (!self.from.isEmpty || self.hasClients && !hasDomain)
+    }
 
     package var complaintsStopAll: Bool { self.complaints.map { $0 == .all } ?? !self.isOwn }
 

@@ -19,12 +19,11 @@ extension Settings {
         Dictionary(self.accounts.map { ($0.name, $0.options) }) { first, _ in first }
     }
 
-    /// The declared accounts that are the operator's own when they are created. Clients alone do
-    /// not make an account own if it has domains, since its clients could then use any domain.
+    /// The declared accounts that are the operator's own when they are created.
     package var accountsThatBeginAsOwn: Set<String> {
         let withDomains = Set(self.domains.map(\.account))
         let own = self.accounts.filter {
-            $0.options.isOwn && !($0.options.isOwnByClients && withDomains.contains($0.name))
+            $0.options.beginsAsOwn(hasDomain: withDomains.contains($0.name))
         }
         return Set(own.map(\.name))
     }

@@ -29,15 +29,17 @@ enum AccountKind {
         return batch
     }
 
-    /// Returns why the account cannot get a domain yet. A domain suggests a customer, and then the
+    /// Returns why the account cannot have a domain. A domain suggests a customer, and then the
     /// account's clients must not go on sending from all domains.
     static func objection(toDomainOf row: AccountRow) -> String? {
-        guard row.life == .active, row.isOwnByClients, row.options.from.isEmpty else { return nil }
+        guard row.life == .active, row.isOwnByDefault, row.options.hasClients,
+            row.options.from.isEmpty
+        else { return nil }
         let step =
             row.isDeclared
             ? "state own = false in its [[account]] to limit them to its domains, or own = true"
             : "run posthouse account update \(row.name) with --no-own to limit them to its "
                 + "domains, or with --own"
-        return "the users and networks of \(row.name) may send from any domain; first \(step)"
+        return "the users and networks of \(row.name) could send from any domain; first \(step)"
     }
 }

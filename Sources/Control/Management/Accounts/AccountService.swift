@@ -156,8 +156,8 @@ package final class AccountService: Sendable {
             account.isMadeByPlatform = true
         }
         try await self.apply(request.limits, to: &account, within: platform?.row)
-        if account.isOwn, request.limits.options["own"] == nil, account.options.from.isEmpty {
-            account.isOwnByClients = await self.node.peekLevel() >= FeatureLevel.statedKinds
+        if account.isOwn, request.limits.options["own"] == nil {
+            account.isOwnByDefault = await self.node.peekLevel() >= FeatureLevel.statedKinds
         }
         var former = try await self.current(account: name)
         let taken = APIError(.accountExists, "the name \(name) is taken")
@@ -214,6 +214,18 @@ package final class AccountService: Sendable {
                 + "--account \(old.name)")
     }
 
+    /// - Parameter getsDomain: the same change declares a domain for the account.
+    func refuseUnstatedKind(of account: AccountRow, getsDomain: Bool = false) async throws {
+        guard let objection = AccountKind.objection(toDomainOf: account) else { return }
+        let domains = try await self.node.readRows(SigningDomain.self).all(prefix: account.key)
+        let hasDomain = domains.contains {
+            // The settings that are being checked decide about a declared account's declared rows.
+            account.isDeclared ? $0.provenance == .command : !$0.isDisabled
+        }
+        guard getsDomain || hasDomain else { return }
+        throw APIError.invalid(objection)
+    }
+
     /// The customer could cancel that mail, and its deletion would drop it.
     func refuseIfOwnMailIsQueued(for account: AccountRow) async throws(APIError) {
         guard !account.isOwn,
@@ -245,7 +257,8 @@ package final class AccountService: Sendable {
             if account.options != old.options { try self.refuseIfDeclared(old, by: platform) }
             if old.isDeclared { account = old }
             if request.enables == true { account.isDisabled = false }
-            if request.options["own"] != nil, !old.isDeclared { account.isOwnByClients = false }
+            if request.options["own"] != nil, !old.isDeclared { account.isOwnByDefault = false }
+            if account.options != old.options { try await self.refuseUnstatedKind(of: account) }
             if account.isOwn != old.isOwn { try await self.refuseChangeOfKind(whileMailOf: old) }
             try await access.settle(account, formerPlatform: old.platform)
         }

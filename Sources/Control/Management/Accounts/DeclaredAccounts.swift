@@ -21,24 +21,20 @@ import Tables
 extension AccountService: DeclaredRows {
     package func plan(_ settings: Settings, into plan: inout DeclarationPlan) async throws {
         let rows = try await self.node.readRows(AccountRow.self)
-        let ownNames = settings.accountsThatBeginAsOwn
+        let withDomains = Set(settings.domains.compactMap(\.account))
         for declared in settings.accounts {
             let found = rows.versioned(RowKey(declared.name))
             do {
-                let beginsAsOwn = ownNames.contains(declared.name)
-                try await self.plan(declared, over: found, beginsAsOwn, settings, into: &plan)
+                let hasDomain = withDomains.contains(declared.name)
+                try await self.plan(declared, over: found, hasDomain, settings, into: &plan)
             } catch let conflict as APIError {
                 plan.conflicts.append("account \(declared.name): \(conflict.reason)")
             }
         }
-        let stated = settings.accountOptions
-        for name in settings.domains.compactMap(\.account).withoutDuplicates {
-            guard var row = rows[RowKey(name)] else { continue }
-            if let options = stated[name], !options.isOwnByClients { row.isOwnByClients = false }
-            plan.conflicts += AccountKind.objection(toDomainOf: row).asArray
-        }
         let names = Set(settings.accounts.map(\.name))
         let others = rows.all().filter { $0.life == .active && !names.contains($0.name) }
+        plan.conflicts += others.filter { withDomains.contains($0.name) && !$0.isDeclared }
+            .compactMap(AccountKind.objection)
         for var row in others where row.isDeclared {
             let condition = TableBatch.Condition.unchanged(rows.versioned(row.key))
             (row.isDeclared, row.isDisabled) = (false, true)
@@ -72,12 +68,13 @@ extension AccountService: DeclaredRows {
     }
 
     private func plan(
-        _ declared: Settings.Account, over found: Versioned<AccountRow>?, _ beginsAsOwn: Bool,
+        _ declared: Settings.Account, over found: Versioned<AccountRow>?, _ hasDomain: Bool,
         _ settings: Settings, into plan: inout DeclarationPlan
     ) async throws {
         let name = declared.name
         let old = found?.row.life == .active ? found?.row : nil
         if let old, old.isDisabled { throw Self.removed(old) }
+        let beginsAsOwn = declared.options.beginsAsOwn(hasDomain: hasDomain)
         var row = old ?? AccountRow(name: name, createdAt: SystemClock.wallTime())
         if old == nil, beginsAsOwn, let former = found?.row, former.keepsSuppressions,
             !former.isOwn
@@ -87,11 +84,16 @@ extension AccountService: DeclaredRows {
         let keptKind = old?.isDeclared == true ? old?.isOwn : nil
         try Self.giveOptions(
             of: declared, isOwn: declared.options.own ?? keptKind ?? beginsAsOwn, to: &row)
-        if declared.options.own != nil { row.isOwnByClients = false }
-        if old == nil, beginsAsOwn, declared.options.isOwnByClients {
-            row.isOwnByClients = await self.node.peekLevel() >= FeatureLevel.statedKinds
-        }
         row.isDeclared = true
+        if declared.options.own != nil {
+            row.isOwnByDefault = false
+        } else if old == nil, await self.node.peekLevel() >= FeatureLevel.statedKinds {
+            row.isOwnByDefault = row.isOwn
+        } else if old == nil, row.isOwn != declared.options.isOwn {
+            // Release 0.7.0 would take this customer for an own account.
+            throw APIError.invalid("state own = false or own = true, or run cluster finalize first")
+        }
+        try await self.refuseUnstatedKind(of: row, getsDomain: hasDomain)
         // Otherwise the platform's limits would change what the settings state.
         row.hasFixedLimits = !row.platform.isEmpty
         guard row != old else { return }

@@ -187,11 +187,12 @@ extension ConfigService {
         plan.document.nodes = try await self.check(
             staged, isFirst: plan.earlier.isEmpty, isForced: isForced,
             filesOver: change.isOfFiles ? present ?? SettingsBundle() : nil)
-        if own == nil, !settings.apiKeys.isEmpty || bundle.text.contains("[[key]]") {
+        let hasOwners = !settings.apiKeys.isEmpty || !settings.accounts.isEmpty
+        if own == nil, hasOwners || bundle.text.contains("[[key]]") {
             throw APIError(
                 .badSettings,
-                "this node cannot load the settings, so it cannot check their API keys; send them "
-                    + "to a node that accepts them. Nothing was stored.")
+                "this node cannot load the settings, so it cannot check their API keys and "
+                    + "accounts; send them to a node that accepts them. Nothing was stored.")
         }
         let known = Set(settings.warnings.map(\.what))
         plan.document.warnings += (own?.warnings ?? []).filter { !known.contains($0.what) }

@@ -52,7 +52,7 @@ struct AccountLimitOptions: ParsableArguments {
     var localUsers: String?
     @Option(help: "The submission methods of those clients: smtp, http or sendmail.")
     var waysIn: String?
-    @Option(help: "The domains that one of your own accounts may send from, separated by commas.")
+    @Option(help: "An own account's sender domains, separated by commas. Use '' for no limit.")
     var from: String?
     @Option(help: "The stream of messages that state none: transactional or bulk.")
     var stream: String?

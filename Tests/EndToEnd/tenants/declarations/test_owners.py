@@ -1,5 +1,6 @@
 """Nothing moves to another account, or to no account, as a side effect of a change."""
 
+from kit import releases
 from kit.messages import USER
 from kit.node import Node, Table
 from kit.smtp_client import Client, Reply
@@ -104,6 +105,20 @@ def test_the_order_moves_no_client(rig: OwnersRig) -> None:
     rig.contains("the user's account", str(rig.offer()), "account cafe")
 
 
+def test_a_declaration_drops_no_client(rig: OwnersRig) -> None:
+    rig.start()
+    rig.relay.command("account", "create", "cafe", "--no-own", "--users", USER)
+    rig.refuses({"account": [CAFE]}, USER, "name it in the new [[account]]")
+    rig.apply({"account": [CAFE | {"users": [USER]}]})
+
+
+def test_a_hidden_network_moves_with_a_warning(rig: OwnersRig) -> None:
+    rig.start()
+    cafe, office = CAFE | {"networks": ["127.0.0.0/28"]}, {"name": "office", "networks": [OFFICE]}
+    rig.apply({"account": [cafe, office]})
+    rig.contains("the warning", rig.apply({"account": [office, cafe]}), "from cafe to office")
+
+
 def test_a_key_stays_with_its_owner(rig: OwnersRig) -> None:
     rig.start()
     token, mall = rig.generate(), rig.generate()
@@ -176,14 +191,48 @@ def test_a_first_domain_needs_a_stated_kind(rig: OwnersRig) -> None:
     office = {"name": "office", "networks": [OFFICE]}
     rig.apply({"account": [office]})
     rig.refuses({"account": [office], "domain": [domain("office")]}, "own = false")
+    rig.apply({"account": [office | {"from": ["a.test"]}], "domain": [domain("office")]})
+    rig.refuses({"account": [office], "domain": [domain("office")]}, "own = false")
     rig.apply({"account": [office | {"own": True}], "domain": [domain("office")]})
     node.command("account", "create", "cafe", "--users", USER)
     rig.exits(node.call("domain add cafe.test --account cafe"), 65, "--no-own")
     node.command("account", "update", "cafe", "--no-own")
     rig.exits(node.call("domain add cafe.test --account cafe"), 0)
     rig.begins(rig.offer(), "MAIL: 550 5.7.1")
+    node.command("account", "create", "shop", "--users", "shop", "--from", "shop.test")
+    node.command("domain", "add", "shop.test", "--account", "shop")
+    rig.exits(node.call("account update shop --from ''"), 65, "--no-own")
     node.command("account", "create", "app", "--users", "app", "--own")
     rig.exits(node.call("domain add app.test --account app"), 0)
+
+
+def test_an_upgrade_keeps_each_kind(rig: OwnersRig) -> None:
+    node = rig.relay
+    node.program = releases.program("0.7.0")
+    rig.start()
+    old = {"account": [{"name": "app", "users": [USER]}], "domain": [domain("app")]}
+    rig.apply(old)
+    node.stop()
+    node.program = rig.program
+    node.start()
+    new = {"account": [*old["account"], {"name": "cafe", "users": ["jo"]}],
+           "domain": [domain("app"), domain("cafe")]}
+    rig.begins(rig.offer(), "RCPT: 250")
+    rig.refuses(new, "account cafe", "state own")
+    node.command("cluster", "finalize", "--yes")
+    rig.apply(new)
+    rig.equal("the kinds", [node.ask(f"account show {name}")["own"] for name in ("app", "cafe")],
+              [True, False])
+    rig.begins(rig.offer(), "RCPT: 250")
+
+
+def test_a_new_node_takes_the_kind_from_its_file(rig: OwnersRig) -> None:
+    rig.relay.settings |= {"account": [{"name": "cafe", "users": [USER]}],
+                           "domain": [domain("cafe")]}
+    rig.start()
+    rig.check("an early refusal", rig.offer().code >= 400)
+    wait_for("the customer's domain", lambda: rig.offer("a@news.test").code == 250)
+    rig.begins(rig.offer(), "MAIL: 550 5.7.1")
 
 
 def test_a_change_of_kind_keeps_keys_pauses_and_links(rig: MarksRig) -> None:

@@ -76,8 +76,8 @@ package struct AccountRow: Equatable, Sendable {
     package var isMadeByPlatform = false
     /// This stays true after `senders` is cleared, since unsubscribes can arrive at any later time.
     package var hasHadSenders = false
-    /// Nobody has stated `own`, which follows only from its clients. It can have no domain.
-    package var isOwnByClients = false
+    /// It is an own account, but nobody has stated `own`; see `AccountKind`.
+    package var isOwnByDefault = false
     package private(set) var expiry: QueueTime?
 
     package init(name: String, createdAt: WallTime) {
@@ -124,7 +124,7 @@ extension AccountRow: TableRow {
         static let flags: [(UInt8, any WritableKeyPath<AccountRow, Bool> & Sendable)] = [
             (4, \.dropsMail), (40, \.hasFixedLimits), (42, \.keepsSuppressions),
             (43, \.isMadeByPlatform), (45, \.hasHadSenders), (51, \.isDeclared), (52, \.isDisabled),
-            (59, \.isOwnByClients),
+            (59, \.isOwnByDefault),
         ]
     }
 
