@@ -46,9 +46,8 @@ struct EndedAccess {
                 return (access, access.added(since: before ?? none))
             }
         }.mapError { APIError(.badSettings, $0.description) }.get()
-        let keys = try await self.node.readRows(APIKey.self).all()
-        var all = Self.restoredKeys(of: access, keys)
-        all += try await self.restoredAccounts(of: access, keys)
+        var all = Self.restoredKeys(of: access, try await self.node.readRows(APIKey.self).all())
+        all += try await self.restoredAccounts(of: access)
         all += added
         // The end of an adoption gives each node its own listeners back, which no version has.
         if self.old.adoptedHashes != self.new.adoptedHashes {
@@ -92,28 +91,18 @@ struct EndedAccess {
         return gains + added.map { "works from \($0)" }
     }
 
-    private func restoredAccounts(of access: StatedAccess, _ keys: [APIKey]) async throws
-        -> [String]
-    {
-        let rows = try await self.node.readRows(AccountRow.self)
-        let now = SystemClock.wallTime()
-        let active = Dictionary(grouping: keys.filter { $0.state(at: now) == .active }) {
-            $0.account
+    /// Nothing is said about a disabled account, because no version may declare it again.
+    private func restoredAccounts(of access: StatedAccess) async throws -> [String] {
+        func clients(_ options: AccountOptions) -> [String] {
+            options.users + options.localUsers + options.networks.map(\.description)
         }
+        let rows = try await self.node.readRows(AccountRow.self)
         return access.accounts.flatMap { account -> [String] in
-            let name = account.name
-            var sentences: [String] = []
-            var known: Set<String> = []
-            if let row = rows[RowKey(name)], row.life == .active, !row.isDisabled {
-                known = Set(row.options.clients)
-            } else {
-                sentences.append("the account \(name) is enabled again")
-                sentences += active[name, default: []].map {
-                    "the key \($0.name) of \(name) (\($0.id)) works again"
-                }
-            }
-            let clients = account.options.clients.filter { !known.contains($0) }
-            return sentences + clients.map { "\($0) may send for the account \(name)" }
+            let row = rows[RowKey(account.name)].flatMap { $0.life == .active ? $0 : nil }
+            let known = Set(clients(row?.options ?? AccountOptions()))
+            let added = clients(account.options).filter { !known.contains($0) }
+            return (row == nil ? ["the account \(account.name) is created again"] : [])
+                + added.map { "\($0) may send for the account \(account.name)" }
         }
     }
 

@@ -128,16 +128,18 @@ def test_a_rollback_names_keys_and_accounts(rig: DeclaredRig) -> None:
 
     shop = {"name": "shop", "own": False}
     rig.apply({"account": [shop]})
-    version, key = rig.version(), node.ask("key create app --role send --account shop")["id"]
+    version = rig.version()
     rig.apply({})
-    rig.equal("a removed account", restored(rig, version),
-              ["the account shop is enabled again", f"the key app of shop ({key}) works again"])
+    rig.exits(roll_back(rig, version, "--yes", "--restore-access"), 78, "update shop --enable")
     node.command("account", "update", "shop", "--enable")
     rig.equal("an account that is enabled already", restored(rig, version), [])
+    node.command("account", "delete", "shop", "--yes")
+    wait_for("the deletion", lambda: roll_back(rig, version, "--dry-run").returncode == 0)
+    rig.equal("a deleted account", restored(rig, version), ["the account shop is created again"])
     own = {"name": "office", "own": True, "users": ["jo"]}
     rig.apply({"account": [own | {"users": ["jo", "al"], "networks": [OFFICES[0]]}]})
     version = rig.version()
-    rig.apply({"account": [own]}, "--force")
+    rig.apply({"account": [own]})
     rig.equal("an account's clients", restored(rig, version),
               [f"{client} may send for the account office"
                for client in ("al", f"{OFFICES[0]}/32")])
