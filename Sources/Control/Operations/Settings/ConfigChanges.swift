@@ -71,6 +71,8 @@ struct ConfigPlan: Sendable {
     fileprivate var adoptsAgain: Bool?
     /// What other parts still give to the lists that the change narrows.
     fileprivate(set) var narrowingNotes: [String] = []
+    /// The cluster's users that end with their lines in the users file.
+    fileprivate var endingUsers: [Versioned<ClusterUser>] = []
     /// Conditions and changes that are committed together with the version.
     var rows = TableBatch()
 
@@ -84,6 +86,19 @@ struct ConfigPlan: Sendable {
             self.document.isUnchanged = false
         }
         if self.summary.isEmpty { self.summary = "files: \(SettingsStatus.list(keys))" }
+    }
+
+    fileprivate mutating func review(_ access: EndedAccess, for change: ConfigChange) async throws {
+        if case .apply(let given) = change { try await access.refuseRevokedTokens(sentIn: given) }
+        guard self.bundle != nil else { return }
+        if case .rollBack = change {
+            self.document.restoredAccess = try await access.restored(self.document.nodes)
+            return
+        }
+        self.endingUsers = try await access.uncoveredUsers()
+        guard !self.endingUsers.isEmpty else { return }
+        let names = SettingsStatus.list(self.endingUsers.map(\.row.name))
+        self.document.warnings.append("the cluster's users of these names are removed: \(names)")
     }
 }
 
@@ -114,7 +129,9 @@ extension ConfigService {
         // Only the first version of a node's files may be a conversion.
         let isFirst = present == nil && !change.isOfFiles
         let old = isFirst ? .withoutSettings : try await self.withParts(present, plan.earlier)
-        let bundle = try await self.bundle(for: change, over: old, &plan)
+        var bundle = try await self.bundle(for: change, over: old, &plan)
+        let level = await self.node.peekLevel()
+        bundle.isUpgraded = newest?.isUpgraded ?? (level < FeatureLevel.settingsLineage)
         if !change.isExact { try Self.checkConditions(of: bundle, over: present?.bundle) }
         if case .submit = change {
             guard bundle != present?.bundle else {
@@ -136,6 +153,7 @@ extension ConfigService {
             try self.checkHeading(of: given.written ?? "", over: present.bundle, plan.earlier)
         }
         try await self.check(bundle, over: present?.bundle, for: change, options, &plan)
+        try await plan.review(EndedAccess(node: self.node, old: old, new: bundle), for: change)
         if case .adopt(_, let again, _) = change {
             try await self.planAdoption(again: again, &plan)
         }
@@ -169,16 +187,17 @@ extension ConfigService {
         plan.document.nodes = try await self.check(
             staged, isFirst: plan.earlier.isEmpty, isForced: isForced,
             filesOver: change.isOfFiles ? present ?? SettingsBundle() : nil)
-        if own == nil, !settings.apiKeys.isEmpty || bundle.text.contains("[[key]]") {
+        let hasOwners = !settings.apiKeys.isEmpty || !settings.accounts.isEmpty
+        if own == nil, hasOwners || bundle.text.contains("[[key]]") {
             throw APIError(
                 .badSettings,
-                "this node cannot load the settings, so it cannot check their API keys; send them "
-                    + "to a node that accepts them. Nothing was stored.")
+                "this node cannot load the settings, so it cannot check their API keys and "
+                    + "accounts; send them to a node that accepts them. Nothing was stored.")
         }
         let known = Set(settings.warnings.map(\.what))
         plan.document.warnings += (own?.warnings ?? []).filter { !known.contains($0.what) }
             .map { $0.text(in: self.reloader.path) }
-        if let own { try await self.noteConsequences(from: settings, to: own, &plan) }
+        if let own { try await self.noteConsequences(of: change, from: settings, to: own, &plan) }
         if !isForced, own?.cluster?.copies != settings.cluster?.copies {
             try Self.check(copies: own?.cluster?.copies ?? 0, nodes: plan.document.nodes.count)
         }
@@ -201,7 +220,7 @@ extension ConfigService {
     }
 
     private func noteConsequences(
-        from old: Settings, to new: Settings, _ plan: inout ConfigPlan
+        of change: ConfigChange, from old: Settings, to new: Settings, _ plan: inout ConfigPlan
     ) async throws {
         let stopped = IncomingTrial.stoppedDomains(from: old, to: new)
         plan.document.stoppedDomains = stopped.map(\.domain)
@@ -209,7 +228,9 @@ extension ConfigService {
             "incoming mail for \($0.domain) would stop: \($0.reason)"
         }
         plan.document.warnings += Self.lockout(from: old, to: new)
-        plan.document.warnings += try await self.declarations.check(new, over: old, by: plan.keyID)
+        let isRollback = if case .rollBack = change { true } else { false }
+        plan.document.warnings += try await self.declarations.check(
+            new, over: old, by: plan.keyID, isRollback: isRollback)
     }
 
     /// Notes the difference in the plan.
@@ -228,6 +249,7 @@ extension ConfigService {
     }
 
     func store(_ plan: ConfigPlan, by: String, audit: AuditRow) async throws {
+        try await EndedAccess.remove(plan.endingUsers, on: self.node)
         guard let again = plan.adoptsAgain, !plan.document.adopted.isEmpty else {
             return try await self.storeVersion(plan, by: by, audit: audit)
         }
@@ -255,6 +277,7 @@ extension ConfigService {
             summary: Self.shortened(plan.summary), text: text,
             adoptedHashes: rest.plainAdoptedHashes,
             hasFiles: !bundle.files.isEmpty || bundle.parts?.isEmpty == false,
+            isUpgraded: bundle.isUpgraded,
             rest: try await self.node.seal.seal(
                 rest.encoded, for: SettingsVersion.table, RowKey(number: number)))
         let batch = try await self.reloader.pages.batch(

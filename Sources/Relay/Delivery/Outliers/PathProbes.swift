@@ -40,7 +40,7 @@ final class ProbeRun: Sendable {
         self.answer = answer
     }
 
-    fileprivate func add(_ result: Result) {
+    func add(_ result: Result) {
         switch result {
         case .reached: self.answer(nil)
         case .turnedAway(let failure):
@@ -70,17 +70,11 @@ extension Routing {
     }
 }
 
-extension Piece {
-    fileprivate var probeRun: ProbeRun? {
+extension RecipientBatch {
+    var probeRun: ProbeRun? {
         if case .probe(let probe) = self.work { probe.run } else { nil }
     }
-}
 
-extension Destination {
-    /// Whether a waiting probe must show that full packets arrive.
-    var needsPadding: Bool { self.fresh.contains { $0.probeRun?.probe.symptom == .transfer } }
-
-    func endProbes(_ result: ProbeRun.Result) {
-        for piece in self.takeAll() { piece.probeRun?.add(result) }
-    }
+    /// Whether it is a probe that must show that full packets arrive.
+    var needsPadding: Bool { self.probeRun?.probe.symptom == .transfer }
 }
