@@ -7,8 +7,8 @@
 // For example, Gmail refuses 40 recipients of shop as spam. If Gmail then accepts a message of
 // club, the 40 refusals are confirmed. If Gmail refuses club's message too, they are excused.
 //
-// A node sees only its own attempts. From `FeatureLevel.streamPauses` on, `apply` therefore
-// confirms refusals itself (see SpamEvidence.swift), and obeys only the judge's excuses.
+// A node sees only its own attempts. From `FeatureLevel.streamPauses` on, the leader therefore
+// confirms refusals (see SpamEvidence.swift), and takes only the judge's excuses.
 //
 // Durable   nothing. Refusals that a node forgets stay open, so they warn but cause no pause.
 // See       SpamRuling, which carries the result to the brake.

@@ -31,7 +31,6 @@ package struct BrakeState: Sendable {
     fileprivate var places: [AccountID: Int] = [:]
     fileprivate var outages = OutageDetector()
     var keys = KeyCounts()
-    fileprivate var spam = SpamEvidence()
     /// The last provider that has sent a complaint without being a reporting provider, and that
     /// day.
     fileprivate var unlisted = (provider: "", day: Int64(0))
@@ -41,6 +40,7 @@ package struct BrakeState: Sendable {
     /// The current entry has brought these accounts to a threshold for a pause. The list is not
     /// replicated state.
     var due: [AccountID] = []
+    var spam = SpamNotes()
 
     init() {}
 
@@ -62,8 +62,7 @@ package struct BrakeState: Sendable {
         self.outages.encode(into: &writer)
         writer.string(self.unlisted.provider)
         writer.varint(UInt64(self.unlisted.day))
-        self.keys.encode(into: &writer, isLast: self.spam.isEmpty)
-        self.spam.encode(into: &writer)
+        self.keys.encode(into: &writer)
     }
 
     init(from reader: inout ByteReader) throws(CodecError) {
@@ -75,7 +74,6 @@ package struct BrakeState: Sendable {
         self.outages = try OutageDetector(from: &reader)
         self.unlisted = (try reader.string(), Int64(try reader.count(atMost: .max)))
         self.keys = try KeyCounts(from: &reader)
-        self.spam = try SpamEvidence(from: &reader)
     }
 
     package func brakeRecord(of owner: AccountID, in records: ClusterRecords) -> BrakeRecord {
@@ -142,19 +140,22 @@ package struct BrakeState: Sendable {
             stream =
                 event.isStreamKnown
                 ? event.stream : self.records[place].busierStream(around: event.since)
-            if event.isSpamRefusal { self.spam.addRefusal(event, at: records.time) }
+            if event.isSpamRefusal {
+                self.spam.add(.refused(event.owner, stream, provider: event.provider))
+            }
         }
         self.records[place].add(event, to: stream, isDoubtful: isDoubtful, at: now)
         self.testBrakeRecord(place, stream, policy, at: now, in: &records)
     }
 
-    /// A provider has accepted real mail, which may explain its refusals for spam.
-    mutating func compareSpamRefusals(
-        with delivery: CountedEvent, at now: WallTime, in records: inout ClusterRecords
-    ) {
-        for decision in self.spam.addDelivery(delivery, at: records.time) {
-            self.apply(decision, at: now, in: &records)
+    mutating func obey(_ decisions: [SpamDecision], in records: inout ClusterRecords)
+        -> CommandResult
+    {
+        for decision in decisions {
+            self.spam.add(.obeyed(decision))
+            if let now = records.wallTime { self.apply(decision, at: now, in: &records) }
         }
+        return .done
     }
 
     /// Applies the judge's rulings that a final verdict carries. They can concern any account.
@@ -168,23 +169,22 @@ package struct BrakeState: Sendable {
             guard !name.isEmpty else { continue }
             if records.level < FeatureLevel.streamPauses {
                 let owner = records.activeAccount(named: name)?.id ?? .own(name)
-                let decision = SpamEvidence.Decision(
-                    owner: owner, stream: .transactional, ruling: ruling)
+                let decision = SpamDecision(
+                    owner: owner, stream: .transactional, isConfirmed: ruling.isConfirmed,
+                    recipients: ruling.recipients)
                 self.apply(decision, at: now, in: &records)
             } else if !ruling.isConfirmed {
-                let decisions = self.spam.excuse(
-                    ruling.recipients, of: name, at: provider, records.time)
-                for decision in decisions { self.apply(decision, at: now, in: &records) }
+                self.spam.add(.excused(name, recipients: ruling.recipients, provider: provider))
             }
         }
     }
 
     private mutating func apply(
-        _ decision: SpamEvidence.Decision, at now: WallTime, in records: inout ClusterRecords
+        _ decision: SpamDecision, at now: WallTime, in records: inout ClusterRecords
     ) {
         if self.records.count >= StatisticsBatch.keysMax { self.saveBrakeRecords(in: &records) }
         let place = self.brakePlace(of: decision.owner, in: records)
-        self.records[place].add(decision.ruling, to: decision.stream)
+        self.records[place].add(decision)
         let policy = self.cachedBrakePolicy(in: records)
         self.testBrakeRecord(place, decision.stream, policy, at: now, in: &records)
     }
@@ -238,7 +238,6 @@ package struct BrakeState: Sendable {
         (self.records, self.places) = ([], [:])
         self.saveKeyCounts(in: &records)
         self.outages.forgetQuietProviders(at: records.time)
-        self.spam.forgetOld(at: records.time)
     }
 
     /// The account's pause has ended, so its count begins anew.
@@ -248,7 +247,7 @@ package struct BrakeState: Sendable {
             records.level >= FeatureLevel.streamPauses
             ? self.brakeRecord(of: owner, in: records).resumed(at: now)
             : BrakeRecord(owner, resumedAt: now)
-        self.spam.forget(owner)
+        self.spam.add(.resumed(owner))
         record.keptUntil = records.time + BrakeRecord.lifetime
         records.tables.put(record, ignoringLimit: true)
         records.tables.delete(from: BrakeWarning.table, owner.rowKey)

@@ -132,7 +132,7 @@ extension Statistics {
         guard !event.isTest, !isCopy else { return }
         // The account chooses where the reports about its mail go, and strangers where theirs goes.
         if event.measure == .delivered, !event.isIncoming, !head.sender.isEmpty {
-            self.brake.compareSpamRefusals(with: event, at: now, in: &records)
+            self.brake.spam.addDelivery(of: event.owner, at: event.provider)
         }
         if event.measure == .accepted, !head.user.isEmpty {
             blob.withUnsafeBytes {

@@ -38,9 +38,8 @@ struct KeyCounts: Sendable {
         return hash.value
     }
 
-    /// - Parameter isLast: nothing follows, so an empty list can be left out.
-    func encode(into writer: inout ByteWriter, isLast: Bool) {
-        guard !self.counts.isEmpty || !isLast else { return }
+    func encode(into writer: inout ByteWriter) {
+        guard !self.counts.isEmpty else { return }
         writer.varint(self.counts.count)
         for count in self.counts {
             writer.string(count.id)

@@ -107,6 +107,8 @@ package struct Command: Hashable, Sendable {
         case withdraw(QueueID, by: String)
         /// Any node: mail that had left has bounced, or its reader has objected to it.
         case lateEvent(LateEvent)
+        /// The leader: these refusals for spam are confirmed or excused.
+        case decideSpam([SpamDecision])
         /// A session: it has refused this mail of known clients.
         case refusals([RefusedMail])
         /// Takes an address out of the queue and the history.

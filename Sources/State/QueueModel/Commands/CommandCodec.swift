@@ -67,6 +67,7 @@ extension Command {
             writer.string(by)
         case .erase(let step): step.encode(at: self.level, into: &writer)
         case .lateEvent(let event): event.encode(into: &writer)
+        case .decideSpam(let decisions): writer.list(decisions)
         case .settings(let settings): settings.encode(into: &writer)
         case .drain(let node, let draining):
             writer.string(node)
@@ -187,6 +188,7 @@ extension Command {
         case .withdraw: return .withdraw(try QueueID(from: &reader), by: try reader.string())
         case .erase: return .erase(try ErasureStep(at: level, from: &reader))
         case .lateEvent: return .lateEvent(try LateEvent(from: &reader))
+        case .decideSpam: return .decideSpam(try reader.list(atMost: SpamDecision.countMax))
         case .bodyLost: return .bodyLost(try QueueID(from: &reader))
         case .tick: return .tick
         case .change: return .change(try TableBatch(from: &reader))

@@ -27,6 +27,7 @@ extension Command {
         case reach = 55
         case erase = 60
         case refusals = 70
+        case decideSpam = 83
         case copies = 243
     }
 
@@ -64,7 +65,7 @@ extension Command.Kind {
         case .cancel: Traits(outlivesSession: true)
         case .report, .waiveReport: Traits(needsSession: true, endsLeases: true)
         case .admin, .setRule, .cancelRule: Traits()
-        case .expire, .keepTime: Traits(isLeaders: true)
+        case .expire, .keepTime, .decideSpam: Traits(isLeaders: true)
         case .withdraw, .lateEvent: Traits()
         case .bodyLost: Traits()
         case .tick, .settings: Traits(isLeaders: true)
@@ -95,6 +96,7 @@ extension Command.Kind {
         case .setRule, .cancelRule: FeatureLevel.standingRules
         case .keepTime, .withdraw: FeatureLevel.scheduling
         case .lateEvent: FeatureLevel.lateEvents
+        case .decideSpam: FeatureLevel.streamPauses
         case .reroute: FeatureLevel.rerouting
         case .copies: FeatureLevel.overlappedCopies
         case .reach: FeatureLevel.outliers
@@ -131,6 +133,7 @@ extension Command.Action {
         case .keepTime: .keepTime
         case .withdraw: .withdraw
         case .lateEvent: .lateEvent
+        case .decideSpam: .decideSpam
         case .bodyLost: .bodyLost
         case .tick: .tick
         case .suppress: .suppress

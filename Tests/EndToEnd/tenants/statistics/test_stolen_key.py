@@ -39,8 +39,10 @@ def test_refusals_for_spam(rig: StatsRig) -> None:
     rig.send(shop, *["spam"] * 12)
     wait_for("the warning", lambda: "refusals for spam: 12 of 12" in node.notes("account_reported"))
     rig.send(club, "ok", domain="near.test")
+    rig.settle()
     rig.equal("the state without other mail there", account(rig, "shop")["state"], "active")
     rig.send(club, "ok")
+    wait_for("the leader's decision", lambda: account(rig, "shop")["pause"])
     shown = account(rig, "shop")
     rig.equal("the confirmed refusals", shown["results"]["confirmed_spam_refusals"], 12)
     rig.equal("the pause", (shown["pause"] or {}).get("reason"),

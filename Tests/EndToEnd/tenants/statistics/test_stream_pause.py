@@ -110,10 +110,11 @@ def test_spam_on_three_nodes(rig: StatsRig) -> None:
     rig.relay.command("account", "update", "shop", "--reports", "events")
     rig.send(shop, *["spam"] * 12)
     [refusing] = {event["node"] for event in rig.relay.events(event="returned")}
+    rig.settle()
     rig.equal("the pause without other mail", pause(rig), {})
     club.node = next(node for node in rig.relays if node.name != refusing)
     rig.send(club, "ok")
     [accepting] = {event["node"] for event in rig.relay.events(event="delivered")}
     rig.check("two different nodes", accepting != refusing, accepting)
-    rig.equal("the pause", pause(rig).get("reason"),
+    rig.equal("the pause", wait_for("a pause", lambda: pause(rig))["reason"],
               "refusals for spam: 12 of 12 recipients (100%) today")

@@ -101,7 +101,8 @@ extension Truth {
             .admit,
             .setDesired,
             .raise, .announceKeys, .storePolicy, .moveWebhook, .assignProvider, .setThrottle,
-            .announceSources, .lateEvent, .refusals, .reroute, .reach, .erase, .setRule,
+            .announceSources, .lateEvent, .decideSpam, .refusals, .reroute, .reach, .erase,
+            .setRule,
             .cancelRule:
             return origin + String("\(command.action)".prefix(60))
         }
@@ -124,7 +125,8 @@ extension Truth {
                 .replicasLost,
                 .removeNode, .admit, .setDesired, .raise, .announceKeys, .storePolicy, .moveWebhook,
                 .assignProvider,
-                .setThrottle, .announceSources, .lateEvent, .refusals, .reroute, .reach, .erase,
+                .setThrottle, .announceSources, .lateEvent, .decideSpam, .refusals, .reroute,
+                .reach, .erase,
                 .setRule,
                 .cancelRule:
                 []
@@ -239,6 +241,7 @@ extension Truth {
             .clearSuspension, .waiveReport, .expire, .tick, .suppress, .change, .settings, .drain,
             .replicaAdded, .replicasLost, .removeNode, .admit, .setDesired, .raise, .announceKeys,
             .storePolicy, .moveWebhook, .assignProvider, .setThrottle, .announceSources, .lateEvent,
+            .decideSpam,
             .refusals,
             .reroute, .reach, .erase,
             .setRule,
@@ -427,7 +430,8 @@ extension Truth {
             .replicasLost,
             .removeNode, .admit, .setDesired, .raise, .announceKeys, .storePolicy, .moveWebhook,
             .assignProvider,
-            .setThrottle, .announceSources, .lateEvent, .refusals, .reroute, .reach, .erase,
+            .setThrottle, .announceSources, .lateEvent, .decideSpam, .refusals, .reroute, .reach,
+            .erase,
             .setRule,
             .cancelRule:
             return

@@ -136,6 +136,7 @@ struct CommandDice {
             var copy = SentCopy(id: self.queueID(), recipient: 2, reference: self.number())
             (copy.address, copy.message.meta, copy.message.list) = (self.text(), self.text(), "a")
             return .lateEvent(LateEvent(LateEvent.kinds[self.dice.below(3)], of: copy))
+        case .decideSpam: return .decideSpam([self.spamDecision()])
         case .reach: return .reach(self.reachReport())
         case .erase: return .erase(ErasureStep(self.text(), messages: [self.queueID()]))
         case .setThrottle: return .setThrottle(self.throttle())
@@ -154,6 +155,11 @@ struct CommandDice {
                 session: SessionID(raw: self.number()), awaited: self.deliveries())
         }
         return open
+    }
+    mutating func spamDecision() -> SpamDecision {
+        SpamDecision(
+            owner: .customer("shop", createdIndex: 7), stream: self.flag() ? .bulk : .transactional,
+            isConfirmed: self.flag(), recipients: self.number())
     }
     mutating func copyNotice() -> CopyNotice {
         let all: [CopyNotice] = [.confirm([self.holder()]), .check(.present), .check(.lost)]

@@ -93,6 +93,9 @@ final class StatisticsRig {
         var outcome = Outcome(delivery: id(queued), attempt: 1, lines: lines, endsLease: true)
         outcome.facts[text: .provider] = provider
         #expect(self.rig.send(self.session, .outcome(outcome)) == .done)
+        if let decisions = self.rig.scheduler.spam.command(at: self.rig.time) {
+            #expect(self.rig.apply(decisions) == .done)
+        }
     }
 
     /// - Parameters:

@@ -46,8 +46,9 @@ import Testing
         mail.send("shop", [.delivered])
         mail.send("club", [.delivered], provider: "near")
         #expect(mail.finding("shop").isReported && !mail.isPaused("shop"))
-        try mail.restart()
         mail.send("club", [.delivered])
+        #expect(mail.rig.nextWork(limit: 10).allSatisfy { $0.action.kind != .decideSpam })
+        try mail.restart()
         let pause = try #require(mail.account("shop").pause)
         #expect(pause.reason == "refusals for spam: 60 of 60 recipients (100%) today")
         #expect(pause.stream == .bulk)
@@ -93,14 +94,24 @@ import Testing
     }
 
     @Test(arguments: [0, 1])
-    func `the oldest refusals give way to those at further providers`(excess: Int) throws {
+    func `the oldest refusals give way to those at further providers`(excess: Int) {
         let mail = Self.rig()
         mail.send("shop", .of(60, .spam))
         for number in 1..<SpamEvidence.entriesMax + excess {
             mail.send("thief", [.spam], provider: "p\(number)")
         }
-        try mail.restart()
         mail.send("club", [.delivered])
+        #expect(mail.isPaused("shop") == (excess == 0))
+    }
+
+    @Test(arguments: [0, 1])
+    func `the leader proposes a decision for a minute`(excess: Int) {
+        let mail = Self.rig()
+        mail.send("shop", .of(60, .spam))
+        mail.rig.queue.statistics.brake.spam.addDelivery(of: .noAccount, at: "far")
+        mail.rig.scheduler.takeNotes(from: &mail.rig.queue)
+        mail.pass(SpamEvidence.decisionLifetime + .seconds(excess))
+        mail.rig.dispatch()
         #expect(mail.isPaused("shop") == (excess == 0))
     }
 }

@@ -55,14 +55,14 @@ struct BrakeDays: Equatable, Sendable {
     }
 
     /// Confirms or excuses open refusals for spam, the newest first. Refusals from before a resume
-    /// are no longer open, so a late ruling cannot pause the account again.
-    mutating func add(_ ruling: SpamRuling) {
-        var rest = ruling.recipients
+    /// are no longer open, so a late decision cannot pause the account again.
+    mutating func add(_ decision: SpamDecision) {
+        var rest = decision.recipients
         for index in self.days.indices.reversed() {
             let day = self.days[index]
             let count = min(rest, day.spam - min(day.spam, day.confirmedSpam))
             rest -= count
-            if ruling.isConfirmed {
+            if decision.isConfirmed {
                 self.days[index].confirmedSpam += count
             } else {
                 self.days[index].spam -= count

@@ -135,8 +135,8 @@ package struct BrakeRecord: Equatable, Sendable {
         self.change(stream) { $0.add(event, isDoubtful: isDoubtful, to: index) }
     }
 
-    package mutating func add(_ ruling: SpamRuling, to stream: MailStream) {
-        self.change(stream) { $0.add(ruling) }
+    package mutating func add(_ decision: SpamDecision) {
+        self.change(decision.stream) { $0.add(decision) }
     }
 
     /// Returns false if this reader was already counted within `daysMax`.
