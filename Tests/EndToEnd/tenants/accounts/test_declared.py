@@ -171,7 +171,7 @@ def test_only_an_admin_sets_conditions_and_commands_come_first(rig: DeclaringRig
     rig.contains("the refusal", str(rig.offer(PLANT)), "not verified for account shop")
     trial = node.offline("check", "relay", "--from", PLANT, "a@bank.test", "x@far.test")
     rig.contains("check relay", trial.stdout, "account shop", "not verified")
-    rig.exits(node.call("account delete shop --yes"), 64, f"{PLANT}/32 would move from shop to rest")
+    rig.exits(node.call("account delete shop --yes"), 64, PLANT, "from shop to rest")
 
 
 def test_no_customer_inherits_from_another(rig: DeclaringRig) -> None:

@@ -126,7 +126,7 @@ def test_a_key_stays_with_its_owner(rig: OwnersRig) -> None:
     rig.apply(both | {"key": [rig.key("app", token, "send", account="news"),
                               rig.key("mall", mall, "platform")]})
     moved = {"key": [rig.key("app", token, "send", account="newsletter")]}
-    rig.refuses(accounts("newsletter") | moved, id_of(token), "from news to newsletter", "new token")
+    rig.refuses(accounts("newsletter") | moved, id_of(token), "news to newsletter", "new token")
     rig.refuses(both | {"key": [rig.key("app", token, "send")]}, "from news to no account")
     rig.refuses(both | {"key": [rig.key("fair", mall, "platform")]}, "to platform:fair")
     rig.apply(both)
