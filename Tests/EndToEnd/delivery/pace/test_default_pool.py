@@ -34,7 +34,7 @@ def test_a_route_has_its_pool_for_itself(rig: PaceRig) -> None:
         node.restart()
     rig.equal("the warning", node.notes("declaration_failed"), "")
     node.settings["pool"] = [NEWS]
-    rig.exits(node.offline("check", "config"), BAD_SETTINGS, "posthouse.toml:", REFUSAL)
+    rig.exits(node.offline("check", "config"), BAD_SETTINGS, f"{node.path}:", REFUSAL)
     node.reload("settings not reloaded")
     rig.equal("the pool after the refusal", pool_of(rig, other, "other.test"), "main")
     node.settings["pool"] = [NEWS, MAIN | {"name": "default"}]
@@ -46,13 +46,14 @@ def test_changes_that_leave_no_pool(rig: PaceRig) -> None:
     rig.start()
     node, file = rig.relay, rig.folder / "cluster.toml"
 
-    def apply(code: int, *words: str, **settings: list[Table]) -> None:
+    def apply(code: int, *words: str, **settings: list[Table]) -> str:
         file.write_text(toml(settings))
-        rig.exits(node.run("config", "apply", str(file), "--yes"), code, *words)
+        rig.exits(ended := node.run("config", "apply", str(file), "--yes"), code, *words)
+        return ended.stdout
 
     apply(BAD_SETTINGS, "of a route", REFUSAL, pool=[NEWS], route=[ROUTE])
-    apply(BAD_SETTINGS, "of an account", REFUSAL, pool=[NEWS, MAIN], route=[ROUTE],
-          account=[{"name": "club", "pool": "main"}])
+    apply(BAD_SETTINGS, "of an account", REFUSAL, pool=[NEWS],
+          account=[{"name": "club", "pool": "news"}])
     apply(0, pool=[NEWS, MAIN])
     node.command("key", "create", "mall", "--role", "platform")
     for user, line in (("an account", "account update shop"),
@@ -64,7 +65,8 @@ def test_changes_that_leave_no_pool(rig: PaceRig) -> None:
             apply(BAD_SETTINGS, f"main of {user}", pool=[MAIN, NEWS])
             apply(BAD_SETTINGS, f"main of {user}", pool=[NEWS, MAIN], route=[ROUTE])
             rig.exits(node.call(f"{line} --pool ''"), 0)
-    apply(0, "moves from the pool news to main", pool=[NEWS, MAIN], route=[ROUTE])
+    rig.contains("the preview", apply(0, pool=[NEWS, MAIN], route=[ROUTE]),
+                 "moves from the pool news to main")
 
 
 @pytest.mark.release("0.7.0")
