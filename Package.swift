@@ -401,7 +401,7 @@ let package = Package(
             "Unit/DKIMTests",
             [
                 "Primitives", "TableSamples", "OpenSSL", "Tables", "QueueModel", "DKIM",
-                "DNSPlanning",
+                "DNSPlanning", "Settings",
             ],
             exclude: ["Vectors"]),
         tests(

@@ -202,6 +202,7 @@ extension DNSPlan {
     /// The MX records that bring bounces back to the cluster.
     func returnHosts(_ domain: String) -> [Entry] {
         var entry = Entry(.mx, domain, "MX")
+        let path = self.mail.bouncePath
         do {
             let isOwn = try !self.zone.isWildcard(domain, Zone.Question.exchangers)
             let hosts = isOwn ? try self.zone.exchangers(domain) : []
@@ -211,7 +212,14 @@ extension DNSPlan {
                 var addresses: [IPAddress] = []
                 for host in hosts { addresses += try self.zone.addresses(host) }
                 // A host that is no node may be a load balancer.
-                if !addresses.isEmpty { return [entry.keep(finding)] }
+                if !addresses.isEmpty {
+                    let isNode = !self.sources.own.isDisjoint(with: addresses)
+                    guard let fault = isNode ? path?.faultAtNode : path?.faultAtBalancer else {
+                        return [entry.keep(finding)]
+                    }
+                    let text = "\(finding), but \(fault.text)"
+                    return [entry.keep(text, fault.level, advice: fault.advice)]
+                }
                 let advice = "point the record at a node, and then run posthouse dns"
                 return [entry.ask("\(finding), which has no address", advice: advice)]
             }
@@ -225,6 +233,11 @@ extension DNSPlan {
                 let advice = "run posthouse config set feedback.domain ph-return.\(domain)"
                 return [entry.ask("\(finding); it is an alias of \(target)", advice: advice)]
             }
+            let fault = path?.faultAtNode
+            let full = finding + (fault.map { "; \($0.text)" } ?? "")
+            if let fault, path?.needsBalancer == true {
+                return [entry.ask(full, advice: fault.advice)]
+            }
             var nodes: Set<String> = []
             let names = self.sources.all.filter { self.forward($0).action != .ask }
                 .filter { nodes.insert($0.node).inserted }.map(\.helo)
@@ -232,7 +245,9 @@ extension DNSPlan {
                 let advice = "correct the nodes' host names first, and then run posthouse dns"
                 return [entry.ask(finding, advice: advice)]
             }
-            return Set(names).sorted().map { entry.publish("10 \($0)", finding) }
+            return Set(names).sorted().map {
+                entry.publish("10 \($0)", full, advice: fault?.advice)
+            }
         } catch {
             return [entry.unknown(error)]
         }

@@ -108,6 +108,8 @@ package struct DNSPlan {
         package var envelopeDomain: String?
         /// `feedback.domain`, if it replaces the envelope sender.
         package var returnDomain: String?
+        /// What the listeners do with the return domain's mail; nil if that is not judged.
+        package var bouncePath: BouncePath?
         /// The CNAME record that gives the domain a return domain of its own.
         package var returnAlias: (name: String, target: String)?
         /// Receivers, or a smart host that checks SPF, see the nodes' addresses.

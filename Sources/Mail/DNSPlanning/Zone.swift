@@ -26,6 +26,8 @@ package final class Zone {
     }
 
     package struct Failure: Error, Hashable, Sendable {
+        package static let late = Failure("the DNS has not answered in time")
+
         package let reason: String
 
         package init(_ reason: String) { self.reason = reason }
@@ -55,7 +57,7 @@ package final class Zone {
     private func answer(_ question: Question) -> Answer {
         if let known = self.answers[question] { return known }
         if self.asked.insert(question).inserted { self.unanswered.append(question) }
-        return .failure(Failure("the DNS has not answered in time"))
+        return .failure(.late)
     }
 
     package func texts(_ name: String) throws(Failure) -> [String] {

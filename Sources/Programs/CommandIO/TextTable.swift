@@ -18,6 +18,20 @@ package struct TextTable {
         return table
     }
 
+    /// Inserts the column ACCOUNT before the last one, unless no row has an account.
+    ///
+    /// - Parameter accounts: one for each row.
+    package func withAccounts(_ accounts: [String?]) -> TextTable {
+        guard accounts.contains(where: { $0 != nil }) else { return self }
+        var table = self
+        let place = self.columns.count - 1
+        table.columns.insert(("ACCOUNT", .left), at: place)
+        for (index, account) in zip(self.rows.indices, accounts) {
+            table.rows[index].insert(Human.safe(account ?? "-"), at: place)
+        }
+        return table
+    }
+
     /// Two spaces between columns, none at the ends of lines.
     package var text: String {
         let widths = self.columns.indices.map { column in

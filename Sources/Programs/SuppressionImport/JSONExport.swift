@@ -11,12 +11,16 @@ struct JSONExport: ExportReader {
     static let depthMax = 16
     /// Lists beside the rows.
     private static let ignoredMembers: Set = ["links", "paging", "metadata", "responsemetadata"]
+    /// In the output of `suppress list`, these rows belong to other lists than the rest.
+    private static let otherListsMember = "accountsuppressions"
 
     private(set) var text: ExportText
     private let columns: [String]
     private let rules: ColumnRules
     /// The bytes that close the open lists and objects.
     private var closers: [UInt8] = []
+    /// While the rows of `otherListsMember` are skipped: the number of `closers` outside it.
+    private var skippedDepth: Int?
     private var hasSeenList = false, hasNextPage = false
     private var rowCount = 0, announcedCount = 0
 
@@ -44,9 +48,11 @@ struct JSONExport: ExportReader {
             let byte = self.text.bytes[self.text.start]
             if byte == self.closers.last {
                 self.closers.removeLast()
+                if self.closers.count == self.skippedDepth { self.skippedDepth = nil }
                 try self.text.consume(upTo: self.text.start + 1)
             } else if let row = self.closers.last == .closeObject
-                ? try self.member() : try self.value(isMember: false)
+                ? try self.member() : try self.value(isMember: false),
+                self.skippedDepth == nil
             {
                 self.rowCount += 1
                 return row
@@ -80,6 +86,9 @@ struct JSONExport: ExportReader {
         try self.text.consume(upTo: end)
         guard try self.skipGap() else { return nil }
         if self.rest.isAtContainer, !Self.ignoredMembers.contains(name) {
+            if name == Self.otherListsMember, self.text.bytes[self.text.start] == .openList {
+                self.skippedDepth = self.skippedDepth ?? self.closers.count
+            }
             return try self.value(isMember: true)
         }
         guard let end = self.rest.afterValue else { throw self.broken }

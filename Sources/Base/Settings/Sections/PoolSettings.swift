@@ -283,13 +283,5 @@ extension Warnings {
                 "pool[\(index)].overflow", "overflow is not used, because there is no warm_up",
                 "add warm_up, or remove overflow")
         }
-        let others = settings.pools.compactMap(\.overflow) + settings.routes.compactMap(\.pool)
-        let used = Set(settings.accounts.map(\.options.pool) + [settings.defaultPool] + others)
-        for (index, pool) in settings.pools.enumerated() where !used.contains(pool.name) {
-            self.warn(
-                "pool[\(index)].name", "no [[account]] or [[route]] names the pool \(pool.name)",
-                "name it in one, unless you keep it for queue move or for other accounts"
-            )
-        }
     }
 }

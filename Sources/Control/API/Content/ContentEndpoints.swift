@@ -7,7 +7,7 @@ extension API {
 
     package static let listKept = HTTPEndpoint(
         .get, "/v1/messages", name: "listKeptMessages", topic: "Content", permission: .readContent,
-        isForAccounts: true, testKeys: Self.testMailOnly,
+        isForAccounts: true, spansAccounts: true, testKeys: Self.testMailOnly,
         summary: "Lists the messages whose content is kept, the newest first.",
         query: KeptQuery.self, answer: KeptListDocument.self,
         errors: [.noSuchAccount] + .ofReading,

@@ -46,6 +46,7 @@ package struct DNSPlanDocument: Document {
         package var finding = ""
         package var advice: String?
         package var node: String?
+        package var account: String?
 
         package init() {}
 
@@ -67,20 +68,28 @@ package struct DNSPlanDocument: Document {
             visitor.visit("finding", &self.finding, "What the DNS has now, and what that means.")
             visitor.visit("advice", &self.advice)
             visitor.visitIfPresent("node", &self.node, "The node that the record is for.")
+            visitor.visitIfPresent("account", &self.account, "The account that has the domain.")
         }
     }
 
     package var domains: [String] = []
     package var isComplete = true
     package var records: [Record] = []
+    package var customerRecords: [Record] = []
 
     package init() {}
 
     package mutating func visitMembers(_ visitor: inout MemberVisitor) {
         visitor.visitSchema("posthouse.dns-plan/1")
-        visitor.visit("domains", &self.domains, "The domains that the plan is for.")
+        visitor.visit("domains", &self.domains, "The domains that `records` is for.")
         visitor.visit("complete", &self.isComplete, "False if there are further domains.")
-        visitor.visit("records", &self.records)
+        visitor.visit(
+            "records", &self.records,
+            "The records of the named account, or else those that the caller publishes.")
+        visitor.visit(
+            "account_records", &self.customerRecords,
+            "If an operator or a platform names no account: the records of its customers. Do not "
+                + "publish them, since a DKIM record lets its account send from the domain.")
     }
 }
 

@@ -4,7 +4,7 @@ extension API {
     package static let doctor = HTTPEndpoint(
         .get, "/v1/doctor", name: "runChecks", topic: "Cluster", permission: .readCluster,
         summary: "Checks the settings, routes, certificates and clocks of all nodes, and the DNS.",
-        answer: DoctorDocument.self, errors: .ofReading,
+        query: DoctorQuery.self, answer: DoctorDocument.self, errors: [.noSuchAccount] + .ofReading,
         details: "Each node connects to its next hops, and sends no mail. That can take two "
             + "minutes. Failed checks are answered with 200 too. For the role `read`, a node "
             + "signs in at unchanged routes at most once an hour.")
@@ -16,6 +16,18 @@ extension API {
         answer: DoctorDocument.self, errors: .ofReading,
         details: "The node that is asked sends it, which can take 90 seconds. A "
             + "notification that fails is answered with 200 too.")
+}
+
+package struct DoctorQuery: Document {
+    package var account: String?
+
+    package init() {}
+
+    package mutating func visitMembers(_ visitor: inout MemberVisitor) {
+        visitor.visitIfPresent(
+            "account", &self.account,
+            "Check only the domains of this account, or of `platform:NAME`.")
+    }
 }
 
 package struct DoctorDocument: Document {
@@ -30,6 +42,7 @@ package struct DoctorDocument: Document {
         package var check = ""
         package var level = ""
         package var nodes: [String] = []
+        package var account: String?
         package var text = ""
         package var remedy: String?
         package var publish: String?
@@ -49,6 +62,8 @@ package struct DoctorDocument: Document {
             visitor.visit("check", &self.check, "Such as `settings`, `route`, `ptr` or `spf`.")
             visitor.visit("level", &self.level, "`ok`, `warning`, `error` or `unknown`.")
             visitor.visit("nodes", &self.nodes, "In a cluster, the nodes that it is about.")
+            visitor.visitIfPresent(
+                "account", &self.account, "The account whose domain it is about.")
             visitor.visit("text", &self.text)
             visitor.visit("remedy", &self.remedy, "Null if the level is `ok`.")
             visitor.visit("publish", &self.publish, "The DNS record that would fix the problem.")

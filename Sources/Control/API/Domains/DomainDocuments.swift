@@ -97,13 +97,20 @@ package struct AddDomainRequest: Document {
 /// `posthouse.domains/1`.
 package struct DomainsDocument: Document {
     package var domains: [DomainDocument] = []
+    package var accountDomains: [DomainDocument] = []
     package var next: String?
 
     package init() {}
 
     package mutating func visitMembers(_ visitor: inout MemberVisitor) {
         visitor.visitSchema("posthouse.domains/1")
-        visitor.visit("domains", &self.domains)
+        visitor.visit(
+            "domains", &self.domains,
+            "Those of the account that the request names, or else the caller's own.")
+        visitor.visit(
+            "account_domains", &self.accountDomains,
+            "If an operator or a platform names no account: the domains of all its accounts. They "
+                + "follow the last of `domains`. To change one, name its `account`.")
         visitor.visit(
             "next", &self.next, "Pass it as `after` to get the next page. Null on the last one.")
     }

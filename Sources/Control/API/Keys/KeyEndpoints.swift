@@ -23,7 +23,7 @@ extension API {
 
     package static let listKeys = HTTPEndpoint(
         .get, "/v1/keys", name: "listKeys", topic: "Keys and audit", permission: .manageKeys,
-        isForAccounts: true,
+        isForAccounts: true, spansAccounts: true,
         testKeys: .testDataOnly(APIError(.forbidden, "a test key sees only test keys")),
         summary: "Lists keys, in the order of their ids.", query: KeysQuery.self,
         answer: KeysDocument.self, errors: [.noSuchAccount] + .ofReading,

@@ -5,7 +5,7 @@ package import Primitives
 extension API {
     package static let listQueue = HTTPEndpoint(
         .get, "/v1/queue", name: "listQueue", topic: "Queue", permission: .readAccount,
-        isForAccounts: true, testKeys: .ownMail,
+        isForAccounts: true, spansAccounts: true, testKeys: .ownMail,
         summary: "Lists queued mail, the oldest first.", query: ListRequest.self,
         headers: [MailCSV.accept], answer: QueueDocument.self,
         errors: [.noSuchAccount] + .ofReading,
@@ -34,7 +34,7 @@ extension API {
 
     package static let queueSummary = HTTPEndpoint(
         .get, "/v1/queue/summary", name: "summarizeQueue", topic: "Queue",
-        permission: .readAccount, isForAccounts: true, testKeys: .ownMail,
+        permission: .readAccount, isForAccounts: true, spansAccounts: true, testKeys: .ownMail,
         summary: "Counts waiting recipients by provider and age.",
         answer: SummaryDocument.self, errors: .ofReading)
 

@@ -16,7 +16,7 @@ package struct SuppressionQuery: Document {
     package init() {}
 
     package mutating func visitMembers(_ visitor: inout MemberVisitor) {
-        visitor.visitIfPresent("account", &self.account, SuppressionRequest.accountText)
+        visitor.visitIfPresent("account", &self.account, "Only this account's list.")
         visitor.visitIfPresent(
             "list", &self.list, "Only entries for this list; `*` and `**` count as lists.")
         visitor.visitIfPresent("cause", &self.cause, "Only entries with this cause.")
@@ -38,6 +38,7 @@ package struct SuppressionsDocument: Document {
     package var inherits: Bool?
     package var total = 0
     package var entries: [Entry] = []
+    package var accountEntries: [Entry] = []
     package var next: String?
 
     package init() {}
@@ -51,8 +52,14 @@ package struct SuppressionsDocument: Document {
             "inherits", &self.inherits,
             "On an export's last page: bulk mail also obeys a former account's entries, which "
                 + "the export lacks.")
-        visitor.visit("total", &self.total, "The size of the whole list.")
-        visitor.visit("suppressions", &self.entries)
+        visitor.visit("total", &self.total, "The size of the list that `suppressions` is from.")
+        visitor.visit(
+            "suppressions", &self.entries,
+            "From the list of the account that the request names, or else from the caller's own.")
+        visitor.visit(
+            "account_suppressions", &self.accountEntries,
+            "If an operator or a platform names no account: from the lists of all its accounts. "
+                + "To remove an entry, name its `account`. An export has none.")
         visitor.visit(
             "next", &self.next,
             "Pass it as `after` to get the next page. Null on the last one. With a filter, an "
@@ -61,6 +68,7 @@ package struct SuppressionsDocument: Document {
 
     package struct Entry: Document {
         package var address = ""
+        package var account: String?
         package var since = ""
         package var cause = ""
         package var reason = ""
@@ -74,6 +82,7 @@ package struct SuppressionsDocument: Document {
 
         package mutating func visitMembers(_ visitor: inout MemberVisitor) {
             visitor.visit("address", &self.address)
+            visitor.visitIfPresent("account", &self.account, "Only in `account_suppressions`.")
             visitor.visit("since", &self.since)
             visitor.visit(
                 "cause", &self.cause,

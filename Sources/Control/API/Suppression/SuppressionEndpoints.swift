@@ -3,12 +3,13 @@
 extension API {
     package static let listSuppressions = HTTPEndpoint(
         .get, "/v1/suppressions", name: "listSuppressions", topic: "Suppression list",
-        permission: .readAccount, isForAccounts: true,
+        permission: .readAccount, isForAccounts: true, spansAccounts: true,
         summary: "Lists the addresses that get no mail.",
         query: SuppressionQuery.self, answer: SuppressionsDocument.self,
         errors: [.noSuchAccount] + .ofChanging,
         details: "Without an account, the operator's entries are followed by the complaints, "
-            + "unsubscribes and other entries for lists of mail that has no account.")
+            + "unsubscribes and other entries for lists of mail that has no account. The "
+            + "accounts' entries come last, in `account_suppressions`.")
 
     package static let addSuppressions = HTTPEndpoint(
         .post, "/v1/suppressions/add", name: "addSuppressions", topic: "Suppression list",

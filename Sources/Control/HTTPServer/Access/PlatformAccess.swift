@@ -12,7 +12,7 @@ import HTTPTypes
 import Hummingbird
 import HummingbirdCore
 import Primitives
-import QueueModel
+package import QueueModel
 import Synchronization
 
 /// One for each request with a platform's key.
@@ -36,6 +36,16 @@ extension Call {
     /// Whether the caller is a platform, and this is one of its active accounts.
     package func isPlatform(of account: String) -> Bool {
         self.caller.platformAccess.flatMap { self.grant(of: account, $0) } != nil
+    }
+
+    /// The accounts that a list covers: all for an operator, and its own for a platform. Nil if the
+    /// request names one owner, or has an account's key.
+    package var listedAccounts: AccountScope? {
+        guard self.request.uri.queryParameters["account"] == nil,
+            self.headers[Self.accountField] == nil, !self.isConfined || self.wholePlatform != nil
+        else { return nil }
+        let holder = self.wholePlatform.map(AccountScope.Holder.platform) ?? .operators
+        return AccountScope(holder) { [node = self.node] in node.account($0) }
     }
 
     private static var noSuchAccount: APIError {

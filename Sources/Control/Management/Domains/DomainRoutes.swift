@@ -8,7 +8,8 @@ extension RouteList<DomainService> {
     package static var domains: Self {
         var routes = Self()
         routes.add(API.listDomains) { service, call, input in
-            try await service.list(input.query, for: call.owner(input.query.owner))
+            try await service.list(
+                input.query, for: call.owner(input.query.owner), and: call.listedAccounts)
         }
         routes.add(API.addDomain) { service, call, input in
             let (request, owner) = (input.body, try call.owner(input.query, input.body.key.owner))

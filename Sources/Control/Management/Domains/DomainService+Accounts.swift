@@ -38,6 +38,13 @@ extension DomainService {
         try await self.node.platform(owning: owner)?.pools
     }
 
+    /// The pools that accounts use, or that platforms may give to theirs.
+    package func poolsOfAccounts() async throws -> Set<String> {
+        let accounts = try await self.node.lastKnownRows(AccountRow.self).all()
+        let platforms = try await self.node.lastKnownRows(Platform.self).all()
+        return Set(accounts.filter { $0.life == .active }.map(\.pool) + platforms.flatMap(\.pools))
+    }
+
     /// Returns the first subdomains in `senders` for which each of a platform's domains signs.
     package func sharedSubdomains(of owner: String?) async throws -> [String: [String]] {
         guard let owner, let platform = Platform.name(ofOwner: owner) else { return [:] }

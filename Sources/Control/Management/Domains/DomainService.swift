@@ -9,7 +9,8 @@
 // allowance of lookups, it gets the result of the last check, or an error if it demanded a new one.
 //
 // Each row's key begins with its owner, which is an account or the operator. A request reads only
-// the rows of its own owner. Key files belong to the operator, so accounts never see them.
+// the rows of its own owner, but the lists of an operator or a platform go on with their accounts.
+// Key files belong to the operator, so accounts never see them.
 //
 // See       DomainService+Changes, DomainService+DNS, DomainService+Files;
 //           Docs/Internals/Secrets.md#dkim.
@@ -36,6 +37,9 @@ package final class DomainService: SESDomains {
         /// How long a request waits for the DNS.
         static let timeout = Duration.seconds(5)
     }
+
+    /// Begins a cursor among the accounts' domains. It sorts after every domain.
+    private static let accountsPart = "~"
 
     private struct Parts {
         let resolver: Resolver
@@ -120,6 +124,31 @@ package final class DomainService: SESDomains {
             self.document(stored[Self.key($0, of: account)] ?? SigningDomain($0), files: files[$0])
         }
         answer.next = names.count > limit ? answer.domains.last?.domain : end
+        return answer
+    }
+
+    /// The owner's domains, and then those of the accounts in `scope`.
+    func list(_ query: DomainQuery, for owner: String?, and scope: AccountScope?) async throws
+        -> DomainsDocument
+    {
+        var answer = try await self.list(query, for: owner)
+        guard let scope, answer.next == nil else { return answer }
+        var after = RowKey()
+        if let cursor = query.after, cursor.hasPrefix(Self.accountsPart),
+            let slash = cursor.lastIndex(of: "/")
+        {
+            let account = String(cursor[..<slash].dropFirst())
+            after = Self.key(String(cursor[slash...].dropFirst()), of: account)
+        }
+        let name = try query.domain.map(Self.name)
+        let rest = try await self.rowsOfAccounts().filter {
+            $0.name == name ?? $0.name && $0.key > after && scope.lists($0.account)
+        }
+        let rows = rest.prefix((query.limit ?? DomainQuery.usualLimit) - answer.domains.count)
+        answer.accountDomains = rows.map { self.document($0, files: []) }
+        if rows.count < rest.count {
+            answer.next = Self.accountsPart + (rows.last.map { "\($0.account)/\($0.name)" } ?? "")
+        }
         return answer
     }
 

@@ -48,7 +48,7 @@ extension KeyService {
         _ = await self.node.tryReadBarrier()
         let keys: [APIKey], hasMore: Bool
         if let account = query.isOnlyOperators == true ? "" : account {
-            let rest = self.keys.all(of: account.lowercased()).filter {
+            let rest = try await self.keys(of: account.lowercased(), for: call).filter {
                 $0.id > query.after ?? "" && ($0.isTest || !call.reachesOnlyTestData)
             }
             (keys, hasMore) = (Array(rest.prefix(limit)), rest.count > limit)
@@ -63,13 +63,22 @@ extension KeyService {
         return answer
     }
 
+    /// A platform has the keys of all its accounts.
+    private func keys(of owner: String, for call: Call) async throws -> [APIKey] {
+        guard call.wholePlatform != nil else { return self.keys.all(of: owner) }
+        guard let scope = call.listedAccounts else { throw NodeError.noSuchAccount(owner) }
+        return try await self.node.lastKnownRows(APIKey.self).all().filter {
+            scope.lists($0.account)
+        }
+    }
+
     /// An account does not learn the names of operators.
     func document(of key: APIKey, for account: String?) -> KeyDocument {
         var document = KeyDocument(key)
         document.lastUsed = self.keys.uses[key.id]?.rfc3339
-        guard let account else { return document }
+        guard account != nil else { return document }
         let maker = key.createdBy.split(separator: " ").last.map { String($0.dropLast()) } ?? ""
-        if self.keys[maker]?.account != account { document.createdBy = "operator" }
+        if self.keys[maker]?.account != key.account { document.createdBy = "operator" }
         return document
     }
 

@@ -6,9 +6,11 @@ package import HTTPServer
 extension RouteList<DoctorService> {
     package static var doctor: Self {
         var routes = Self()
-        routes.add(API.doctor) { service, call, _ in
+        routes.add(API.doctor) { service, call, input in
+            if let account = input.query.account { return try await service.run(for: account) }
             // `check route` needs this permission too.
-            try await service.run(mayRepeatLogins: call.caller.role?.has(.operateCluster) == true)
+            return try await service.run(
+                mayRepeatLogins: call.caller.role?.has(.operateCluster) == true)
         }
         routes.add(API.dnsPlan) { service, call, input in
             // An unset variable in a script must not reach the operator's domains.
@@ -18,7 +20,8 @@ extension RouteList<DoctorService> {
             let account = try call.account(named: input.query.owner.account)
             return try await service.plan(
                 DNSPlanRequest(
-                    domain: input.query.domain, account: account, isConfined: call.isConfined,
+                    domain: input.query.domain, account: account, scope: call.listedAccounts,
+                    isConfined: call.isConfined,
                     showsCluster: call.caller.role?.has(.readCluster) == true))
         }
         routes.add(API.senders) { service, _, input in try await service.senders(input.query) }

@@ -8,6 +8,7 @@ package import API
 import Cluster
 import Networking
 import Primitives
+package import QueueModel
 package import Settings
 import Synchronization
 
@@ -90,6 +91,16 @@ extension DoctorService {
         }
     }
 
+    /// Checks only the domains of one account, so their faults fail the check.
+    func run(for account: String) async throws -> DoctorDocument {
+        let request = DNSPlanRequest(
+            domain: nil, account: account, scope: nil, isConfined: false, showsCluster: true)
+        let plan = try await self.plan(request)
+        var document = DoctorDocument(checks: try self.attachedChecks().checks(in: plan))
+        document.domains = plan.domains
+        return document
+    }
+
     /// Adds the plan that the cluster will have once this machine runs as a member.
     func addPlan(with machine: SendersDocument.Node, to answer: inout JoinAnswer) async {
         let settings = await self.config.settings
@@ -99,7 +110,7 @@ extension DoctorService {
         joining.usesIPv6 = machine.usesIPv6 && settings.delivery.ipv6
         if machine.pools.isEmpty { joining.pools = SendersDocument.Node(settings).pools }
         let request = DNSPlanRequest(
-            domain: nil, account: nil, isConfined: false, showsCluster: true)
+            domain: nil, account: nil, scope: nil, isConfined: false, showsCluster: true)
         // Without a plan, the machine says in general what it needs.
         answer.plan = try? await self.attachedChecks().plan(request, settings) { [joining] in
             var all = await self.senders(settings)
@@ -116,6 +127,8 @@ package struct DNSPlanRequest: Sendable {
     package let domain: String?
     /// Nil: the operator's domains.
     package let account: String?
+    /// The accounts whose domains the plan covers too.
+    package let scope: AccountScope?
     /// The account itself asks, so its allowance of lookups counts.
     package let isConfined: Bool
     /// The plan may name nodes, and has their records.

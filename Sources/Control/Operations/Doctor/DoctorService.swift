@@ -26,6 +26,8 @@ package protocol DoctorChecks: Sendable {
     func plan(
         _ request: DNSPlanRequest, _ settings: Settings, nodes: () async -> SendersDocument
     ) async throws -> DNSPlanDocument
+    /// The findings of an account's plan.
+    func checks(in plan: DNSPlanDocument) -> [DoctorDocument.Check]
     /// What the DNS has against this node's addresses, compared with the other nodes'.
     ///
     /// - Parameter former: the problems of the last check, which stand if a lookup fails.

@@ -339,6 +339,10 @@ extension Call {
         if let obstacle = given.obstacle(in: .account) { throw .invalid(obstacle) }
         var filter = given
         filter.confine(to: account, isOwn: self.hasOwnAccount, keyID: self.caller.keyID)
+        if let scope = self.listedAccounts {
+            filter.account = nil
+            filter.scope = scope
+        }
         guard self.hasTestKey else { return filter }
         guard given[.stream] ?? "test" == "test" else {
             throw APIError(.forbidden, "a test key sees only the stream test")

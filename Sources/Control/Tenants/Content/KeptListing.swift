@@ -47,7 +47,8 @@ extension ContentService {
         guard call.rules.isDev || (query.filter.text == nil && query.wait == nil) else {
             throw APIError.invalid("text and wait are available only in posthouse dev")
         }
-        let account = try call.account(named: query.filter.account)?.lowercased()
+        let named = try call.account(named: query.filter.account)?.lowercased()
+        let account = call.listedAccounts == nil ? named : nil
         let hasSubjects = await call.subjectAccess != .noMail
         if query.filter.subject != nil, !hasSubjects {
             throw APIError.needsReadKept("a search by subject")

@@ -54,13 +54,40 @@ extension SuppressionService {
     fileprivate func show(_ call: Call, _ query: SuppressionQuery) async throws
         -> SuppressionsDocument
     {
-        let list = try await self.list(
-            call, account: query.account, mailList: query.list)
         var filter = SuppressionFilter(address: query.address, after: query.after)
         filter.scope = try query.list.map(parseScope)
         filter.causes = try query.cause.map { [try parseCause($0)] } ?? []
         filter.since = query.sinceMilliseconds.map(WallTime.init(millisecondsAgo:))
         let limit = query.limit ?? SuppressionQuery.usualLimit
+        // An export is imported into one list, so it must not mix several.
+        let scope = query.isExport == true ? nil : call.listedAccounts
+        guard let scope else { return try await self.show(call, query, filter, limit: limit) }
+        let search = try AccountListsSearch(scope, filter)
+        var answer = SuppressionsDocument()
+        if call.wholePlatform != nil {
+            answer.isEnabled = true
+        } else if search.isUnderWay {
+            let first = try await self.show(call, query, SuppressionFilter(), limit: 1)
+            answer.isEnabled = first.isEnabled
+            answer.total = first.total
+        } else {
+            answer = try await self.show(call, query, filter, limit: limit)
+        }
+        guard answer.next == nil else { return answer }
+        let page = try await search.page(limit: max(0, limit - answer.entries.count), in: self)
+        answer.accountEntries = page.entries.map { .init($0.entry, account: $0.account) }
+        answer.next = page.next
+        return answer
+    }
+
+    /// A page of one list.
+    private func show(
+        _ call: Call, _ query: SuppressionQuery, _ filter: SuppressionFilter, limit: Int
+    ) async throws -> SuppressionsDocument {
+        guard call.wholePlatform == nil else {
+            throw APIError.invalid("a platform has no list of its own; name one account")
+        }
+        let list = try await self.list(call, account: query.account, mailList: query.list)
         let page =
             list == .global
             ? try await self.pageWithoutAccount(filter, limit: limit)
@@ -69,22 +96,7 @@ extension SuppressionService {
         answer.isEnabled = page.isEnabled
         answer.total = page.total
         answer.next = page.next
-        answer.entries = page.entries.map { found in
-            var entry = SuppressionsDocument.Entry()
-            entry.address = found.address
-            entry.reason = found.reason
-            entry.since = found.since?.rfc3339 ?? ""
-            entry.cause = found.cause.label
-            entry.list = found.scope == .allMail ? nil : found.scope.text
-            // In whole seconds, since each conversion from queue time differs a little.
-            entry.expires = found.expires.map {
-                WallTime(milliseconds: ($0.milliseconds + 500) / 1000 * 1000).rfc3339
-            }
-            entry.isAutomatic = found.isAutomatic
-            entry.fromHash = found.author?.text
-            entry.importID = found.batch == 0 ? nil : String(found.batch, radix: 16)
-            return entry
-        }
+        answer.entries = page.entries.map { .init($0, account: nil) }
         guard query.isExport == true else { return answer }
         try await self.addKeys(to: &answer, of: list, call)
         if page.next == nil, await self.inherits(list.accountName) { answer.inherits = true }
@@ -161,6 +173,25 @@ extension SuppressionService {
                 : "an account's suppression list changed",
             details)
         return answer
+    }
+}
+
+extension SuppressionsDocument.Entry {
+    fileprivate init(_ found: SuppressionEntry, account: String?) {
+        self.init()
+        self.address = found.address
+        self.account = account
+        self.reason = found.reason
+        self.since = found.since?.rfc3339 ?? ""
+        self.cause = found.cause.label
+        self.list = found.scope == .allMail ? nil : found.scope.text
+        // In whole seconds, since each conversion from queue time differs a little.
+        self.expires = found.expires.map {
+            WallTime(milliseconds: ($0.milliseconds + 500) / 1000 * 1000).rfc3339
+        }
+        self.isAutomatic = found.isAutomatic
+        self.fromHash = found.author?.text
+        self.importID = found.batch == 0 ? nil : String(found.batch, radix: 16)
     }
 }
 

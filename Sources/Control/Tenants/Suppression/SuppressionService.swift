@@ -42,6 +42,7 @@ package final class SuppressionService: Sendable {
         switch list {
         case .global: return try await self.globalPage(filter, limit: limit)
         case .account(let name, _):
+            try await self.node.readBarrier()
             var page = try await self.page(ofAccount: name, filter, limit: limit)
             if let address = filter.address, page.next == nil, !filter.stopsUnmarkedMail {
                 let inherited = try await self.inheritedEntries(of: address, account: name)
@@ -89,10 +90,10 @@ package final class SuppressionService: Sendable {
         return page
     }
 
-    private func page(
+    /// Call after a read barrier, with a canonical address. It leaves out inherited entries.
+    func page(
         ofAccount account: String, _ filter: SuppressionFilter, limit: Int
     ) async throws(NodeError) -> SuppressionPage {
-        try await self.node.readBarrier()
         var prefixes = [RowKey(account)]
         if let address = filter.address {
             let names = await self.storedNames(of: [address], account: account)

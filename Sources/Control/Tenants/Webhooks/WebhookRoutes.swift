@@ -221,22 +221,25 @@ extension WebhookService {
         if let account, try await self.node.platform(owning: account) == nil {
             try await self.accounts.require(account)
         }
+        let scope = call.listedAccounts
+        let owner = scope == nil ? account : nil
         let after = try query.after.map { text throws(APIError) in
             guard let end = text.lastIndex(of: ":"), let slot = Int(text[end...].dropFirst()),
                 slot >= 0
             else {
                 throw .invalid("after takes the `next` of a page")
             }
-            return AccountWebhook.key(account ?? String(text[..<end]), slot: slot)
+            return AccountWebhook.key(owner ?? String(text[..<end]), slot: slot)
         }
         let limit = query.limit ?? WebhooksQuery.usualLimit
-        let page = try await self.node.tables.page(
-            AccountWebhook.self, prefix: account.map { RowKey($0) } ?? RowKey(), after: after,
-            limit: limit)
-        let hooks = page.rows.map(\.row)
+        let rest = try await self.node.lastKnownRows(AccountWebhook.self)
+            .all(prefix: owner.map { RowKey($0) } ?? RowKey())
+            .filter { $0.account == account || scope?.lists($0.account) == true }
+            .drop { hook in after.map { hook.key <= $0 } == true }
+        let hooks = Array(rest.prefix(limit))
         var answer = WebhooksDocument()
         answer.webhooks = try await self.documents(of: hooks, for: call)
-        if page.next != nil {
+        if rest.count > limit {
             answer.next = hooks.last.map { "\($0.account):\($0.slot)" }
         }
         return answer

@@ -64,7 +64,7 @@ struct MessageList: APICommand {
                 let cells = [mail.id, mail.acceptedAt, from, to, mail.subject ?? "-"]
                 return cells.map { Human.safe($0, limit: 60) }
             }
-            return table.text
+            return table.withAccounts(all.messages.map(\.account)).text
         }
     }
 }

@@ -5,6 +5,7 @@
 package import API
 import CommandIO
 import DKIM
+import Primitives
 
 extension DNSPlanDocument {
     /// The records that need work come first.
@@ -16,6 +17,12 @@ extension DNSPlanDocument {
         let kept = self.records.filter { $0.action == "keep" }
         var groups = open.map { $0.lines(withFormIn: domain) }
         if !kept.isEmpty { groups.append(kept.flatMap { $0.lines(withFormIn: nil) }) }
+        // Any customer can add the operator's domain, so its records must not reach a zone file.
+        for account in self.customerRecords.map(\.account).withoutDuplicates {
+            let lines = self.customerRecords.filter { $0.account == account }
+                .flatMap { $0.lines(withFormIn: nil) }.map { $0.hasPrefix(";") ? $0 : ";   \($0)" }
+            groups.append(["; The account \(account ?? "") publishes these records:"] + lines)
+        }
         if !self.isComplete {
             groups.append(["; There are further domains; run posthouse dns DOMAIN for each."])
         }

@@ -85,7 +85,7 @@ struct DomainAdd: APICommand {
 
 struct DomainList: APICommand {
     static let configuration = CommandConfiguration(
-        commandName: "list", abstract: "List the domains and their DKIM keys.",
+        commandName: "list", abstract: "List the domains of all accounts, and their DKIM keys.",
         discussion:
             "The DNS column shows the result of the last check. `domain show` repeats the check.")
     @OptionGroup var owner: DomainOwnerOptions
@@ -94,22 +94,34 @@ struct DomainList: APICommand {
     func perform(_ api: APISession) throws(CommandFailure) {
         var (all, query) = (DomainsDocument(), DomainQuery())
         query.owner = self.owner.query
-        all.domains = try api.client.domains(query)
-        api.show(document: all) { list in
-            let rows = list.domains.flatMap { domain -> [[String]] in
-                let files = domain.files.filter(\.isInUse)
-                let records = domain.records.filter(\.isKey)
-                let stored: [[String]] = records.map { record in
-                    let place = files.first { $0.selector == record.selector }?.place ?? "cluster"
-                    let state = domain.isDisabled ? "disabled" : record.state
-                    return [domain.domain, record.selector, state, record.dns, place]
-                }
-                let unstored = files.filter { !records.map(\.selector).contains($0.selector) }
-                return stored
-                    + unstored.map { [domain.domain, $0.selector, "file", "-", $0.place] }
-            }
-            return Human.table(["DOMAIN", "SELECTOR", "STATE", "DNS", "KEPT IN"], rows: rows)
+        try api.client.forEachPage(API.listDomains, query: query) { page in
+            all.domains += page.domains
+            all.accountDomains += page.accountDomains
         }
+        api.show(document: all) { list in
+            var table = TextTable(["DOMAIN", "SELECTOR", "STATE", "DNS", "KEPT IN"])
+            var accounts: [String?] = []
+            for domain in list.domains + list.accountDomains {
+                for row in Self.rows(of: domain) {
+                    table.rows.append(row.map { Human.safe($0) })
+                    accounts.append(domain.account)
+                }
+            }
+            return table.withAccounts(accounts).text
+        }
+    }
+
+    /// One row for each key.
+    private static func rows(of domain: DomainDocument) -> [[String]] {
+        let files = domain.files.filter(\.isInUse)
+        let records = domain.records.filter(\.isKey)
+        let stored: [[String]] = records.map { record in
+            let place = files.first { $0.selector == record.selector }?.place ?? "cluster"
+            let state = domain.isDisabled ? "disabled" : record.state
+            return [domain.domain, record.selector, state, record.dns, place]
+        }
+        let unstored = files.filter { !records.map(\.selector).contains($0.selector) }
+        return stored + unstored.map { [domain.domain, $0.selector, "file", "-", $0.place] }
     }
 }
 
@@ -184,7 +196,7 @@ extension DomainPath {
 }
 
 extension AdminClient {
-    /// All pages.
+    /// All domains of one owner.
     package func domains(_ query: DomainQuery = DomainQuery()) throws(CommandFailure)
         -> [DomainDocument]
     {

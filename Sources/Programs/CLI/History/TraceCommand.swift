@@ -151,6 +151,7 @@ package struct TraceCommand: CLICommand {
             first["from"].map { "from <\($0)>" },
             first["header_from"].flatMap { $0 == first["from"] ? nil : "From: \($0)" },
             first["from_name"].map { "(\($0))" },
+            first["account"].map { "account \($0)" },
             first["resend_of"].map { "resend of \($0)" },
             first["size"].flatMap { UInt64($0) }.map(Human.bytes),
             first["message_id"].map { "Message-ID \($0)" },

@@ -110,6 +110,6 @@ struct TraceSearch: ParsableArguments {
             let subject = Human.safe(json["event"]?["subject"]?.asText ?? "-", limit: 50)
             return cells + extra.map { _ in subject } + [details ?? ""]
         }
-        return table.text
+        return table.withAccounts(rows.reversed().map { $0["event"]?["account"]?.asText }).text
     }
 }

@@ -60,7 +60,10 @@ struct QueueList: CLICommand {
         let answer = try api.callAndShow(API.listQueue, query: request) { queue in
             var list = MessageTable(now: api.terminal.now())
             for message in queue.messages { list.add(message) }
-            return list.table.text
+            let accounts = queue.messages.flatMap {
+                repeatElement($0.account, count: max(1, $0.deliveries.count))
+            }
+            return list.table.withAccounts(accounts).text
         }
         if answer.isStale == true {
             api.terminal.tell("This node has no quorum. It shows the queue as it last knew it.")

@@ -40,7 +40,11 @@ struct SuppressionOptions: ParsableArguments {
 
 struct SuppressList: CLICommand {
     static let configuration = CommandConfiguration(
-        commandName: "list", abstract: "List suppressed addresses.")
+        commandName: "list", abstract: "List suppressed addresses.",
+        discussion: """
+            Without --account, the command lists the entries of all accounts too. CSV is the \
+            format of `suppress import`, so it has the entries of only one list.
+            """)
     @OptionGroup var options: ListOptions
     @OptionGroup var owner: SuppressionOptions
     @Option(help: "List only entries added since this time, such as 12h or 2026-03-02T22:00:00Z.")
@@ -60,11 +64,9 @@ struct SuppressList: CLICommand {
             ? try query.writeCSV(from: client, to: terminal)
             : try self.show(query, client, terminal)
         if let address, count == 0 {
+            let isOneList = self.owner.account != nil || self.options.output == .csv
             throw CommandFailure(
-                .noSuchThing,
-                "\(Human.safe(address)) is not on this list. Each account has its own list: name "
-                    + "one with --account, or search all with "
-                    + "`posthouse address show \(Human.safe(address))`")
+                .noSuchThing, "\(Human.safe(address)) is not on \(isOneList ? "this" : "any") list")
         }
     }
 
@@ -76,21 +78,23 @@ struct SuppressList: CLICommand {
         try client.forEachPage(API.listSuppressions, query: query) { page in
             (all.isEnabled, all.total) = (page.isEnabled, page.total)
             all.entries += page.entries
+            all.accountEntries += page.accountEntries
         }
-        self.options.session(terminal).show(document: all) { Self.table(of: $0.entries) }
+        let entries = all.entries + all.accountEntries
+        self.options.session(terminal).show(document: all) { _ in Self.table(of: entries) }
         if !all.isEnabled {
             terminal.tell(
                 "the operator's list is off (suppression.enabled); complaints, unsubscribes and "
                     + "other entries for lists apply all the same")
         }
-        return all.entries.count
+        return entries.count
     }
 
     private static func table(of entries: [SuppressionsDocument.Entry]) -> String {
         let optional: [(title: String, value: Swift.KeyPath<SuppressionsDocument.Entry, String?>)] =
             [
-                ("LIST", \.list), ("FROM HASH", \.fromHash), ("EXPIRES", \.expires),
-                ("IMPORT", \.importID),
+                ("ACCOUNT", \.account), ("LIST", \.list), ("FROM HASH", \.fromHash),
+                ("EXPIRES", \.expires), ("IMPORT", \.importID),
             ]
         let used = optional.filter { column in entries.contains { $0[keyPath: column.value] != nil }
         }
@@ -190,17 +194,14 @@ struct SuppressRemove: APICommand {
         query.account = self.owner.account
         query.address = self.addresses.first.flatMap { AddressCell.address(in: $0) }
         guard let address = query.address else { return "" }
-        let entries = try api.client.call(API.listSuppressions, query: query).value.entries
-        var ways: [String] = []
-        for entry in entries {
-            let way = entry.list.map { "with --list '\($0)'" } ?? "without --list"
-            if !ways.contains(way) { ways.append(way) }
-        }
-        guard ways.isEmpty else {
-            return Human.safe("; remove \(address) \(ways.joined(separator: " or "))", limit: 600)
-        }
-        guard self.owner.list == nil, self.owner.account == nil else { return "" }
-        return "; an account's entry needs --account NAME"
+        let page = try api.client.call(API.listSuppressions, query: query).value
+        let ways = (page.entries + page.accountEntries).map { entry -> String in
+            let account = entry.account.map { "--account \($0)" }
+            let options = [account, entry.list.map { "--list '\($0)'" }].compactMap(\.self)
+            return options.isEmpty ? "without --list" : "with " + options.joined(separator: " ")
+        }.withoutDuplicates
+        guard !ways.isEmpty else { return "" }
+        return Human.safe("; remove \(address) \(ways.joined(separator: " or "))", limit: 600)
     }
 }
 
@@ -269,6 +270,8 @@ extension SuppressCommand: CommandWithExamples {
     package static let examples = [
         CommandExample(
             "List the addresses that were added in the last day.", "suppress list --since 1d"),
+        CommandExample(
+            "Find an address on the lists of all accounts.", "suppress list ann@example.org"),
         CommandExample(
             "Stop mail to an address.", "suppress add ann@example.org --reason 'Asked us to'"),
         CommandExample(

@@ -27,15 +27,23 @@ extension SuppressionQuery {
         // A request that fails must not leave what looks like an empty list.
         var titles = SuppressionsDocument.csvTitles
         var count = 0
-        try client.forEachPage(API.listSuppressions, query: self) { page in
+        var query = self
+        repeat {
+            let page = try client.call(API.listSuppressions, query: query).value
             terminal.write(titles + page.csvRows)
             titles = ""
             count += page.entries.count
-            guard page.inherits == true else { return }
-            terminal.tell(
-                "this sender's bulk mail also obeys the list of its former account, or that for "
-                    + "mail without an account; an operator must export that list too")
-        }
+            if page.inherits == true {
+                terminal.tell(
+                    "this sender's bulk mail also obeys the list of its former account, or that "
+                        + "for mail without an account; an operator must export that list too")
+            }
+            guard page.accountEntries.isEmpty else {
+                terminal.tell("CSV has only one list; for an account's entries, add --account NAME")
+                break
+            }
+            query.after = page.next
+        } while query.after != nil
         return count
     }
 }

@@ -11,7 +11,7 @@ extension DNSClient {
     /// An SPF record can need twenty lookups of which each depends on the one before.
     private static let roundsMax = 100
     /// No further round begins after this time.
-    private static let time = Duration.seconds(20)
+    static let time = Duration.seconds(20)
 
     /// Blocks.
     func compute<Value>(_ body: (Zone) -> Value) -> Value {
@@ -20,39 +20,52 @@ extension DNSClient {
         for _ in 0..<Self.roundsMax {
             let value = body(zone)
             if zone.unanswered.isEmpty || SystemClock.bootTime() >= deadline { return value }
-            let answers = self.resolver.answers(to: zone.unanswered, on: self.loop)
+            let answers = self.resolver.answers(
+                to: zone.unanswered, on: self.loop, within: Self.time)
             zone.learn(self.wait { answers.whenSuccess($0) })
         }
         return body(zone)
     }
 
     /// The same for a node, where no thread should wait for a slow name server.
+    ///
+    /// - Parameter time: lookups that are still running after it count as failed.
     static func compute<Value>(
-        with resolver: Networking.Resolver, on loop: any EventLoop, _ body: (Zone) -> Value
+        with resolver: Networking.Resolver, on loop: any EventLoop, within time: Duration,
+        _ body: (Zone) -> Value
     ) async throws -> Value {
         let zone = Zone()
-        let deadline = SystemClock.bootTime() + Self.time
+        let deadline = SystemClock.bootTime() + time
         for _ in 0..<Self.roundsMax {
             let value = body(zone)
-            if zone.unanswered.isEmpty || SystemClock.bootTime() >= deadline { return value }
-            zone.learn(try await resolver.answers(to: zone.unanswered, on: loop).get())
+            let left = deadline - SystemClock.bootTime()
+            if zone.unanswered.isEmpty || left <= .zero { return value }
+            zone.learn(
+                try await resolver.answers(to: zone.unanswered, on: loop, within: left).get())
         }
         return body(zone)
     }
 }
 
 extension Networking.Resolver {
-    fileprivate func answers(to questions: [Zone.Question], on loop: any EventLoop)
+    fileprivate func answers(
+        to questions: [Zone.Question], on loop: any EventLoop, within time: Duration
+    )
         -> EventLoopFuture<[Zone.Answer]>
     {
-        let answers = questions.map { question in
+        let promises = questions.map { question in
             let promise = loop.makePromise(of: Zone.Answer.self)
             self.answer(question, on: loop) { found in
                 promise.succeed(found.mapError { Zone.Failure($0.reason) })
             }
-            return promise.futureResult
+            return promise
         }
-        return EventLoopFuture.whenAllSucceed(answers, on: loop)
+        // A promise keeps its first value.
+        let timer = loop.scheduleTask(in: TimeAmount(time)) {
+            for promise in promises { promise.succeed(.failure(.late)) }
+        }
+        return EventLoopFuture.whenAllSucceed(promises.map(\.futureResult), on: loop)
+            .always { _ in timer.cancel() }
     }
 
     private func answer(

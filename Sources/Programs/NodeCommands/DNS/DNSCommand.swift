@@ -13,7 +13,8 @@ struct DNSCommand: APICommand, CommandWithExamples {
             Compares the published DNS records with the host names and IP addresses that the nodes \
             send from. A proposed record never weakens a policy, takes over another machine's \
             name, or breaks the domain's other senders. Every line except the records to publish \
-            begins with a semicolon.
+            begins with a semicolon. Customers publish their own records, so those lines begin \
+            with a semicolon too, unless you give --account.
             """)
     static let examples = [
         CommandExample("Show the missing DNS records of all domains.", "dns"),
@@ -22,9 +23,12 @@ struct DNSCommand: APICommand, CommandWithExamples {
     ]
 
     @Argument(
-        help: "The domain. Defaults to the first 20 sender domains and the first 20 relay domains.")
+        help: """
+            The domain. Defaults to the first 20 each of your sender domains, your own accounts' \
+            domains, your customers' domains and the relay domains.
+            """)
     var domain: String?
-    @Option(help: "Use the domains of this account.") var account: String?
+    @Option(help: "Use only the domains of this account.") var account: String?
     @OptionGroup var server: AdminOptions
 
     func perform(_ api: APISession) throws(CommandFailure) {
@@ -32,7 +36,7 @@ struct DNSCommand: APICommand, CommandWithExamples {
         query.domain = try self.domain.map(KeyName.checkedDomain)
         query.owner.account = self.account
         let plan = try api.callAndShow(API.dnsPlan, query: query) { $0.text }
-        guard plan.domains.isEmpty else { return }
+        guard plan.domains.isEmpty, plan.customerRecords.isEmpty else { return }
         api.terminal.tell("there is no sending domain yet; run posthouse domain add DOMAIN")
     }
 }

@@ -12,6 +12,7 @@ import Settings
 
 struct DomainPlanner: Sendable {
     let message: ImaginaryMessage
+    private let account: String?
     private var mail: DNSPlan.Mail
     private let nodes: SendingNodes
     private let incoming: IncomingPlanner
@@ -46,6 +47,7 @@ struct DomainPlanner: Sendable {
         self.mail.mayNameNodes = showsCluster && account == nil
         self.mail.includeNames = nodes.includeNames
         self.mail.isOfAccount = account != nil
+        self.account = account
         self.nodes = nodes
         self.incoming = IncomingPlanner(settings, nodes: nodes, only: domain)
         self.hidesZone =
@@ -102,7 +104,7 @@ struct DomainPlanner: Sendable {
             let entry = DNSPlan.Entry(.dkim, domain, "TXT")
             entries.insert(entry.ask("\(domain) has no DKIM key", advice: keyRemedy), at: 0)
         }
-        return entries.map(DNSPlanDocument.Record.init)
+        return entries.map { DNSPlanDocument.Record($0, account: self.account) }
     }
 
     /// `--from` says that mail leaves directly from these addresses.
@@ -113,14 +115,16 @@ struct DomainPlanner: Sendable {
     }
 
     /// The plan of several domains. A record that they share is listed once.
-    static func plan(
-        of planners: [DomainPlanner], and incoming: IncomingPlanner? = nil, _ zone: Zone
-    ) -> DNSPlanDocument {
+    ///
+    /// - Parameter shared: further entries, which belong to no sending domain.
+    static func plan(of planners: [DomainPlanner], and shared: [DNSPlan.Entry] = [], _ zone: Zone)
+        -> DNSPlanDocument
+    {
         var document = DNSPlanDocument()
         document.domains = planners.map(\.mail.domain)
         var seen: Set<[String?]> = []
         var records = planners.flatMap { $0.records(zone) }
-        records += (incoming?.entries(zone) ?? []).map { DNSPlanDocument.Record($0) }
+        records += shared.map { DNSPlanDocument.Record($0, account: nil) }
         document.records = records.filter {
             let subject = $0.action == "ask" ? $0.node ?? $0.finding : $0.value
             return seen.insert([$0.purpose, $0.name, $0.type, subject]).inserted
@@ -130,8 +134,9 @@ struct DomainPlanner: Sendable {
 }
 
 extension DNSPlanDocument.Record {
-    fileprivate init(_ entry: DNSPlan.Entry) {
+    fileprivate init(_ entry: DNSPlan.Entry, account: String?) {
         self.init()
+        self.account = account
         self.action = entry.action.rawValue
         self.purpose = entry.purpose.rawValue
         self.name = entry.name

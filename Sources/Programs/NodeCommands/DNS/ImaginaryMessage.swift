@@ -82,6 +82,7 @@ struct ImaginaryMessage {
     func mail(keys: [DNSPlan.Key]) -> DNSPlan.Mail {
         var mail = DNSPlan.Mail(domain: self.domain)
         mail.keys = keys
+        mail.bouncePath = BouncePath(self.settings.listeners)
         mail.envelopeDomain = Self.domain(of: self.sender)
         mail.isDirect = self.isDirect
         mail.showsNodes = self.isDirect

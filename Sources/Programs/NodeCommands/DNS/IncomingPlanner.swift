@@ -14,6 +14,7 @@ struct IncomingPlanner: Sendable {
     let isComplete: Bool
     private let nodes: SendingNodes
     private let isListening: Bool
+    private let bouncePath: BouncePath
     /// This is nil if forwarded mail keeps its sender, or if only one domain is asked about.
     private var forwardingDomain: String?
 
@@ -51,6 +52,7 @@ struct IncomingPlanner: Sendable {
         self.isComplete = all.count <= limit
         self.nodes = nodes
         self.isListening = isListening
+        self.bouncePath = BouncePath(settings.listeners)
     }
 
     var isEmpty: Bool { self.domains.isEmpty && self.forwardingDomain == nil }
@@ -63,6 +65,7 @@ struct IncomingPlanner: Sendable {
         guard let domain = self.forwardingDomain else { return served }
         var mail = DNSPlan.Mail(domain: domain)
         mail.returnDomain = domain
+        mail.bouncePath = self.bouncePath
         let sources = self.nodes.sources(for: domain, zone)
         return served + DNSPlan(mail, from: sources, zone).returnEntries
     }

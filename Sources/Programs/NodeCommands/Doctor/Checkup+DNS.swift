@@ -11,9 +11,16 @@ import Networking
 import NodeAPI
 package import Operations
 import Primitives
+import QueueModel
 package import Settings
 
 extension Checkup {
+    /// What the reader of a plan may see; see `DNSPlanRequest`.
+    struct Reader {
+        var showsCluster = true
+        var isConfined = false
+    }
+
     /// A finding must be renewed before it lapses, so one check must not take much longer.
     private static let accountsTime = Duration.seconds(900)
 
@@ -21,47 +28,98 @@ extension Checkup {
         _ request: DNSPlanRequest, _ settings: Settings, nodes: () async -> SendersDocument
     ) async throws -> DNSPlanDocument {
         let account = request.account
-        let (names, known) = try await self.domains.domainsToPlan(
-            request.domain, for: account, isConfined: request.isConfined)
+        let planned = try await self.domains.domainsToPlan(
+            request.domain, for: account, and: request.scope, isConfined: request.isConfined)
         let isWhole = request.showsCluster && account == nil && request.domain == nil
         // Such a request has cost the account nothing of its allowance, so no node is asked.
-        guard !names.isEmpty || isWhole else { return DNSPlanDocument() }
+        guard !planned.isEmpty || isWhole else { return DNSPlanDocument() }
         var senders = await nodes()
-        if request.showsCluster, account == nil, known.domains.isEmpty, let name = names.first {
+        if request.showsCluster, account == nil, planned.known.isEmpty,
+            let name = planned.names.first
+        {
             senders.accounts = try await self.accounts(with: name)
         }
-        var sending = SendingNodes(senders)
+        let sending = SendingNodes(senders)
+        let reader = Reader(showsCluster: request.showsCluster, isConfined: request.isConfined)
+        var own = try await self.planners(
+            of: planned.names, known: planned.known, account: account, reader, settings, sending)
+        own += try await self.planners(of: planned.ofOwnAccounts, reader, settings, sending)
+        let customers = try await self.planners(of: planned.ofCustomers, reader, settings, sending)
+        let incoming = isWhole ? IncomingPlanner(settings, nodes: sending) : nil
+        let hosts = isWhole ? try await self.nodePlanner(settings, sending) : nil
+        // A customer's dead name server must not use up the time of the other lookups.
+        async let ofCustomers = self.records(of: customers, settings, isFresh: request.showsCluster)
+        var plan = try await self.compute(settings, isFresh: request.showsCluster) { zone in
+            let shared = (hosts?.entries(zone) ?? []) + (incoming?.entries(zone) ?? [])
+            return DomainPlanner.plan(of: own, and: shared, zone)
+        }
+        plan.customerRecords = try await ofCustomers
+        plan.isComplete = planned.isComplete && incoming?.isComplete != false
+        return plan
+    }
+
+    private func records(of planners: [DomainPlanner], _ settings: Settings, isFresh: Bool)
+        async throws -> [DNSPlanDocument.Record]
+    {
+        guard !planners.isEmpty else { return [] }
+        return try await self.compute(settings, isFresh: isFresh) { zone in
+            planners.flatMap { $0.records(zone) }
+        }
+    }
+
+    /// The planners of one owner's domains.
+    private func planners(
+        of names: [String], known: [DomainDocument], account: String?, _ reader: Reader,
+        _ settings: Settings, _ nodes: SendingNodes
+    ) async throws -> [DomainPlanner] {
+        var sending = nodes
         if let account {
             sending.pools = try await self.pools(of: account, settings)
             // The record of a dedicated pool's domain must not allow all other addresses.
             if sending.pools != Self.pools(from: "", settings) { sending.includeNames = [] }
         }
-        let hasFiles = known.domains.contains { !$0.files.isEmpty }
+        let hasFiles = known.contains { !$0.files.isEmpty }
         let files = hasFiles ? await BlockingWork.run { KeyFiles(settings.dkim.keys) } : KeyFiles()
         let subdomains = try await self.domains.sharedSubdomains(of: account)
-        let planners = names.map { name -> DomainPlanner in
+        return names.map { name -> DomainPlanner in
             var planner = DomainPlanner(
-                name, account: account, settings, nodes: sending, known: known.domains,
-                files: files,
-                showsCluster: request.showsCluster, isConfined: request.isConfined)
+                name, account: account, settings, nodes: sending, known: known, files: files,
+                showsCluster: reader.showsCluster, isConfined: reader.isConfined)
             planner.authors = [name] + (subdomains[name] ?? [])
             return planner
         }
-        let incoming = isWhole ? IncomingPlanner(settings, nodes: sending) : nil
-        var plan = try await self.compute(settings, isFresh: request.showsCluster) {
-            DomainPlanner.plan(of: planners, and: incoming, $0)
-        }
-        plan.isComplete = known.next == nil && incoming?.isComplete != false
-        return plan
     }
 
-    /// Checks the records of the domains that receive mail.
-    func incoming(_ settings: Settings, _ nodes: SendingNodes) async -> [Finding] {
+    /// The planners of domains that may belong to different accounts.
+    func planners(
+        of domains: [DomainDocument], _ reader: Reader, _ settings: Settings, _ nodes: SendingNodes
+    ) async throws -> [DomainPlanner] {
+        var all: [DomainPlanner] = []
+        for domain in domains {
+            all += try await self.planners(
+                of: [domain.domain], known: [domain], account: domain.account, reader, settings,
+                nodes)
+        }
+        return all
+    }
+
+    /// Nil if no account has a domain.
+    private func nodePlanner(_ settings: Settings, _ nodes: SendingNodes) async throws
+        -> NodePlanner?
+    {
+        guard try await !self.domains.rowsOfAccounts().isEmpty else { return nil }
+        return NodePlanner(settings, nodes: nodes, domain: try await self.operatorsNames().first)
+    }
+
+    /// Checks the records that belong to no sending domain: of the nodes, and for incoming mail.
+    func sharedFindings(_ settings: Settings, _ nodes: SendingNodes) async -> [Finding] {
         let planner = IncomingPlanner(settings, nodes: nodes)
-        guard !planner.isEmpty else { return [] }
         do {
-            let plan = try await self.compute(settings, isFresh: true) {
-                DomainPlanner.plan(of: [], and: planner, $0)
+            let hosts = try await self.nodePlanner(settings, nodes)
+            guard !planner.isEmpty || hosts != nil else { return [] }
+            let plan = try await self.compute(settings, isFresh: true) { zone in
+                let entries = (hosts?.entries(zone) ?? []) + planner.entries(zone)
+                return DomainPlanner.plan(of: [], and: entries, zone)
             }
             let rest = Finding(
                 .warning, "mx",
@@ -69,7 +127,8 @@ extension Checkup {
                 remedy: "run posthouse dns DOMAIN")
             return plan.records.map { Finding($0) } + (planner.isComplete ? [] : [rest])
         } catch {
-            return [Finding(.unknown, "mx", "the MX records of relay.domains are not checked")]
+            let text = "the records of the nodes and of relay.domains are not checked"
+            return [Finding(.unknown, "mx", text)]
         }
     }
 
@@ -95,7 +154,7 @@ extension Checkup {
     }
 
     package func includeNames(_ settings: Settings) async throws -> [String] {
-        guard !settings.feedback.isOn, try await self.domains.hasDomainsOfAccounts() else {
+        guard !settings.feedback.isOn, try await !self.domains.rowsOfAccounts().isEmpty else {
             return []
         }
         // The domain of the nodes' names is the likeliest to stay.
@@ -146,7 +205,10 @@ extension Checkup {
     }
 
     /// - Parameter isFresh: do not use the node's cache, since a record may just have changed.
-    func compute<Value>(_ settings: Settings, isFresh: Bool, _ body: (Zone) -> Value)
+    func compute<Value>(
+        _ settings: Settings, isFresh: Bool, within time: Duration = DNSClient.time,
+        _ body: (Zone) -> Value
+    )
         async throws -> Value
     {
         let fresh =
@@ -155,6 +217,6 @@ extension Checkup {
         return try await DNSClient.compute(
             with: fresh?.resolver ?? self.resolver,
             on: MultiThreadedEventLoopGroup.singleton.next(),
-            body)
+            within: time, body)
     }
 }

@@ -9,6 +9,7 @@ package import Networking
 import NodeAPI
 package import Operations
 import Primitives
+import QueueModel
 package import Settings
 import Synchronization
 
@@ -70,7 +71,20 @@ package final class Checkup: DoctorChecks {
             }
             return config.checks(settings) + loss.asArray
         }
-        return found + (await routes.value)
+        return found + (await self.unusedPools(settings)) + (await routes.value)
+    }
+
+    /// Only a node can tell this, since commands and platforms give accounts their pools too.
+    private func unusedPools(_ settings: Settings) async -> [Check] {
+        // `senders` reports that the tables cannot be read.
+        guard var used = try? await self.domains.poolsOfAccounts() else { return [] }
+        used.formUnion(settings.accounts.map(\.options.pool) + [settings.defaultPool])
+        used.formUnion(settings.pools.compactMap(\.overflow) + settings.routes.compactMap(\.pool))
+        return settings.pools.filter { !used.contains($0.name) }.map {
+            Check(
+                .warning, "settings", "no account or [[route]] uses the pool \($0.name)",
+                remedy: "name it in one, unless you keep it for queue move")
+        }
     }
 
     // MARK: The way out.
@@ -138,7 +152,7 @@ package final class Checkup: DoctorChecks {
     /// The routes that take the sending domains' mail to other people. Each is tried once.
     private func smartHosts(_ settings: Settings) async -> [Target] {
         // `senders` reports that the domains cannot be read.
-        let own = (try? await self.ownDomains())?.domains.map(\.domain) ?? []
+        let own = (try? await self.operatorsNames()) ?? []
         let guess =
             ImaginaryMessage.domain(of: settings.generalRoute?.user ?? "")
             ?? ImaginaryMessage.domain(of: settings.delivery.postmaster) ?? settings.node.hostname
@@ -160,7 +174,7 @@ package final class Checkup: DoctorChecks {
     /// The postmaster's domain or a sending domain, if its mail leaves by MX.
     private func domainWithMX(_ settings: Settings) async -> String? {
         // `senders` reports that the domains cannot be read.
-        let own = (try? await self.ownDomains())?.domains.map(\.domain) ?? []
+        let own = (try? await self.operatorsNames()) ?? []
         let postmaster = settings.delivery.postmaster.split(separator: "@").dropFirst().suffix(1)
         let local = settings.routedDomains + settings.relay.domains
         let names = (postmaster.map(String.init) + own).filter { !local.contains($0) }.prefix(3)
@@ -211,11 +225,18 @@ package final class Checkup: DoctorChecks {
         return try await self.domains.list(query, for: nil)
     }
 
+    /// The first domains of the operator, and then those of its own accounts.
+    func operatorsNames() async throws -> [String] {
+        let ofAccounts = try await self.domains.accountDomainsToPlan(isConfined: false) { _ in true
+        }
+        return try await (self.ownDomains().domains + ofAccounts.ofOwnAccounts).map(\.domain)
+    }
+
     package func senders(_ settings: Settings, _ all: SendersDocument) async -> DoctorDocument {
         var document = DoctorDocument()
         let nodes = SendingNodes(all)
-        let incoming = Task { await self.incoming(settings, nodes).map(\.withRemedy) }
-        let ofAccounts = Task { await self.accountChecks(settings, nodes, within: Limit.lookups) }
+        let incoming = Task { await self.sharedFindings(settings, nodes).map(\.withRemedy) }
+        let ofAccounts = Task { await self.accountChecks(settings, nodes) }
         let deadline = SystemClock.bootTime() + Limit.lookups
         let remedy = "run posthouse check sender DOMAIN"
         do {
@@ -254,7 +275,7 @@ package final class Checkup: DoctorChecks {
     }
 
     private func withoutDomain(_ settings: Settings) async throws -> Check {
-        guard try await self.domains.verifiedDomainsOfAccounts().isEmpty else {
+        guard try await self.domains.rowsOfAccounts().isEmpty else {
             return Check(
                 .warning, "dkim",
                 "only accounts have sending domains, so other mail, such as bounces, is not signed",
@@ -270,7 +291,7 @@ package final class Checkup: DoctorChecks {
 }
 
 extension Finding {
-    fileprivate var withRemedy: DoctorDocument.Check {
+    var withRemedy: DoctorDocument.Check {
         var check = DoctorDocument.Check(self.level, self.check, self.text)
         guard self.level != .ok else { return check }
         check.publish = self.publish

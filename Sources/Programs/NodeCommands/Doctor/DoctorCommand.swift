@@ -18,21 +18,25 @@ struct DoctorCommand: APICommand, CommandWithExamples {
             certificates and clocks on all nodes, and whether the seal key has been exported. A \
             smart host is tested with a sender and a recipient, but no mail is sent. The exit code \
             is 10 if a check fails or gets no answer, and while the mail flow is impaired or \
-            stopped. Warnings do not affect the exit code.
+            stopped. Warnings, such as a customer's unverified domain, do not affect the exit \
+            code.
             """)
     static let examples = [CommandExample("List the remaining setup steps.", "doctor")]
 
     @OptionGroup var server: AdminOptions
     @Option(help: "The settings file of this machine's node.")
     var config: String?
+    @Option(help: "Check only the domains of this account.") var account: String?
 
     func perform(_ api: APISession) throws(CommandFailure) {
         var client = try self.server.node.client(api.terminal, config: self.config)
         client.silenceMax = .seconds(300)
         api.terminal.draw?("checking; a host that does not answer can take two minutes\n")
         let answer: Answer<DoctorDocument>
+        var query = DoctorQuery()
+        query.account = self.account
         do {
-            answer = try client.call(API.doctor)
+            answer = try client.call(API.doctor, query: query)
         } catch {
             let file = self.config ?? api.terminal.settingsFile
             guard [.noNodeReachable, .configuration].contains(error.status), client.local != nil,
@@ -78,7 +82,8 @@ struct DoctorCommand: APICommand, CommandWithExamples {
         var lines: [String] = []
         for check in document.checks {
             let nodes = check.nodes.isEmpty ? "" : " (on \(check.nodes.joined(separator: ", ")))"
-            lines.append(padded(check.level, 9) + padded(check.check, 13) + check.text + nodes)
+            let text = check.text + nodes + (check.account.map { " (account \($0))" } ?? "")
+            lines.append(padded(check.level, 9) + padded(check.check, 13) + text)
             if let remedy = check.remedy { lines.append(padded("", 22) + "-> " + remedy) }
             if let record = check.publish { lines.append(padded("", 25) + record) }
         }

@@ -173,7 +173,7 @@ struct JoinCommand: CLICommand {
         // Only the running node is left to ask. Without its answer, general advice follows.
         if plan == nil { plan = try? AdminClient.running(file)?.call(API.dnsPlan).value }
         let settings = machine.settings
-        if let plan, !plan.domains.isEmpty {
+        if let plan, !plan.domains.isEmpty || plan.records.contains(where: { $0.node != nil }) {
             return Self.tellNeeds(of: settings.node.name, in: plan, terminal)
         }
         guard answer?.deliversDirectly != false, settings.generalRoute?.isDirect != false else {

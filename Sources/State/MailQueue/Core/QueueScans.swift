@@ -44,7 +44,7 @@ extension QueueCore {
     /// - Parameter known: earlier answers, by sender.
     func mayMatch(_ message: UInt32, _ filter: QueueFilter, _ known: inout [UInt32: Bool]) -> Bool {
         if filter.isHeldReport, !self.heldReports.contains(message) { return false }
-        guard let account = filter.account else { return true }
+        guard filter.account != nil || filter.scope != nil else { return true }
         for index in 0..<self.messages[message].deliveryCount {
             let slot = self.messages[message].deliverySlot(UInt16(index))
             guard slot != Slot.none else { continue }
@@ -55,9 +55,11 @@ extension QueueCore {
             }
             if let answer = known[row] { return answer }
             let sender = self.turns.senders[row].sender
+            let account = filter.account ?? sender.name
             let answer =
                 filter.isConfined
                 ? sender.isCustomer != filter.isOfOwnAccount && sender.name == account
+                    && filter.scope?.lists(account) != false
                 : sender.name.lowercased() == account.lowercased()
             known[row] = answer
             return answer

@@ -35,6 +35,8 @@ package struct QueueFilter: Hashable, Sendable {
     package var isConfined = false
     /// The confined caller is one of the operator's own accounts, and not a customer of that name.
     package var isOfOwnAccount = false
+    /// The accounts of a platform that lists their mail. No verb and no rule has this condition.
+    package var scope: AccountScope?
     /// The key with which it asks. A verb stops once that is revoked.
     package var keyID: String?
     package var provider: String?

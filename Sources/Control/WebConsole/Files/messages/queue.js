@@ -1,13 +1,13 @@
 // The queue, and its verbs. A listing steps through all queued mail, so nothing here is polled.
 
-import { may, nodeTime, post } from "../core/api.js";
+import { isWholePlatform, may, nodeTime, post } from "../core/api.js";
 import { dialog } from "../core/dialog.js";
 import { fill, h, values } from "../core/dom.js";
 import { ago, count, counted, sentence, time, steeringWords } from "../core/format.js";
 import { button, card, empty, field, form, link, notice, stateBadge, table } from "../core/parts.js";
 import { go, url } from "../core/view.js";
 import { EXPORT_MAX, exportButton } from "./export.js";
-import { SELECTOR, commonFields, including, mailColumn, pick, rareFields, top } from "./shared.js";
+import { SELECTOR, accountColumn, commonFields, including, mailColumn, pick, rareFields, top } from "./shared.js";
 import { ALL_VERBS, verbButtons } from "./verbs.js";
 
 /** @typedef {import("../core/view.js").View} View */
@@ -34,6 +34,7 @@ const columns = rows => [
   { title: "State", kind: "tight", cell: row => stateBadge(row.state, row.cause) },
   { title: "Accepted", kind: "tight", cell: row => ago(row.message.accepted_at) },
   { title: "Next attempt", kind: "tight", cell: row => ago(row.next_attempt) },
+  ...accountColumn(rows, row => row.message),
   // The queue's filter and actions go by the envelope's sender, so that is the one shown.
   mailColumn(rows, row => ({ ...row.message, header_from: null })),
   { title: "Last reply", kind: "text", cell: row => replyCell(row.last_reply) }];
@@ -138,7 +139,8 @@ export async function showQueue(view) {
       hint: ["Oldest first, as of ", time(new Date(nodeTime()).toISOString())],
       actions: [button("Refresh", load, "small"), first.total > 0 && [
         exportButton(view, "queue.csv", "/v1/queue", { ...filter, limit: EXPORT_MAX }),
-        verbButtons(ALL_VERBS, selection, done => {
+        // A platform's actions need an account.
+        (!isWholePlatform() || Boolean(filter.account)) && verbButtons(ALL_VERBS, selection, done => {
           fill(news, done);
           return load();
         })]] },

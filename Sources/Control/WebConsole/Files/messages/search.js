@@ -1,12 +1,14 @@
 // The history: recipients with their outcomes, the newest first. Only `follow=on` polls.
 
-import { Refusal, isWholePlatform, may, session } from "../core/api.js";
+import { Refusal, may, session } from "../core/api.js";
 import { fill, h, update } from "../core/dom.js";
 import { counted, sentence, time } from "../core/format.js";
 import { button, card, empty, field, form, link, notice, stateBadge, table } from "../core/parts.js";
 import { go, url } from "../core/view.js";
 import { exportButton } from "./export.js";
-import { SELECTOR, commonFields, gapNotice, including, mailColumn, pick, rareFields, top, words } from "./shared.js";
+import {
+  SELECTOR, accountColumn, commonFields, gapNotice, including, mailColumn, pick, rareFields, top, words,
+} from "./shared.js";
 
 /** @typedef {import("./shared.js").Filter} Filter */
 
@@ -37,7 +39,7 @@ const columns = rows => [
   { title: "Outcome", kind: "tight",
     cell: (/** @type {any} */ row) => stateBadge(row.waiting?.state ?? row.event.event, row.waiting?.cause) },
   { title: "Time", kind: "tight", cell: (/** @type {any} */ { event }) => time(event.time) },
-  ...isWholePlatform() ? [{ title: "Account", cell: (/** @type {any} */ { event }) => event.account }] : [],
+  ...accountColumn(rows, row => row.event),
   mailColumn(rows, row => row.event),
   { title: "Reply or reason", kind: "text", cell: (/** @type {any} */ { event, waiting }) => {
     const text = waiting?.state === "held" && event.reason || words(event) || waiting?.last_reply;

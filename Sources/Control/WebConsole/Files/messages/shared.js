@@ -24,7 +24,7 @@ export function top(current, query) {
   const common = pick(query, SELECTOR);
   const hasInbox = Boolean(session.caller.dev) || current === "Inbox";
   return [heading("Messages"), tabs([hasInbox && ["Inbox", url(["messages", "inbox"])], ["History", url(["messages"], common)],
-    !isWholePlatform() && ["Queue", url(["messages", "queue"], common)]], current)];
+    ["Queue", url(["messages", "queue"], common)]], current)];
 }
 
 /** @type {[string, string][]} */
@@ -96,6 +96,14 @@ export const mailColumn = (rows, mail) => ({
       h(subject ? "small.quiet.clipped.from" : "span.from", author(mail(row))),
       labels && h("small.quiet.clipped", labels)];
   } });
+
+/**
+ * The column of a list that covers all accounts, if any of its mail has one.
+ * @param {any[]} rows @param {(row: any) => any} mail
+ */
+export const accountColumn = (rows, mail) =>
+  (!session.caller.account || isWholePlatform()) && rows.some(row => mail(row).account)
+    ? [{ title: "Account", cell: (/** @type {any} */ row) => mail(row).account }] : [];
 
 /**
  * The reply or the reason of an event.

@@ -64,7 +64,7 @@ async function send({ from, to }) {
 const checkTable = checks => table([
   { title: "Check", cell: ({ check }) => check },
   { title: "Result", cell: ({ level }) => badge(level, TONES[level]) },
-  { title: "Finding", kind: "text", cell: ({ text, nodes, remedy, publish }) => h("div.problem-text",
-    h("span", text, nodes.length > 0 && ` (on ${nodes.join(", ")})`),
+  { title: "Finding", kind: "text", cell: ({ text, nodes, account, remedy, publish }) => h("div.problem-text",
+    h("span", text, nodes.length > 0 && ` (on ${nodes.join(", ")})`, account && ` (account ${account})`),
     remedy && h("span.quiet", "Next: ", remedyText(remedy)), publish && copyable(publish)) },
 ], Object.keys(TONES).flatMap(level => checks.filter(one => one.level === level)));

@@ -52,26 +52,28 @@ const domainBadge = domain =>
 /** @param {Owner} owner */
 export function showDomains(owner) {
   const { view, account } = owner;
-  const [list, finder] = [h("div.stack"), form(({ domain }) => domain && go(owner.url("domains", domain)),
-    field("Domain", "domain", { type: "search", wide: true }), h("button", "Show"))];
+  const [list, finder] = [h("div.stack"), form(({ domain }) => go(view.urlWith({ domain: domain ?? null, after: null })),
+    field("Domain", "domain", { type: "search", value: view.query.domain, wide: true }), h("button", "Find"))];
   finder.hidden = true;
   fill(view.root, owner.top(), card({ title: "Domains",
     hint: owner.isPlatform ? "Each account can send from the addresses that its option senders lists."
       : account ? "The account can send from a verified domain and its subdomains."
-      : "These domains sign mail that belongs to no account. Each account has its own domains.",
+      : "A domain without an account signs the mail that belongs to no account.",
     actions: owner.mayChange && button("Add a domain", () => add(owner), "main") }, finder, list));
   return view.every(SLOW_MS, async () => {
-    const { after } = view.query;
-    const { domains, next } = await view.get("/v1/domains", { account, after, limit: PAGE_ROWS });
-    finder.hidden = !next && !after;
+    const { after, domain: wanted } = view.query;
+    const page = await view.get("/v1/domains", { account: owner.listed, after, domain: wanted, limit: PAGE_ROWS });
+    const [domains, next] = [[...page.domains, ...page.account_domains], page.next];
+    finder.hidden = !next && !after && !wanted;
     update(list, table([
       { title: "Domain", cell: one => one.domain },
+      ...owner.accountColumn(domains),
       { title: "State", cell: domainBadge },
       { title: "DNS records", kind: "text", cell: one => h("span.row.senders-records",
         one.records.map((/** @type {any} */ record) =>
           h("span", PURPOSES[record.purpose]?.[0] ?? record.purpose, " ", dnsBadge(record)))) },
-    ], domains, { href: (/** @type {any} */ one) => owner.url("domains", one.domain),
-      empty: "No domain yet." }), pager(view, next));
+    ], domains, { href: (/** @type {any} */ one) => owner.of(one).url("domains", one.domain),
+      empty: wanted ? "No domain matches." : "No domain yet." }), pager(view, next));
   });
 }
 

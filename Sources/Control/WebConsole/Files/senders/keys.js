@@ -34,18 +34,18 @@ export function showKeys(owner) {
   }
   const list = h("div.stack");
   fill(view.root, owner.top(), card({ title: "API keys",
-    hint: account ? "For HTTP, SMTP and Amazon's SDKs." : "These keys belong to operators. Each account has its own "
-      + "keys.",
-    actions: button("Create an API key", () => create(owner), "main") }, list));
+    hint: account ? "For HTTP, SMTP and Amazon's SDKs." : "A key without an account belongs to an operator or a platform.",
+    actions: !owner.isPlatform && button("Create an API key", () => create(owner), "main") }, list));
   return view.every(SLOW_MS, async () => {
     /** @type {{keys: any[], next: string | null}} */
     const { keys, next } = await view.get("/v1/keys",
-      { account, operators: account ? null : true, after: view.query.after, limit: PAGE_KEYS });
+      { account: owner.listed, after: view.query.after, limit: PAGE_KEYS });
     keys.sort((a, b) =>
       +(b.state === "active") - +(a.state === "active") || b.created.localeCompare(a.created));
     update(list, table([
       { title: "Name", cell: key => [key.name, " ", key.id === session.caller.key && badge("yours", "info"),
         h("small.quiet.mono.senders-below", key.id)] },
+      ...owner.accountColumn(keys),
       { title: "Role", kind: "tight", cell: key => [key.role, " ", key.test && badge("test"),
         key.stream && badge(key.stream),
         key.networks?.length > 0 && h("small.quiet.mono.senders-below", key.networks.join(" "))] },
@@ -55,7 +55,7 @@ export function showKeys(owner) {
       { title: "Last used", kind: "tight",
         cell: key => key.last_used ? time(key.last_used) : h("span.quiet", "no recorded use") },
       { title: "Created", kind: "text", cell: key => [time(key.created), ` by ${key.created_by}`] },
-      { title: "", kind: "actions", cell: key => key.state === "active" && (key.test || !session.caller.test)
+      { title: "", kind: "actions", cell: key => key.state === "active" && !owner.isPlatform && (key.test || !session.caller.test)
         && [key.networks && key.id !== session.caller.key
           && about(button("Networks", () => limit(owner, key), "small"), key.name),
           about(button("Revoke", () => revoke(owner, key), "small.danger"), key.name)] },

@@ -1,9 +1,9 @@
 // Whose domains, keys, webhooks or suppressions a page shows, and what these pages share.
 
-import { may, session } from "../core/api.js";
+import { isWholePlatform, may, session } from "../core/api.js";
 import { h } from "../core/dom.js";
 import { shellWord } from "../core/format.js";
-import { heading, tabs } from "../core/parts.js";
+import { heading, link, tabs } from "../core/parts.js";
 import { url } from "../core/view.js";
 
 /** @typedef {import("../core/dom.js").Child} Child */
@@ -29,8 +29,10 @@ export class Owner {
     this.page = page;
     /** A platform owns only domains and webhooks. */
     this.isPlatform = Boolean(account?.startsWith("platform:"));
+    /** Narrows a list to this owner. Without it, an operator or a platform gets all its accounts. */
+    this.listed = isWholePlatform() ? undefined : account;
     /** Ends a command, so that it concerns this owner. */
-    this.option = account && !session.caller.account ? ` --account ${shellWord(account)}` : "";
+    this.option = account && account !== session.caller.account ? ` --account ${shellWord(account)}` : "";
     /** The node lets a test key change nothing but test keys. */
     this.mayChange = may("operate_account") && !session.caller.test;
     /** SMTP users belong to the cluster, not to an account. */
@@ -40,6 +42,23 @@ export class Owner {
   /** @param {...string} parts */
   url(...parts) {
     return url(["senders", ...this.account ? ["account", this.account] : [], ...parts.filter(Boolean)]);
+  }
+
+  /**
+   * The owner of a row in a list of all accounts.
+   * @param {{account?: string | null}} row
+   */
+  of({ account }) {
+    return account ? new Owner(this.view, account, this.page) : this;
+  }
+
+  /**
+   * The column that a list of all accounts has in addition.
+   * @param {any[]} rows
+   */
+  accountColumn(rows) {
+    return this.listed || !rows.some(row => row.account) ? []
+      : [{ title: "Account", cell: (/** @type {any} */ row) => row.account && link(this.of(row).url(this.page), row.account) }];
   }
 
   /** @returns {[string, string][]} */
@@ -56,9 +75,10 @@ export class Owner {
     const title = page =>
       page === "keys" ? "API keys" : page === "users" ? "SMTP users"
         : page ? page[0].toUpperCase() + page.slice(1) : this.account ? "Results" : "Accounts";
+    const hasLists = !this.isPlatform || !this.listed;
     /** @type {Record<string, boolean | undefined>} */
-    const isShown = { "": seesAccounts(), keys: may("manage_keys") && !this.isPlatform,
-      webhooks: !session.caller.test, suppressions: !this.isPlatform && !session.caller.test, users: this.hasUsers };
+    const isShown = { "": seesAccounts(), keys: may("manage_keys") && hasLists,
+      webhooks: !session.caller.test, suppressions: hasLists && !session.caller.test, users: this.hasUsers };
     const shown = ["", ...pages].filter(page => isShown[page] ?? true);
     const bar = tabs(shown.map(page => [title(page), this.url(page)]), title(this.page));
     bar.classList.add("senders-tabs");

@@ -1,4 +1,4 @@
-// The addresses that get no mail: an account's list, or the operator's.
+// The addresses that get no mail: one account's list, or all lists.
 
 import { may, post } from "../core/api.js";
 import { dialog } from "../core/dialog.js";
@@ -16,7 +16,7 @@ const EMPTY_PAGES_MAX = 5;
 
 /** @param {Owner} owner */
 export function showSuppressions(owner) {
-  const { view, account } = owner;
+  const { view, listed: account } = owner;
   const { address, cause, list: mailList } = view.query;
   const isFiltered = Boolean(address || cause || mailList);
   const list = h("div.stack");
@@ -26,22 +26,24 @@ export function showSuppressions(owner) {
     field("List", "list", { value: mailList, placeholder: "any" }), h("button", "Find"));
   fill(view.root, owner.top(), card({ title: "Suppressions",
     hint: account ? "These addresses get no mail from the account."
-      : "The operator's list, and the entries for mail without an account. Each account has its own list too.",
-    actions: owner.mayChange && button("Add addresses", () => add(owner), "main") }, filter, list));
+      : owner.isPlatform ? "Each entry stops the mail of its account."
+        : "An entry with an account stops that account's mail. The others are on the operator's list.",
+    actions: owner.mayChange && !owner.isPlatform && button("Add addresses", () => add(owner), "main") }, filter, list));
   return view.every(SLOW_MS, async () => {
-    let page = { next: view.query.after, suppressions: [], total: 0, enabled: true };
+    let page = { next: view.query.after, suppressions: [], account_suppressions: [], total: 0, enabled: true };
     for (let turn = 0; turn < EMPTY_PAGES_MAX; turn++) {
       page = await view.get("/v1/suppressions",
         { account, address, cause, list: mailList, after: page.next, limit: PAGE_ROWS });
-      if (page.suppressions.length || !page.next) break;
+      if (page.suppressions.length || page.account_suppressions.length || !page.next) break;
     }
     const none = page.next ? "No matches so far. The search continues on the next page."
-      : address ? `${address} is not on this list.` : isFiltered ? "No entry matches." : "The list is empty.";
+      : address ? `${address} is not on ${account ? "this" : "any"} list.` : isFiltered ? "No entry matches." : "The list is empty.";
     update(list,
       h("div", !page.enabled && notice("info",
         "Entries for all mail have no effect, since suppression.enabled is off. All others apply.")),
-      entriesTable(owner, page.suppressions, none),
-      pager(view, page.next, page.total > 0 && `${counted(page.total, "entry", "entries")} in all`));
+      entriesTable(owner, [...page.suppressions, ...page.account_suppressions], none),
+      pager(view, page.next, page.total > 0
+        && `${counted(page.total, "entry", "entries")} ${account ? "in all" : "without an account"}`));
   });
 }
 
@@ -53,8 +55,9 @@ function stoppedMail({ list, from_hash: fromHash }) {
 
 /** @param {Owner} owner @param {any[]} entries @param {string} empty */
 const entriesTable = (owner, entries, empty) => table([
-  { title: "Address", cell: ({ address }) =>
-    link(url(["messages"], { q: address, account: owner.account }), address) },
+  { title: "Address", cell: ({ address, account = owner.listed }) =>
+    link(url(["messages"], { q: address, account }), address) },
+  ...owner.accountColumn(entries),
   { title: "Cause", cell: ({ cause }) =>
     badge(cause, cause === "complaint" ? "bad" : cause === "bounce" ? "warn" : "plain") },
   { title: "Stops", kind: "text", cell: stoppedMail },
@@ -62,7 +65,7 @@ const entriesTable = (owner, entries, empty) => table([
   { title: "Reason", kind: "text", cell: ({ reason }) => reason },
   { title: "", kind: "actions", cell: entry =>
     (owner.mayChange || entry.cause === "bounce" && may("lift_bounces") && !may("operate_account")) &&
-    about(button("Remove", () => remove(owner, entry), "small"), entry.address) },
+    about(button("Remove", () => remove(owner.of(entry), entry), "small"), entry.address) },
 ], entries, { empty });
 
 /** @param {Owner} owner */

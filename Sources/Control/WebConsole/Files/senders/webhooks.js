@@ -32,17 +32,17 @@ export function showWebhooks(owner) {
   const { view, account } = owner;
   const list = h("div.stack");
   fill(view.root, owner.top(), card({ title: "Webhooks",
-    hint: owner.isPlatform ? "These webhooks receive the events of all the platform's accounts."
+    hint: owner.isPlatform ? "The platform's own webhooks receive the events of all the platform's accounts."
       : account ? "Webhooks post the account's events to an application."
       : "These are the webhooks of all accounts, and those for all mail.",
     actions: account && owner.mayChange && button("Add a webhook", () => create(owner), "main") }, list));
   return view.every(SLOW_MS, async () => {
     const { webhooks, next } =
-      await view.get("/v1/webhooks", { account, after: view.query.after, limit: PAGE_ROWS });
+      await view.get("/v1/webhooks", { account: owner.listed, after: view.query.after, limit: PAGE_ROWS });
     update(list, table([
       { title: "URL", kind: "text", cell: one =>
         [one.url, one.description && h("small.quiet.senders-below", one.description)] },
-      ...account ? [] : [{ title: "Account", cell: (/** @type {any} */ one) => one.account || "(all mail)" }],
+      ...owner.listed ? [] : [{ title: "Account", cell: (/** @type {any} */ one) => one.account || "(all mail)" }],
       { title: "State", cell: one => stateBadge(one.state) },
       { title: "Events", cell: kindsText },
       { title: "Last failure", kind: "text", cell: one => one.failure },

@@ -52,6 +52,12 @@ package struct AccountScope: Hashable, Sendable {
         self.row(name).flatMap { self.includes($0.id) ? $0 : nil }
     }
 
+    /// Whether the holder's lists have the rows that are stored under this account's name.
+    package func lists(_ name: String) -> Bool {
+        self.holder == .operators
+            || self.includedRow(named: name).map { $0.life == .active && !$0.isDisabled } == true
+    }
+
     /// The name under which the holder's webhooks and domains are stored, or nil for operators.
     package var owner: String? {
         switch self.holder {
