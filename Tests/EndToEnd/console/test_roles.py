@@ -91,6 +91,8 @@ def test_roles(rig: ConsoleRig) -> None:
     message = rig.relay.wait_for_event(to=FULL)["id"]
     visit(rig, "platform", {
         "senders": "shared.test", "senders/domains/shared.test": "_domainkey",
+        "senders/domains": DOMAIN, "senders/keys": NAME, "senders/suppressions": "its account",
+        "messages/queue": FULL,
         "senders/webhooks": "all the platform's accounts", f"messages/{message}": "mailbox full",
         "messages": FULL})
     post(rig, "/v1/queue/drop", filter={"to": FULL})

@@ -2,6 +2,7 @@ import DKIM
 import DNSPlanning
 import OpenSSL
 import Primitives
+import Settings
 import Testing
 
 /// A zone with wildcards as RFC 4592 has them. Keys are a name, a space and a type.
@@ -247,6 +248,43 @@ private func node(_ name: String, _ helo: String, _ local: String) -> SendingSou
         var mail = DNSPlan.Mail(domain: "news.shop.test")
         if !isUsed { mail.envelopeDomain = nil }
         #expect(self.steps(.spf, self.plan(["*.shop.test TXT": [text]], mail)) == ["add \(text)"])
+    }
+
+    /// The expected steps are those without an MX record, with one that names the node, and with
+    /// one that names a load balancer.
+    @Test(arguments: [
+        (["0.0.0.0 25"], "add error, keep ok, keep ok"),
+        (["0.0.0.0 2525"], "add error, keep ok, keep ok"),
+        (["127.0.0.1 25"], "add error, keep warning, keep warning"),
+        (["0.0.0.0 25 submission"], "add error, keep error, keep error"),
+        (["0.0.0.0 25 implicit"], "add error, keep error, keep error"),
+        (["0.0.0.0 25 proxy"], "ask error, keep error, keep ok"),
+        (["0.0.0.0 25 proxy submission"], "ask error, keep error, keep error"),
+        (["0.0.0.0 25 submission", "0.0.0.0 2525 proxy"], "add error, keep error, keep ok"),
+    ])
+    func `the return domain's MX record needs a listener`(lines: [String], expected: String) {
+        var mail = DNSPlan.Mail(domain: "shop.test")
+        mail.returnDomain = "bounces.shop.test"
+        mail.bouncePath = BouncePath(
+            lines.map { line in
+                let words = line.split(separator: " ").map(String.init)
+                var listener = Settings.Listener()
+                listener.address = Endpoint(host: words[0], port: words[1] == "25" ? 25 : 2525)
+                listener.proxyProtocol = words.contains("proxy")
+                if words.contains("submission") { listener.mode = .submission }
+                if words.contains("implicit") { listener.tls = .implicit }
+                return listener
+            })
+        let steps = [[], ["10 relay.shop.test"], ["10 balancer.shop.test"]].flatMap { hosts in
+            let records: [String: [String]] = [
+                "relay.shop.test A": ["203.0.113.25"], "balancer.shop.test A": ["203.0.113.9"],
+                "bounces.shop.test MX": hosts,
+            ]
+            return self.plan(records, mail).filter {
+                $0.name == mail.returnDomain && $0.purpose == .mx
+            }
+        }
+        #expect(steps.map { "\($0.action) \($0.level)" }.joined(separator: ", ") == expected)
     }
 
     @Test func `nothing is added beside a null MX record`() {

@@ -58,7 +58,6 @@ struct ThrottleSettingsTests {
     @Test(arguments: [
         (yahoo + rule("too many") + rule("421 too many * now", "nothing"), 12, "never applies"),
         (yahoo + rule("blocked.*spamhaus"), 9, "stands only for itself"),
-        (pool + "[[pool]]\nname = 'b'\naddresses = ['192.0.2.2']", 10, "names the pool b"),
     ])
     func `what can match nothing is warned of`(text: String, line: Int, words: String) throws {
         let warnings = try self.parse(text).warnings

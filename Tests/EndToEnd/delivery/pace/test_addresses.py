@@ -200,7 +200,7 @@ def test_accounts_mail_keeps_to_its_spf_record(rig: PaceRig) -> None:
     used = {one.source for one in provider.sessions}
     rig.check("no mail from the new node", LOCAL[2] not in used, used)
     rig.contains("doctor", rig.relay.call("doctor").stdout,
-                 f"shop.test (account shop) does not allow {PUBLIC[2]}")
+                 f"shop.test does not allow {PUBLIC[2]}", "(account shop)")
 
     def proposals(*words: str) -> dict[str, str]:
         plan = rig.relay.ask(" ".join(["dns", *words]))["records"]

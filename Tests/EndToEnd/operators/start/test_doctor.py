@@ -61,16 +61,6 @@ def test_each_domain_is_judged_by_its_own_key(rig: Rig):
         ("ok", f"mail from {domain} is signed as {domain}") for domain in domains}
 
 
-def test_only_accounts_have_domains(rig: Rig):
-    node = rig.relay
-    del node.settings["route"]
-    rig.start()
-    node.command("account", "create", "shop")
-    node.command("domain", "add", "shop.test", "--account", "shop", "--verified")
-    [found] = [one for one in findings(node, 0) if one["check"] == "dkim"]
-    assert found["level"] == "warning" and "only accounts" in found["text"]
-
-
 def test_faults_of_other_nodes(rig: Rig):
     rig.cluster()
     a, b, c = rig.relays

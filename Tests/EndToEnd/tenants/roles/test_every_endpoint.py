@@ -31,6 +31,7 @@ PLATFORM = [
 SPANNING = [
     "listEvents", "traceMessages", "searchMail", "showStats", "getMessage", "showDNSPlan",
     "showAddress", "eraseAddress", "showContent", "getRawMessage", "getMessagePart",
+    "listQueue", "summarizeQueue", "listKeptMessages", "listKeys", "listSuppressions",
     *(name for name in BOTH + PLATFORM if "Webhook" in name or "Domain" in name)]
 # Only for a platform, about its accounts themselves.
 ACCOUNTS = [
