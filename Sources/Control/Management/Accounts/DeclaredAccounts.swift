@@ -21,24 +21,20 @@ import Tables
 extension AccountService: DeclaredRows {
     package func plan(_ settings: Settings, into plan: inout DeclarationPlan) async throws {
         let rows = try await self.node.readRows(AccountRow.self)
-        let ownNames = settings.accountsThatBeginAsOwn
+        let withDomains = Set(settings.domains.compactMap(\.account))
         for declared in settings.accounts {
             let found = rows.versioned(RowKey(declared.name))
             do {
-                let beginsAsOwn = ownNames.contains(declared.name)
-                try await self.plan(declared, over: found, beginsAsOwn, settings, into: &plan)
+                let hasDomain = withDomains.contains(declared.name)
+                try await self.plan(declared, over: found, hasDomain, settings, into: &plan)
             } catch let conflict as APIError {
                 plan.conflicts.append("account \(declared.name): \(conflict.reason)")
             }
         }
-        let stated = settings.accountOptions
-        for name in settings.domains.compactMap(\.account).withoutDuplicates {
-            guard var row = rows[RowKey(name)] else { continue }
-            if let options = stated[name], !options.isOwnByClients { row.isOwnByClients = false }
-            plan.conflicts += AccountKind.objection(toDomainOf: row).asArray
-        }
         let names = Set(settings.accounts.map(\.name))
         let others = rows.all().filter { $0.life == .active && !names.contains($0.name) }
+        plan.conflicts += others.filter { withDomains.contains($0.name) && !$0.isDeclared }
+            .compactMap(AccountKind.objection)
         for var row in others where row.isDeclared {
             let condition = TableBatch.Condition.unchanged(rows.versioned(row.key))
             (row.isDeclared, row.isDisabled) = (false, true)
@@ -49,31 +45,12 @@ extension AccountService: DeclaredRows {
             "the account \($0.name) is disabled, but keeps its mail and its data"
                 + " (posthouse account update \($0.name) --enable)"
         }
-        let dedicated = Set(settings.accounts.map(\.options.pool) + others.map(\.pool))
-        let shared = dedicated.compactMap { Self.objection(toPool: $0, settings) }
-        // With one pool, nobody can expect that other mail has other addresses.
-        if settings.pools.count > 1 { plan.conflicts += shared } else { plan.warnings += shared }
-        let pools = Set(settings.pools.map(\.name) + [""])
-        let left = others.filter { !pools.contains($0.pool) }
-        plan.warnings += Dictionary(grouping: left, by: \.pool).sortedByKey.map { pool, all in
-            "no [[pool]] is named \(pool), so the default pool sends the mail of \(all[0].name)"
-                + (all.count > 1 ? " and of \(all.count - 1) more accounts" : "")
-        }
     }
 
     package static func faults(in settings: Settings) -> [DeclarationFault] {
         DeclarationFault.all(in: settings.accounts, of: "account") { declared throws(APIError) in
             var row = AccountRow(name: declared.name, createdAt: SystemClock.wallTime())
             try Self.giveOptions(of: declared, isOwn: declared.options.isOwn, to: &row)
-            if settings.pools.count > 1, let why = Self.objection(toPool: row.pool, settings) {
-                throw .invalid(why)
-            }
-        }
-    }
-
-    private static func objection(toPool name: String, _ settings: Settings) -> String? {
-        settings.fault(ofDedicating: name).map {
-            "an account has a pool that is not its own: \($0)"
         }
     }
 
@@ -91,12 +68,13 @@ extension AccountService: DeclaredRows {
     }
 
     private func plan(
-        _ declared: Settings.Account, over found: Versioned<AccountRow>?, _ beginsAsOwn: Bool,
+        _ declared: Settings.Account, over found: Versioned<AccountRow>?, _ hasDomain: Bool,
         _ settings: Settings, into plan: inout DeclarationPlan
     ) async throws {
         let name = declared.name
         let old = found?.row.life == .active ? found?.row : nil
         if let old, old.isDisabled { throw Self.removed(old) }
+        let beginsAsOwn = declared.options.beginsAsOwn(hasDomain: hasDomain)
         var row = old ?? AccountRow(name: name, createdAt: SystemClock.wallTime())
         if old == nil, beginsAsOwn, let former = found?.row, former.keepsSuppressions,
             !former.isOwn
@@ -106,11 +84,16 @@ extension AccountService: DeclaredRows {
         let keptKind = old?.isDeclared == true ? old?.isOwn : nil
         try Self.giveOptions(
             of: declared, isOwn: declared.options.own ?? keptKind ?? beginsAsOwn, to: &row)
-        if declared.options.own != nil { row.isOwnByClients = false }
-        if old == nil, beginsAsOwn, declared.options.isOwnByClients {
-            row.isOwnByClients = await self.node.peekLevel() >= FeatureLevel.statedKinds
-        }
         row.isDeclared = true
+        if declared.options.own != nil {
+            row.isOwnByDefault = false
+        } else if old == nil, await self.node.peekLevel() >= FeatureLevel.statedKinds {
+            row.isOwnByDefault = row.isOwn
+        } else if old == nil, row.isOwn != declared.options.isOwn {
+            // Release 0.7.0 would take this customer for an own account.
+            throw APIError.invalid("state own = false or own = true, or run cluster finalize first")
+        }
+        try await self.refuseUnstatedKind(of: row, getsDomain: hasDomain)
         // Otherwise the platform's limits would change what the settings state.
         row.hasFixedLimits = !row.platform.isEmpty
         guard row != old else { return }

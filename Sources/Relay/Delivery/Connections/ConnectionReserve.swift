@@ -64,22 +64,26 @@ struct ConnectionReserve {
         return FairShare.Holding(party: whole, member: isBulk ? all : transactional)
     }
 
+    static func nextParty(at destination: Destination) -> UInt64 {
+        (destination.moved.first ?? destination.fresh.first)?.party ?? 0
+    }
+
     /// Looks at all waiting mail, because a large owner's message may be first in the line.
     func admittedParty(at destination: Destination, of share: FairShare) -> UInt64? {
         var refused: UInt64?
-        func admits(_ piece: Piece) -> Bool {
-            let party = piece.party
+        func admits(_ batch: RecipientBatch) -> Bool {
+            let party = batch.party
             guard party != refused else { return false }
             if share.admits(1, to: self.holding(of: party)) { return true }
             refused = party
             return false
         }
-        if let piece = destination.moved.first(where: admits) { return piece.party }
+        if let batch = destination.moved.first(where: admits) { return batch.party }
         return destination.fresh.first(where: admits)?.party
     }
 }
 
-extension Piece {
+extension RecipientBatch {
     /// An account and the reports about its mail are one party. So is all incoming mail, and so are
     /// all probes.
     fileprivate var party: UInt64 {
@@ -89,8 +93,4 @@ extension Piece {
             platform << ConnectionReserve.platformShift | UInt64(Sender.party(ofNumber: sender))
         return self.isBulk ? party | ConnectionReserve.bulkBit : party
     }
-}
-
-extension Destination {
-    var nextParty: UInt64 { (self.moved.first ?? self.fresh.first)?.party ?? 0 }
 }

@@ -3,7 +3,7 @@
 // A failure ends the connection with a remedy that depends on whose fault it is. For example, a
 // refused connection leads to the next host, but a broken proxy leads to another proxy.
 //
-// See       Destination+Proxies.swift.
+// See       ProxySelector.
 
 import NIOCore
 import Networking
@@ -19,7 +19,7 @@ struct HostDialer {
     private var host: PlannedHost { self.contact.host }
 
     func dial(initializer: @escaping ChannelSetup) {
-        self.contact.destination.approach.symptom = .connection
+        self.contact.destination.handover.note(.connection)
         let routing = self.owner.routing
         if let path = self.host.socket {
             return self.dial(socket: path, initializer: initializer)
@@ -27,7 +27,7 @@ struct HostDialer {
         if let proxy = self.contact.proxy {
             return self.dial(through: proxy, initializer: initializer)
         }
-        let source = self.contact.egress.address ?? routing.source(for: self.host.address)
+        let source = self.contact.sendingIP.address ?? routing.source(for: self.host.address)
         Dialer.connect(
             to: self.host.address, port: self.host.port, from: source,
             timeout: self.contact.destination.key.isProbe
@@ -36,12 +36,12 @@ struct HostDialer {
         ).assumeIsolated().whenFailure { error in
             let failure = DialFailure(error)
             // A local failure may be caused by the source address, so name its setting.
-            let setting = self.contact.egress.address == nil ? "delivery.source" : "pool"
+            let setting = self.contact.sendingIP.address == nil ? "delivery.source" : "pool"
             let from = failure.kind == .local ? source.map { " from \($0) (\(setting))" } : nil
             // The host is not at fault if a pool's address has just left this machine.
             let isGone =
-                failure.kind == .local && self.owner.lacks(self.contact.egress.address)
-            if isGone { self.contact.egress.opensFrom = self.owner.now + .seconds(1) }
+                failure.kind == .local && self.owner.lacks(self.contact.sendingIP.address)
+            if isGone { self.contact.sendingIP.opensFrom = self.owner.now + .seconds(1) }
             self.connection.leave(
                 isGone ? .reconnect : .nextHost,
                 FailureTable.reply(
@@ -94,13 +94,14 @@ struct HostDialer {
         let isProxys = self.owner.proxies.note(
             missed: self.contact.destination.name, through: proxy,
             SOCKSFailure(failure.kind, "\(self.host.place): \(failure.detail)"))
+        let destination = self.contact.destination
         guard !self.connection.hasEnded,
-            !self.contact.destination.miss(self.host, through: proxy)
+            !destination.proxies.miss(self.host, through: proxy, at: destination)
         else {
             self.owner.trial?.note("failed: \(text)")
             return self.connection.leave()
         }
-        if isProxys { self.contact.destination.proxyTrials.excusesHosts = true }
+        if isProxys { destination.proxies.excuseHosts() }
         self.connection.leave(.nextHost, FailureTable.reply(at: .connect, .lost(text)))
     }
 }

@@ -38,7 +38,7 @@ def owners(key: Key, name: str, query: str = "limit=1") -> list[str]:
 def test_who_sees_what(rig: RoleRig) -> None:
     rig.start()
     node = rig.relay
-    admin = Key(node, "root", "admin")
+    admin = Key(node, "boss", "admin")
     mall, fair = Key(node, "mall", "platform"), Key(node, "fair", "platform")
     for platform, name in ((mall, "cafe"), (mall, "shop"), (fair, "rival")):
         platform.call("POST", "/v1/accounts", {"name": name})
@@ -122,7 +122,7 @@ def test_support_finds_a_suppressed_address(rig: RoleRig) -> None:
 def test_a_list_that_feeds_a_removal(rig: RoleRig) -> None:
     """A customer has claimed the operator's domain, and a script removes unverified domains."""
     rig.start()
-    node, admin = rig.relay, Key(rig.relay, "root", "admin")
+    node, admin = rig.relay, Key(rig.relay, "boss", "admin")
     node.command("domain", "add", "firm.test", "--verified")
     rig.customer("shop").request("/v1/domains", {"domain": "firm.test"})
     listed = node.ask("domain list")
