@@ -21,8 +21,8 @@ def roll_back(rig: DeclaredRig, version: int, *options: str) -> subprocess.Compl
     return rig.relay.run("config", "rollback", str(version), *options)
 
 
-def restored(rig: DeclaredRig, version: int) -> list[str]:
-    answer = rig.relay.request(ROLLBACK, {"version": version, "dry_run": True})
+def restored(rig: DeclaredRig, version: int, **more: object) -> list[str]:
+    answer = rig.relay.request(ROLLBACK, {"version": version, "dry_run": True} | more)
     return list(answer.json["restored_access"])
 
 
@@ -121,10 +121,13 @@ def test_a_rollback_names_keys_and_accounts(rig: DeclaredRig) -> None:
     rig.equal("a widened key", undoing({"key": [narrow]}, {"key": [wide]}), [])
     version = rig.version()
     rig.apply({"key": [rig.key("ci", second)]})
-    rig.equal("a successor", restored(rig, version),
+    rig.equal("a successor", restored(rig, version, force=True),
               [f"the key ci ({id_of(second)}) gets the role operate"])
     rig.apply({})
-    rig.equal("a revoked key", restored(rig, version), [])
+    rig.equal("a revoked token", restored(rig, version, force=True), [])
+    # Without force, a rollback keeps the newer content of a token file.
+    rig.equal("a disabled token", restored(rig, version),
+              [f"the key ci ({id_of(second)}) works again, with the role operate"])
 
     shop = {"name": "shop", "own": False}
     rig.apply({"account": [shop]})
