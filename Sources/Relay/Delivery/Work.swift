@@ -188,6 +188,10 @@ struct RecipientBatch {
     var positions: Positions
     /// Hosts that could not take it in this attempt.
     var tried: [IPAddress] = []
+    /// When it came to its destination.
+    var arrivedAt = NIODeadline.distantPast
+    /// From this time on, it waits for no further host. The first host in `tried` sets it.
+    var deadline = NIODeadline.distantFuture
     /// The result if no other host can be tried.
     var lastVerdict: Verdict?
     /// Its last transaction ended with a refusal of MAIL, so no recipient or content is the cause.
@@ -251,6 +255,8 @@ struct RecipientBatch {
     func rest(_ positions: [Int]) -> RecipientBatch {
         var rest = RecipientBatch(self.work, .list(positions))
         rest.tried = self.tried
+        rest.arrivedAt = self.arrivedAt
+        rest.deadline = self.deadline
         rest.endedAtMail = self.endedAtMail
         rest.wasRefused = self.wasRefused
         rest.lastVerdict = self.lastVerdict

@@ -38,7 +38,9 @@ struct RecoveryTests {
 
     @Test(arguments: [
         ("blocked", 20), ("publishedWait", 1), ("misconfiguredBackup", 5), ("silentBackup", 5),
-        ("slowGreeting", 5), ("freshMail", 1),
+        ("slowGreeting", 5), ("freshMail", 1), ("silentExchanger", 3), ("silentSmartHost", 3),
+        ("deadDomain", 3), ("deferringAddress", 3), ("oneLiveAddress", 5), ("slowSmartHost", 3),
+        ("mailBesideDeferral", 1),
     ])
     func `pauses, probes and turns keep their times`(scene: String, short: Int) throws {
         let seeds = Campaign.size(short: short, long: 20 * short)

@@ -67,6 +67,8 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
     let quota: String
     /// The party for whose mail the connection was opened; see ConnectionReserve.
     let party: UInt64
+    /// Connections that have started beside each other, for the same mail, share this number.
+    let race: Int
     /// See ConnectionSlots.
     var isNotedIdle = false
 
@@ -115,7 +117,7 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
     private(set) var takenAt: NIODeadline
     private var losses = LossDetector()
 
-    init(_ contact: HostContact, party: UInt64) {
+    init(_ contact: HostContact, party: UInt64, race: Int) {
         self.owner = contact.owner
         self.contact = contact
         self.loader = MessageLoader(contact.owner)
@@ -123,6 +125,7 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
         self.tls = ConnectionTLS(contact)
         self.quota = contact.sendingIP.quota
         self.party = party
+        self.race = race
         self.idleSince = contact.openedAt
         self.takenAt = contact.openedAt
         self.session = ClientSession(contact.options)

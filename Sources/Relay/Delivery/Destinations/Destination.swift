@@ -5,12 +5,14 @@
 //
 // 1. The batch waits in `fresh`, in the order of the provider's turns.
 // 2. The destination looks up its hosts, and joins their provider.
-// 3. It opens connections. `HostSelector` chooses the host, and `SourceSelector` our address.
+// 3. It opens connections. `HostSelector` chooses the host, and `SourceSelector` our address. If
+//    an address does not answer, an equally preferred one starts beside it.
 // 4. An idle connection takes the batch, unless a pause or a rule sends it back to the queue. The
 //    host's answer usually becomes the outcome, in Settlement.swift.
 // 5. If the host does not take the batch, it waits in `moved` for a host that it has not tried. An
-//    address to which no connection opens is paused.
-// 6. If no host is left, the batch goes to another node or to the route's fallback, or is deferred.
+//    address to which no connection opens is not tried again in this attempt.
+// 6. If no host or no time is left, the batch goes to another node or to the route's fallback, or
+//    is deferred (invariant 22).
 //
 // For example, mx1 refuses the connection (5), so a connection opens to mx2 (3). That host answers
 // 451 (4, 5). No third host exists, so the batch is deferred with that reply (6).
@@ -105,6 +107,8 @@ final class Destination {
     private var fruitless = 0
     /// Queue groups whose suspension this destination has already cleared.
     private var cleared: Set<String> = []
+    /// The last number for `ClientConnection.race`.
+    private var races = 0
     private var isPumping = false
 
     init(_ key: Key, host: NextHost, provider: ProviderQueue, owner: DeliveryLoop) {
@@ -114,7 +118,7 @@ final class Destination {
         self.host = host
         self.owner = owner
         (self.target, self.hostOptions) = way
-        self.hosts = HostSelector(boundTo: key.family)
+        self.hosts = HostSelector(boundTo: key.family, owner.now)
         self.sources = SourceSelector(key, way.hostOptions, owner: owner)
         self.proxies = ProxySelector(owner: owner)
     }
@@ -138,6 +142,7 @@ final class Destination {
         if self.isAbandoned { self.lead(to: host) }
         self.handover.arrived(batch)
         var batch = batch
+        batch.arrivedAt = self.owner.now
         batch.turn = self.provider.takeTurn(for: batch)
         self.fresh.insertByTurn(batch, current: self.provider.turns.current)
     }
@@ -185,7 +190,9 @@ final class Destination {
             for connection in self.connections { connection.check(now) }
             self.endSurplus(now)
             self.leaveSilentBackup(now)
+            self.endOvertaken(now)
         }
+        self.limitSearch(now)
         self.filing.fileLeases()
         self.handover.checkForStall(at: self, now)
         guard self.waiting > 0 else { return }
@@ -214,7 +221,7 @@ final class Destination {
             self.isPolicyOutdated = false
             if case .hosts(let hosts) = result, !self.joinProvider(of: hosts) {
                 self.plan = .none
-                self.hosts.forget()
+                self.hosts.forget(self.owner.now)
                 return self.owner.forgetIfUnused(self)
             }
             self.owner.applyTLSPolicy(to: result, for: self) { [self] result in
@@ -274,7 +281,7 @@ final class Destination {
         case .failed(let reply): self.owner.fail(self.takeAll(), reply)
         case .deferred(let reply):
             if reply.enhanced == TLSPolicies.unmet {
-                self.hosts.forget()
+                self.hosts.forget(self.owner.now)
                 self.retireConnections(outside: [])
             }
             if case .deferred(_, let fault) = result, fault?.label == .comesBack {
@@ -321,18 +328,59 @@ final class Destination {
 
     private func grow(_ now: NIODeadline) {
         guard !self.proxies.isChecking else { return }
-        var opening = self.connections.count(where: \.isOpening)
+        self.connectBesideSlowAddress(now)
+        // The connections of one race count once, or they would keep other mail from connecting.
+        var opening = Set(self.connections.lazy.filter(\.isOpening).map(\.race)).count
         while true {
             let lead = self.gate.nextAdmitted(isOpening: opening > 0, now)
             guard opening < self.waiting, opening == 0 || lead?.lease?.probedCharge == nil
             else { return }
-            let ready = self.sources.ready(for: self, now)
+            let ready = self.sources.ready(for: self, isBesideSlow: false, now)
             guard !ready.isEmpty, !self.growth.hasEnoughConnections(now),
                 let host = self.pickHost(for: lead, from: ready, now),
                 self.connect(to: host, from: ready, for: lead)
             else { return }
             opening += 1
         }
+    }
+
+    /// The slow connection stays, and whichever is ready first takes the mail.
+    private func connectBesideSlowAddress(_ now: NIODeadline) {
+        // The report of `check route` shows one dialogue after the other.
+        guard let slow = self.connections.last(where: \.isOpening), self.isSlow(slow, now),
+            self.owner.trial == nil
+        else { return }
+        func awaitsSlow(_ batch: RecipientBatch) -> Bool {
+            self.fits(batch, slow) && !self.hasReadyConnection(for: batch)
+        }
+        func isFree(_ address: IPAddress) -> Bool {
+            self.owner.refusingHosts[address] == nil
+                && !self.connections.contains { $0.host.address == address }
+        }
+        let batches = [
+            self.moved.first(where: awaitsSlow), self.fresh.prefix(1).first(where: awaitsSlow),
+        ]
+        for case let batch? in batches {
+            guard let host = self.hosts.pick(beside: slow.host, for: batch, now, where: isFree)
+            else { continue }
+            let ready = self.sources.ready(for: self, isBesideSlow: true, now)
+            if self.connect(to: host, from: ready, for: batch, beside: slow) { return }
+        }
+    }
+
+    private func isSlow(_ connection: ClientConnection, _ now: NIODeadline) -> Bool {
+        guard connection.isOpening else { return false }
+        let usual = self.growth.stallTimeout(of: connection.sendingIP)
+        return now - connection.contact.openedAt >= max(usual, HostSelector.Limit.stagger)
+    }
+
+    /// Closes the slow connections once another address has taken all mail.
+    private func endOvertaken(_ now: NIODeadline) {
+        guard self.waiting == 0, self.connections.allSatisfy({ $0.current == nil }),
+            self.connections.contains(where: { $0.host.address != self.connections[0].host.address }
+            )
+        else { return }
+        for connection in self.connections where self.isSlow(connection, now) { connection.cut() }
     }
 
     /// Moved mail that no connection can carry goes first, and then fresh mail.
@@ -353,9 +401,10 @@ final class Destination {
     }
 
     /// - Returns: false if none of the addresses may connect, or if the loop has no slot.
-    private func connect(to host: PlannedHost, from ready: [SendingIP], for lead: RecipientBatch?)
-        -> Bool
-    {
+    private func connect(
+        to host: PlannedHost, from ready: [SendingIP], for lead: RecipientBatch?,
+        beside slow: ClientConnection? = nil
+    ) -> Bool {
         let able = ready.filter {
             self.mayConnect($0, to: host) && !self.gate.isPaused(lead, $0, host)
         }
@@ -363,8 +412,10 @@ final class Destination {
             let party = self.owner.takeSlot(for: self, quota: sendingIP.quota)
         else { return false }
         self.provider.windows[self.key.pool]?.openedConnections += 1
+        self.races += 1
         let connection = ClientConnection(
-            HostContact(to: host, self, from: sendingIP), party: party)
+            HostContact(to: host, self, from: sendingIP), party: party,
+            race: slow?.race ?? self.races)
         self.connections.append(connection)
         sendingIP.connections.append(connection)
         self.owner.trial?.dials(connection)
@@ -398,6 +449,7 @@ final class Destination {
     }
 
     func connectionOpened() {
+        self.hosts.restartSearch(self.owner.now)
         self.handover.opened(self.owner.now)
         self.wasRefused = false
         if self.host.hop?.fallback != nil,
@@ -500,6 +552,10 @@ final class Destination {
         !self.connections.contains { self.fits(batch, $0) }
     }
 
+    private func hasReadyConnection(for batch: RecipientBatch) -> Bool {
+        self.connections.contains { !$0.isOpening && !$0.isLeaving && self.fits(batch, $0) }
+    }
+
     /// Whether this connection should close so that moved work can connect to another host. It
     /// takes its own moved work first, or two batches could keep closing each other's connection.
     func wantsSlot(of connection: ClientConnection) -> Bool {
@@ -541,6 +597,12 @@ final class Destination {
     /// - Parameter verdict: the result if no other host can be tried.
     func move(_ batch: RecipientBatch, from host: PlannedHost, _ verdict: Verdict) {
         var batch = batch
+        if batch.tried.isEmpty {
+            // Mail that has waited long for its turn still gets time for another host.
+            batch.deadline = max(
+                batch.arrivedAt + HostSelector.Limit.attempt,
+                self.owner.now + HostSelector.Limit.reserve)
+        }
         batch.tried.append(host.address)
         batch.lastVerdict = verdict
         if self.owner.isStopping || batch.lease?.isRecalled == true {
@@ -608,6 +670,19 @@ final class Destination {
         }
     }
 
+    /// Ends the connections to hosts that have had their part of the attempt's time.
+    private func limitSearch(_ now: NIODeadline) {
+        guard self.waiting > 0, self.connections.allSatisfy(\.isOpening) else {
+            return self.hosts.restartSearch(now)
+        }
+        guard !self.connections.isEmpty else { return }
+        self.hosts.countSearchTime(now)
+        for connection in self.connections.filter({ self.hosts.isOutOfTime($0.host) }) {
+            let text = "no answer from \(connection.host.place) in the time of one attempt"
+            connection.leave(.nextHost, Reply(451, EnhancedCode(4, 4, 1), text))
+        }
+    }
+
     /// Closes the connections to a backup MX that does not greet, so that new mail tries the better
     /// host. The backup may only be slow, so it gets more time when it is next needed.
     private func leaveSilentBackup(_ now: NIODeadline) {
@@ -630,19 +705,23 @@ final class Destination {
         }
     }
 
-    // MARK: - 6. No host is left
+    // MARK: - 6. No host or no time is left
 
     private func giveUpWhatNoHostTakes(_ now: NIODeadline) {
         guard !self.moved.isEmpty || self.connections.isEmpty else { return }
         let up = self.hosts.reachable(now)
         var kept: [RecipientBatch] = []
         var given: [RecipientBatch] = []
-        for batch in self.moved {
+        for var batch in self.moved {
             // The other family may stay busy for as long as the batch's own is blocked.
             let hosts = batch.family == nil ? up : self.sources.unblocked(up, at: now)
             let hasHost =
-                hosts.contains { self.hosts.may(batch, goTo: $0, now) } || !self.isStranded(batch)
-            if hasHost || (batch.tried.isEmpty && !self.connections.isEmpty) {
+                hosts.contains { self.hosts.isLeft($0, for: batch, now) } || !self.isStranded(batch)
+            if hasHost, now >= batch.deadline, !self.hasReadyConnection(for: batch) {
+                // The mail must not fail for what one host lacks, while another host is untried.
+                if batch.lastVerdict?.kind == .failed { batch.lastVerdict = nil }
+                given.append(batch)
+            } else if hasHost || (batch.tried.isEmpty && !self.connections.isEmpty) {
                 kept.append(batch)
             } else if batch.tried.isEmpty {
                 // No host was tried, so treat the batch as fresh.
@@ -671,7 +750,7 @@ final class Destination {
     /// No host is usable. Returns all waiting work to the queue, which schedules the retry.
     private func suspend(_ reply: Reply) {
         self.plan = .none
-        self.hosts.forget()
+        self.hosts.forget(self.owner.now)
         self.cleared = []
         defer { self.wasRefused = false }
         if self.handover.asksSecondNode(after: reply, at: self) { return }
@@ -776,7 +855,7 @@ final class Destination {
     /// Forgets the hosts and their failures, which may have been fixed. Closes idle connections, so
     /// the next connection resolves the hosts again.
     func flushHostCache() {
-        self.hosts.forget()
+        self.hosts.forget(self.owner.now)
         if case .hosts = self.plan { self.plan = .none }
         for connection in self.connections where connection.isIdle { connection.quit() }
     }

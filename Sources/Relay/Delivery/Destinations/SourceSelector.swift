@@ -164,10 +164,13 @@ final class SourceSelector {
 
     /// Those that may open a connection now. The others ask for a share, or set the provider's
     /// timer.
-    func ready(for destination: Destination, _ now: NIODeadline) -> [SendingIP] {
+    func ready(for destination: Destination, isBesideSlow: Bool, _ now: NIODeadline) -> [SendingIP]
+    {
         var ready: [SendingIP] = []
         for sendingIP in self.all {
-            guard let time = sendingIP.nextOpening(for: destination, now) else {
+            guard
+                let time = sendingIP.nextOpening(for: destination, isBesideSlow: isBesideSlow, now)
+            else {
                 let lease = (destination.fresh.first ?? destination.moved.first)?.lease
                 sendingIP.requestShare(counted: lease?.delivery.quotaName, now)
                 continue

@@ -81,8 +81,10 @@ final class ProxySelector {
         -> Bool
     {
         let now = self.owner.now
+        // The misses of this search count even if they are old, or slow proxies would take turns.
+        let expiry = min(now, destination.hosts.searchBegan + HostSelector.Limit.pause)
         self.misses.removeAll {
-            $0.until <= now || $0.proxy == proxy && $0.host == host.address
+            $0.until <= expiry || $0.proxy == proxy && $0.host == host.address
         }
         self.misses.append((proxy, host.address, now + HostSelector.Limit.pause))
         let open = destination.sources.all.filter {

@@ -238,7 +238,10 @@ final class SendingIP {
 
     /// When another connection may open; nil: not before something else has happened.
     ///
-    func nextOpening(for destination: Destination, _ now: NIODeadline) -> NIODeadline? {
+    /// - Parameter isBesideSlow: the mail has a connection, but its host does not answer.
+    func nextOpening(for destination: Destination, isBesideSlow: Bool, _ now: NIODeadline)
+        -> NIODeadline?
+    {
         let isFirst = destination.connections.isEmpty
         self.readShare()
         guard let due = self.due else { return nil }
@@ -256,7 +259,7 @@ final class SendingIP {
             return $0.isOpening && mayServe || $0.isIdle && $0.destination.hasWork(for: $0)
         }
         guard
-            unused < max(1, Int(Limit.spare / interval))
+            isBesideSlow || unused < max(1, Int(Limit.spare / interval))
                 || isFirst && destination.provider.isNext(destination)
         else { return nil }
         let lead = Instant(due) - (isFirst ? Limit.lead : .zero)

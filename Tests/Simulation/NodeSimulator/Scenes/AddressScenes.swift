@@ -6,6 +6,7 @@
 import Delivery
 import MailQueue
 import Primitives
+import SMTP
 import Settings
 
 extension Stage {
@@ -82,6 +83,19 @@ extension Stage {
         }
         self.expect(self.dials.contains(where: \.isAtBackup), "the backup is not tried")
         self.expectOneDialEach()
+    }
+
+    /// New mail does not wait behind a deferred message that waits for a silent backup.
+    func playMailBesideDeferral() {
+        self.use(first: [.answers], second: [.mute, .mute, .mute])
+        let later = Reply(451, EnhancedCode(4, 3, 0), "later")
+        self.script = { stage, _ in
+            stage == .recipient && self.steps(.recipient).count == 1 ? .init(reply: later) : nil
+        }
+        self.send()
+        self.wait(.seconds(30))
+        self.expect(self.dials.count(where: \.isAtBackup) == 3, "the backup is not tried")
+        self.waitForArrival(of: self.send(), within: .seconds(2))
     }
 
     /// Each silent address costs only seconds, and its connection closes when the mail has left.

@@ -11,13 +11,15 @@ import Settings
 
 package enum Scene: String, CaseIterable, Sendable {
     case blocked, publishedWait, misconfiguredBackup, silentBackup, slowGreeting, freshMail
-    case silentExchanger, silentSmartHost, deadDomain, deferringAddress, oneLiveAddress,
-        slowSmartHost
+    case silentExchanger, silentSmartHost, deadDomain, deferringAddress, oneLiveAddress
+    case slowSmartHost, mailBesideDeferral
 
     fileprivate func nodes(seed: UInt64) -> Int {
         switch self {
         case .blocked, .publishedWait, .slowGreeting, .freshMail: 3
-        case .misconfiguredBackup, .silentBackup, .deferringAddress, .oneLiveAddress: 1
+        case .misconfiguredBackup, .silentBackup, .deferringAddress, .oneLiveAddress,
+            .mailBesideDeferral:
+            1
         case .silentExchanger, .silentSmartHost, .deadDomain, .slowSmartHost:
             seed.isMultiple(of: 3) ? 3 : 1
         }
@@ -120,6 +122,7 @@ extension SimulationRun {
         case .silentExchanger, .silentSmartHost: stage.playSilentHost()
         case .deadDomain: stage.playDeadDomain()
         case .deferringAddress: stage.playDeferringAddress()
+        case .mailBesideDeferral: stage.playMailBesideDeferral()
         case .oneLiveAddress: stage.playOneLiveAddress()
         case .slowSmartHost: stage.playSlowSmartHost()
         }
