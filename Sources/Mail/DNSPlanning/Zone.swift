@@ -17,6 +17,8 @@ package final class Zone {
         case texts(String)
         /// The A and AAAA records.
         case addresses(String)
+        /// Only the A records. An answer to `addresses` can hide that their lookup has failed.
+        case ipv4Addresses(String)
         /// Each answer is a preference, a space and a host.
         case exchangers(String)
         /// The CNAME record.
@@ -26,6 +28,8 @@ package final class Zone {
     }
 
     package struct Failure: Error, Hashable, Sendable {
+        package static let late = Failure("the DNS has not answered in time")
+
         package let reason: String
 
         package init(_ reason: String) { self.reason = reason }
@@ -55,7 +59,7 @@ package final class Zone {
     private func answer(_ question: Question) -> Answer {
         if let known = self.answers[question] { return known }
         if self.asked.insert(question).inserted { self.unanswered.append(question) }
-        return .failure(Failure("the DNS has not answered in time"))
+        return .failure(.late)
     }
 
     package func texts(_ name: String) throws(Failure) -> [String] {
@@ -64,6 +68,10 @@ package final class Zone {
 
     package func addresses(_ name: String) throws(Failure) -> [IPAddress] {
         try self.answer(.addresses(name)).get().sorted().compactMap { IPAddress($0) }
+    }
+
+    func ipv4Addresses(_ name: String) throws(Failure) -> [IPAddress] {
+        try self.answer(.ipv4Addresses(name)).get().sorted().compactMap { IPAddress($0) }
     }
 
     /// The values of the MX records, such as "10 mx.example.com".

@@ -18,12 +18,18 @@
 package enum FeatureLevel {
     /// The first release. Its encoding has not changed since.
     package static let released: UInt8 = 2
+    /// An account's row says whether anybody has stated `own`.
+    package static let statedKinds: UInt8 = 8
     /// The highest that this program reads and writes. Legacy/ReplayedFeatures.swift has the
     /// features of the earlier levels.
     package static let newest: UInt8 = 8
     /// The lowest at which a node opens a session, and so handles mail. A cluster below it raises
     /// itself to it. Only `apply`, the codecs and the checkpoints know lower levels.
     package static let oldestServed: UInt8 = 7
+
+    /// The brake counts and pauses each stream by itself, and compares an account's refusals for
+    /// spam with the results of all nodes.
+    package static let streamPauses: UInt8 = 8
 }
 
 extension Command {

@@ -58,7 +58,6 @@ struct ThrottleSettingsTests {
     @Test(arguments: [
         (yahoo + rule("too many") + rule("421 too many * now", "nothing"), 12, "never applies"),
         (yahoo + rule("blocked.*spamhaus"), 9, "stands only for itself"),
-        (pool + "[[pool]]\nname = 'b'\naddresses = ['192.0.2.2']", 10, "names the pool b"),
     ])
     func `what can match nothing is warned of`(text: String, line: Int, words: String) throws {
         let warnings = try self.parse(text).warnings
@@ -83,6 +82,18 @@ struct ThrottleSettingsTests {
         #expect(try self.parse(Self.pool + account).defaultPool == "main")
         #expect(try self.parse(Self.pool + other("b") + account).defaultPool == "b")
         #expect(try self.parse(Self.pool + other("default")).defaultPool == "default")
+    }
+
+    @Test func `only an upgraded cluster sends other mail from a route's pool`() throws {
+        let route = "[[route]]\ndomains = ['a.example']\nvia = 'mx'\npool = 'main'\n"
+        let other = "[[pool]]\nname = 'b'\naddresses = ['192.0.2.2']\n"
+        #expect(try self.parse(Self.pool + route).dedicationFaults.count == 1)
+        var settings = try self.parse(Self.pool + other + route)
+        #expect(settings.defaultPool == "b")
+        #expect(settings.dedicationFaults.isEmpty)
+        settings.isUpgraded = true
+        #expect(settings.defaultPool == "main")
+        #expect(settings.dedicationFaults.count == 1)
     }
 
     @Test func `a warm-up begins at midnight UTC`() throws {

@@ -38,6 +38,13 @@ extension DomainService {
         try await self.node.platform(owning: owner)?.pools
     }
 
+    /// The pools that accounts use, or that platforms may give to theirs.
+    package func poolsOfAccounts() async throws -> Set<String> {
+        let accounts = try await self.node.lastKnownRows(AccountRow.self).all()
+        let platforms = try await self.node.lastKnownRows(Platform.self).all()
+        return Set(accounts.filter { $0.life == .active }.map(\.pool) + platforms.flatMap(\.pools))
+    }
+
     /// Returns the first subdomains in `senders` for which each of a platform's domains signs.
     package func sharedSubdomains(of owner: String?) async throws -> [String: [String]] {
         guard let owner, let platform = Platform.name(ofOwner: owner) else { return [:] }
@@ -67,6 +74,8 @@ extension DomainService {
                 queue.records.tables.count(of: SigningDomain.table)
             )
         }
+        let row = try await self.node.tables.row(AccountRow.self, RowKey(account))?.row
+        if let objection = row.flatMap(AccountKind.objection) { throw APIError.invalid(objection) }
         let owned = domains.all(prefix: RowKey(account)).count
         guard let obstacle = DomainQuota.obstacle(owned: owned, rows: count) else { return }
         throw APIError(.tooManyDomains, obstacle)

@@ -119,12 +119,22 @@ extension WebhookService {
     fileprivate func createWebhook(_ call: Call, _ request: NewWebhookRequest) async throws
         -> WebhookDocument
     {
-        let named = request.account ?? call.defaultAccount
+        let isForAllMail = request.isForAllMail == true
+        let named = request.account ?? (isForAllMail ? call.account : call.defaultAccount)
         let account = try call.account(named: named)?.lowercased() ?? ""
         guard named != "" else {
             throw APIError.invalid("account is empty; name an account, or leave it out")
         }
         if account.isEmpty { try await call.requireAdminForWebhook() }
+        let isForAll = named == nil || request.account == nil && call.wholePlatform != nil
+        if isForAllMail, !isForAll {
+            throw APIError.invalid("all_mail is for all accounts, but the request is for one")
+        }
+        if isForAll, !isForAllMail, try await self.hasCustomers(of: call.wholePlatform) {
+            throw APIError.invalid(
+                "the webhook would get the events of all customers; give account (--account), or "
+                    + "all_mail (--all-mail) if you want that")
+        }
         var options = request.options
         options.url = request.url
         let (id, secret) = ("wh_" + Base32.text(Secrets.randomWord() | 1 << 63), WebhookSecret())
@@ -137,6 +147,14 @@ extension WebhookService {
         var answer = WebhookDocument(hook, nil)
         answer.secret = secret.text
         return answer
+    }
+
+    /// - Parameter platform: nil for the customers of the whole cluster.
+    private func hasCustomers(of platform: String?) async throws -> Bool {
+        await self.node.readBarrierIfClustered()
+        return try await self.node.readRows(AccountRow.self).all().contains { row in
+            row.life == .active && (platform == nil ? !row.isOwn : row.platform == platform)
+        }
     }
 
     fileprivate func change(
@@ -221,22 +239,25 @@ extension WebhookService {
         if let account, try await self.node.platform(owning: account) == nil {
             try await self.accounts.require(account)
         }
+        let scope = call.listedAccounts
+        let owner = scope == nil ? account : nil
         let after = try query.after.map { text throws(APIError) in
             guard let end = text.lastIndex(of: ":"), let slot = Int(text[end...].dropFirst()),
                 slot >= 0
             else {
                 throw .invalid("after takes the `next` of a page")
             }
-            return AccountWebhook.key(account ?? String(text[..<end]), slot: slot)
+            return AccountWebhook.key(owner ?? String(text[..<end]), slot: slot)
         }
         let limit = query.limit ?? WebhooksQuery.usualLimit
-        let page = try await self.node.tables.page(
-            AccountWebhook.self, prefix: account.map { RowKey($0) } ?? RowKey(), after: after,
-            limit: limit)
-        let hooks = page.rows.map(\.row)
+        let rest = try await self.node.lastKnownRows(AccountWebhook.self)
+            .all(prefix: owner.map { RowKey($0) } ?? RowKey())
+            .filter { $0.account == account || scope?.lists($0.account) == true }
+            .drop { hook in after.map { hook.key <= $0 } == true }
+        let hooks = Array(rest.prefix(limit))
         var answer = WebhooksDocument()
         answer.webhooks = try await self.documents(of: hooks, for: call)
-        if page.next != nil {
+        if rest.count > limit {
             answer.next = hooks.last.map { "\($0.account):\($0.slot)" }
         }
         return answer

@@ -40,19 +40,19 @@ struct AccountLimitOptions: ParsableArguments {
         inversion: .prefixedNo,
         help: """
             Mark the account as one of your own, which uses your DKIM keys and your bounce list. \
-            That is the default with --users, --networks, --local-users or --from. You cannot \
-            change this option after the account is created.
+            That is the default with --users, --networks, --local-users or --from. The kind can \
+            change later, while the account has no queued mail.
             """)
     var own: Bool?
-    @Option(help: "The SMTP users that belong to the account, separated by commas.")
+    @Option(help: "The account's SMTP users, separated by commas. Use '' for none.")
     var users: String?
-    @Option(help: "The networks whose clients belong to the account, separated by commas.")
+    @Option(help: "The networks of the account's clients, separated by commas. Use '' for none.")
     var networks: String?
-    @Option(help: "The local users that belong to the account, separated by commas.")
+    @Option(help: "The account's local users, separated by commas. Use '' for none.")
     var localUsers: String?
     @Option(help: "The submission methods of those clients: smtp, http or sendmail.")
     var waysIn: String?
-    @Option(help: "The domains that one of your own accounts may send from, separated by commas.")
+    @Option(help: "An own account's sender domains, separated by commas. Use '' for no limit.")
     var from: String?
     @Option(help: "The stream of messages that state none: transactional or bulk.")
     var stream: String?
@@ -195,7 +195,7 @@ struct AccountList: APICommand {
             table.rows = list.accounts.map { account -> [String] in
                 let options = account.options
                 let texts = [
-                    account.name, account.state, options.rate?.text ?? "-",
+                    account.name, account.stateText, options.rate?.text ?? "-",
                     options.pool.isEmpty ? "-" : options.pool, options.priority.label,
                 ]
                 let quota = options.messagesMax.map { Human.count($0) } ?? "-"
@@ -330,25 +330,25 @@ struct AccountDelete: APICommand {
         query.dropsMail = self.dropMail
         query.keepsSuppressions = self.keepSuppressions
         try api.callAndShow(API.deleteAccount, self.account.path, query: query) {
-            let clients = $0.options.clients
-            if !clients.isEmpty {
-                api.terminal.tell(
-                    "warning: unless another account matches them, these clients are now "
-                        + "unrestricted: " + Human.safe(clients.joined(separator: ", ")))
-            }
-            return Human.safe("deleted \($0.name)")
+            Human.safe("deleted \($0.name)")
                 + ($0.state == "deleted" ? "\n" : "; the cluster is removing its mail and data\n")
         }
     }
 }
 
 extension AccountDocument {
+    /// Such as `active`, or `paused:bulk`. It is one word, so that scripts can split the list.
+    fileprivate var stateText: String {
+        guard self.state == "paused", let stream = self.pause?.stream else { return self.state }
+        return "paused:\(stream)"
+    }
+
     fileprivate var description: String {
         let options = self.options
         let messages = options.messagesMax.map { " of \(Human.count($0))" } ?? ""
         let bytes = options.bytesMax.map { " of \(Human.bytes(UInt64($0)))" } ?? ""
         var lines = [
-            "Account   \(self.name)", "State     \(self.state)", "Created   \(self.created)",
+            "Account   \(self.name)", "State     \(self.stateText)", "Created   \(self.created)",
             "Kind      \(options.isOwn ? "your own" : "a customer")"
                 + (self.isDeclared ? ", declared in the settings" : ""),
             "Rate      \(options.rate?.text ?? "no limit")",
@@ -371,6 +371,11 @@ extension AccountDocument {
         if let pause = self.pause {
             let reason = pause.reason.isEmpty ? "" : ": \(pause.reason)"
             lines.insert("Paused    \(pause.time) by \(pause.by ?? "-")\(reason)", at: 2)
+            if let stream = pause.stream, let allowance = pause.dailyAllowance {
+                lines.insert(
+                    "          only \(stream) mail is held; other mail is limited to "
+                        + "\(Human.count(allowance)) recipients a day", at: 3)
+            }
         }
         return Human.lines(lines)
     }
@@ -412,6 +417,7 @@ extension AccountDocument.Results.Share {
         self.rate.map {
             "\(Human.count(self.count)) of \(Human.count(self.recipients)) (\(Human.percent($0))) "
                 + (self.days <= 1 ? "today" : "in \(self.days) days")
+                + (self.stream.map { ", in \($0) mail" } ?? "")
                 + (self.isEnough ? "" : "; too little mail to judge")
         }
     }

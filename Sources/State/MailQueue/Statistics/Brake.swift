@@ -10,15 +10,18 @@
 // log entry whose refusal reaches the threshold also pauses the account and writes an audit row, so
 // no node has to watch the counts. When the account is resumed, its counts start from zero.
 //
+// Transactional and bulk mail have shares of their own, and only the stream that reaches a
+// threshold is paused. So a bad newsletter does not stop password resets.
+//
 // The brake never counts test mail, deferrals, blocks or expired mail. It pauses only customers,
 // and not the operator's own accounts.
 //
-// See       Tables/BrakeRecord, Tables/BrakeRows, OutageDetector;
+// See       Tables/BrakeRecord, Tables/BrakeRows, OutageDetector, SpamEvidence;
 //           Docs/Guides/AutomaticPause.md.
 
 package import Primitives
 package import QueueModel
-import SMTP
+package import SMTP
 import Tables
 
 package struct BrakeState: Sendable {
@@ -37,6 +40,7 @@ package struct BrakeState: Sendable {
     /// The current entry has brought these accounts to a threshold for a pause. The list is not
     /// replicated state.
     var due: [AccountID] = []
+    var spam = SpamNotes()
 
     init() {}
 
@@ -77,10 +81,12 @@ package struct BrakeState: Sendable {
             ?? records.row(BrakeRecord.self, owner.rowKey) ?? BrakeRecord(owner)
     }
 
-    package func brakeFinding(of owner: AccountID, at now: WallTime, in records: ClusterRecords)
-        -> BrakeFinding
-    {
-        BrakeFinding(self.brakeRecord(of: owner, in: records), records.brakePolicy, at: now)
+    /// - Parameter stream: nil takes each share from the stream in which it is worse.
+    package func brakeFinding(
+        of owner: AccountID, _ stream: MailStream? = nil, at now: WallTime,
+        in records: ClusterRecords
+    ) -> BrakeFinding {
+        BrakeFinding(self.brakeRecord(of: owner, in: records), stream, records.brakePolicy, at: now)
     }
 
     /// The accounts that are above a share now, by name.
@@ -129,26 +135,58 @@ package struct BrakeState: Sendable {
         }
         guard !event.owner.name.isEmpty else { return }
         let place = self.brakePlace(of: event.owner, in: records)
-        self.records[place].add(event, isDoubtful: isDoubtful, at: now)
-        self.testBrakeRecord(place, policy, at: now, in: &records)
+        var stream = MailStream.transactional
+        if records.level >= FeatureLevel.streamPauses {
+            stream =
+                event.isStreamKnown
+                ? event.stream : self.records[place].busierStream(around: event.since)
+            if event.isSpamRefusal {
+                self.spam.add(.refused(event.owner, stream, provider: event.provider))
+            }
+        }
+        self.records[place].add(event, to: stream, isDoubtful: isDoubtful, at: now)
+        self.testBrakeRecord(place, stream, policy, at: now, in: &records)
+    }
+
+    mutating func obey(_ decisions: [SpamDecision], in records: inout ClusterRecords)
+        -> CommandResult
+    {
+        for decision in decisions {
+            self.spam.add(.obeyed(decision))
+            if let now = records.wallTime { self.apply(decision, at: now, in: &records) }
+        }
+        return .done
     }
 
     /// Applies the judge's rulings that a final verdict carries. They can concern any account.
     mutating func applySpamRulings(
-        of verdict: Verdict, at now: WallTime, in records: inout ClusterRecords
+        of verdict: Verdict, from provider: String, at now: WallTime,
+        in records: inout ClusterRecords
     ) {
         guard records.entryLevel >= FeatureLevel.stolenKeys else { return }
         for ruling in verdict.spamRulings {
             let name = String(decoding: ruling.account.utf8.map(Syntax.lower), as: UTF8.self)
             guard !name.isEmpty else { continue }
-            if self.records.count >= StatisticsBatch.keysMax {
-                self.saveBrakeRecords(in: &records)
+            if records.level < FeatureLevel.streamPauses {
+                let owner = records.activeAccount(named: name)?.id ?? .own(name)
+                let decision = SpamDecision(
+                    owner: owner, stream: .transactional, isConfirmed: ruling.isConfirmed,
+                    recipients: ruling.recipients)
+                self.apply(decision, at: now, in: &records)
+            } else if !ruling.isConfirmed {
+                self.spam.add(.excused(name, recipients: ruling.recipients, provider: provider))
             }
-            let owner = records.activeAccount(named: name)?.id ?? .own(name)
-            let place = self.brakePlace(of: owner, in: records)
-            self.records[place].add(ruling)
-            self.testBrakeRecord(place, self.cachedBrakePolicy(in: records), at: now, in: &records)
         }
+    }
+
+    private mutating func apply(
+        _ decision: SpamDecision, at now: WallTime, in records: inout ClusterRecords
+    ) {
+        if self.records.count >= StatisticsBatch.keysMax { self.saveBrakeRecords(in: &records) }
+        let place = self.brakePlace(of: decision.owner, in: records)
+        self.records[place].add(decision)
+        let policy = self.cachedBrakePolicy(in: records)
+        self.testBrakeRecord(place, decision.stream, policy, at: now, in: &records)
     }
 
     mutating func cachedBrakePolicy(in records: ClusterRecords) -> BrakePolicy {
@@ -166,12 +204,13 @@ package struct BrakeState: Sendable {
 
     /// Reports the record's account if a share is too high, and notes that a pause is due.
     private mutating func testBrakeRecord(
-        _ place: Int, _ policy: BrakePolicy, at now: WallTime, in records: inout ClusterRecords
+        _ place: Int, _ stream: MailStream, _ policy: BrakePolicy, at now: WallTime,
+        in records: inout ClusterRecords
     ) {
-        guard !self.records[place].isClean else { return }
+        guard !self.records[place].isClean(stream) else { return }
         let owner = self.records[place].owner
         let today = Resolution.day.period(of: now)
-        let finding = BrakeFinding(self.records[place], policy, at: now)
+        let finding = BrakeFinding(self.records[place], stream, policy, at: now)
         guard finding.isReported else { return }
         if finding.pauses, self.due.last != owner {
             self.due.append(owner)
@@ -204,7 +243,11 @@ package struct BrakeState: Sendable {
     /// The account's pause has ended, so its count begins anew.
     mutating func releaseBrake(of owner: AccountID, in records: inout ClusterRecords) {
         guard let now = records.wallTime else { return }
-        var record = BrakeRecord(owner, resumedAt: now)
+        var record =
+            records.level >= FeatureLevel.streamPauses
+            ? self.brakeRecord(of: owner, in: records).resumed(at: now)
+            : BrakeRecord(owner, resumedAt: now)
+        self.spam.add(.resumed(owner))
         record.keptUntil = records.time + BrakeRecord.lifetime
         records.tables.put(record, ignoringLimit: true)
         records.tables.delete(from: BrakeWarning.table, owner.rowKey)
@@ -229,15 +272,18 @@ package struct BrakeFinding: Sendable {
     package let spamLimit: BrakePolicy.Limit
     package let limits: (badMailboxes: BrakePolicy.Limit, complaints: BrakePolicy.Limit)
 
-    init(_ record: BrakeRecord, _ policy: BrakePolicy, at now: WallTime) {
+    init(_ record: BrakeRecord, _ stream: MailStream?, _ policy: BrakePolicy, at now: WallTime) {
         let minimum = policy.badMailboxes.minimum
-        self.badMailboxes = record.badMailboxes(minimum: minimum, onlySure: false, at: now)
-        self.sureBadMailboxes = record.badMailboxes(minimum: minimum, onlySure: true, at: now)
-        self.complaints = record.complaints(minimum: policy.complaints.minimum, at: now)
+        self.badMailboxes = record.badMailboxes(
+            of: stream, minimum: minimum, onlySure: false, at: now)
+        self.sureBadMailboxes = record.badMailboxes(
+            of: stream, minimum: minimum, onlySure: true, at: now)
+        self.complaints = record.complaints(of: stream, minimum: policy.complaints.minimum, at: now)
         self.limits = (policy.badMailboxes, policy.complaints)
-        self.spamRefusals = record.spamRefusals(minimum: minimum, onlyConfirmed: false, at: now)
+        self.spamRefusals = record.spamRefusals(
+            of: stream, minimum: minimum, onlyConfirmed: false, at: now)
         self.confirmedSpamRefusals = record.spamRefusals(
-            minimum: minimum, onlyConfirmed: true, at: now)
+            of: stream, minimum: minimum, onlyConfirmed: true, at: now)
         self.spamLimit = policy.spamRefusals
     }
 

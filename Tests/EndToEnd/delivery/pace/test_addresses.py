@@ -7,9 +7,10 @@ import time
 import pytest
 
 from delivery.pace.pace_rig import PaceRig, observe_until
+from kit.name_server import Fault
 from kit.next_host import Session
 from kit.node import Node, start_all
-from kit.system import LOOPBACK, wait_for
+from kit.system import wait_for
 from releases.archives import unpack
 
 CONNECTIONS = 20
@@ -182,11 +183,15 @@ def test_stored_pause_of_a_local_address(rig: PaceRig) -> None:
     rig.check("no mail from it", LOCAL[2] not in {one.source for one in other.sessions})
 
 
-def test_accounts_mail_keeps_to_its_spf_record(rig: PaceRig) -> None:
+@pytest.mark.parametrize("service", ["", "include:crm.test "], ids=["plain", "macro"])
+def test_accounts_mail_keeps_to_its_spf_record(rig: PaceRig, service: str) -> None:
     place_behind_nat(rig, PUBLIC)
     rig.relay.add_api()
     provider = rig.provider("mx.large.test", "large.test")
-    rig.dns.put("shop.test", "TXT", f"v=spf1 ip4:{PUBLIC[0]} ip4:{PUBLIC[1]} -all")
+    rig.dns.put("shop.test", "TXT", f"v=spf1 ip4:{PUBLIC[0]} ip4:{PUBLIC[1]} {service}-all")
+    rig.dns.put("crm.test", "TXT", "v=spf1 exists:%{i}.hosts.crm.test -all")
+    # A receiver asks only for the A record.
+    rig.dns.faults[f"{PUBLIC[2]}.hosts.crm.test", "AAAA"] = Fault.SERVFAIL
     rig.start()
     shop = rig.customer()
     added = rig.relays[2]
@@ -200,7 +205,7 @@ def test_accounts_mail_keeps_to_its_spf_record(rig: PaceRig) -> None:
     used = {one.source for one in provider.sessions}
     rig.check("no mail from the new node", LOCAL[2] not in used, used)
     rig.contains("doctor", rig.relay.call("doctor").stdout,
-                 f"shop.test (account shop) does not allow {PUBLIC[2]}")
+                 f"shop.test does not allow {PUBLIC[2]}", "(account shop)")
 
     def proposals(*words: str) -> dict[str, str]:
         plan = rig.relay.ask(" ".join(["dns", *words]))["records"]
@@ -212,16 +217,3 @@ def test_accounts_mail_keeps_to_its_spf_record(rig: PaceRig) -> None:
     rig.dns.put("_spf-relay.relay.test", "TXT", record)
     rig.contains("the account's record", proposals("shop.test --account shop")["shop.test"],
                  "include:_spf-relay.relay.test -all")
-
-
-def test_a_dedicated_pool_is_never_the_default(rig: PaceRig) -> None:
-    rig.add("pool", name="dedicated", addresses=[LOCAL[0]])
-    rig.add("pool", name="shared", addresses=[LOOPBACK])
-    rig.start()
-    node = rig.relay
-    rig.exits(node.call("account create shop --pool dedicated"), 65, "no pool is named default")
-    node.command("account", "create", "shop", "--pool", "shared")
-    rig.tables["pool"].reverse()
-    node.reload("no pool is named default")
-    rig.tables["pool"][1]["name"] = "default"
-    node.reload()

@@ -5,7 +5,7 @@
 // See       Messages/AccountMail; Docs/Internals/Access.md#accounts.
 
 package import Primitives
-import SMTP
+package import SMTP
 package import Settings
 package import Tables
 
@@ -41,15 +41,30 @@ package struct AccountRow: Equatable, Sendable {
     }
 
     package struct Pause: Equatable, Sendable {
+        /// An account without earlier mail can still send this many password resets a day.
+        private static let allowanceLeast = 50
+
         package var reason: String
         /// An operator, or the part of the cluster that has set it.
         package var by: String
         package var at: WallTime
         /// Only such a pause can be ended by a platform. Its end does not release the brake.
         package var isByPlatform = false
+        /// The brake has paused only this stream. Nil means that all mail is paused.
+        package var stream: MailStream?
+        /// The recipients of the other stream on its busiest day in the week before the pause.
+        package var earlierVolume = 0
 
         package init(reason: String, by: String, at: WallTime) {
             (self.reason, self.by, self.at) = (reason, by, at)
+        }
+
+        package func stops(_ stream: MailStream) -> Bool { self.stream ?? stream == stream }
+
+        /// The stream that goes on, and the recipients a day to which it is limited. Without the
+        /// limit, a sender could evade the pause by marking its mail as that stream.
+        package var allowance: (stream: MailStream, recipients: Int)? {
+            self.stream.map { ($0.other, max(Self.allowanceLeast, self.earlierVolume)) }
         }
     }
 
@@ -61,7 +76,7 @@ package struct AccountRow: Equatable, Sendable {
     /// Whether its deletion may discard queued mail. If not, `apply` refuses it while there is any.
     package var dropsMail = false
     /// Its sender has moved, so its deletion leaves its suppression list, its links and this row.
-    /// An own account that has taken a customer's list over has this flag too, and that index.
+    /// An own account that was a customer has this flag too, and the customer's index.
     package var keepsSuppressions = false
     /// These are always `resolved`.
     package var options = AccountRow.plainOptions
@@ -76,6 +91,8 @@ package struct AccountRow: Equatable, Sendable {
     package var isMadeByPlatform = false
     /// This stays true after `senders` is cleared, since unsubscribes can arrive at any later time.
     package var hasHadSenders = false
+    /// It is an own account, but nobody has stated `own`; see `AccountKind`.
+    package var isOwnByDefault = false
     package private(set) var expiry: QueueTime?
 
     package init(name: String, createdAt: WallTime) {
@@ -88,12 +105,11 @@ package struct AccountRow: Equatable, Sendable {
             || self.keepsSuppressions && Self.listTables.contains { $0.id == table.id }
     }
 
-    /// Turns a customer that is gone into an own account with its suppression list and its links.
+    /// Turns a deleted customer into an own account with its suppression list and its links.
     package var asOwnSuccessor: Self {
         var row = Self(name: self.name, createdAt: self.createdAt)
         row.createdIndex = self.createdIndex
         row.keepsSuppressions = true
-        row.pause = self.life == .active ? self.pause : nil
         return row
     }
 
@@ -120,9 +136,11 @@ extension AccountRow: TableRow {
         static let createdIndex: UInt8 = 1, createdAt: UInt8 = 2, life: UInt8 = 3
         static let pauseReason: UInt8 = 11, pauseBy: UInt8 = 12, pauseAt: UInt8 = 13
         static let expiry: UInt8 = 15, pauseIsByPlatform: UInt8 = 41
+        static let pauseStream: UInt8 = 53, pauseEarlierVolume: UInt8 = 54
         static let flags: [(UInt8, any WritableKeyPath<AccountRow, Bool> & Sendable)] = [
             (4, \.dropsMail), (40, \.hasFixedLimits), (42, \.keepsSuppressions),
             (43, \.isMadeByPlatform), (45, \.hasHadSenders), (51, \.isDeclared), (52, \.isDisabled),
+            (59, \.isOwnByDefault),
         ]
     }
 
@@ -148,6 +166,10 @@ extension AccountRow: TableRow {
         fields[text: Tag.pauseBy] = self.pause?.by
         fields[number: Tag.pauseAt] = self.pause.map { Int($0.at.milliseconds) }
         fields[number: Tag.pauseIsByPlatform] = self.pause?.isByPlatform == true ? 1 : nil
+        if let pause = self.pause, let stream = pause.stream {
+            fields[text: Tag.pauseStream] = stream.rawValue
+            fields[number: Tag.pauseEarlierVolume] = pause.earlierVolume
+        }
         fields[number: Tag.expiry] = self.expiry.map { Int(clamping: $0.milliseconds) }
         for (tag, path) in Tag.flags where self[keyPath: path] { fields[number: tag] = 1 }
         for option in AccountOption.all { option.store(self.options, &fields) }
@@ -173,6 +195,8 @@ extension AccountRow: TableRow {
         if fields.has(Tag.pauseAt) {
             self.pause = Pause(reason: reason, by: by, at: time(Tag.pauseAt))
             self.pause?.isByPlatform = fields.has(Tag.pauseIsByPlatform)
+            self.pause?.stream = fields[text: Tag.pauseStream].flatMap(MailStream.init(rawValue:))
+            self.pause?.earlierVolume = fields[number: Tag.pauseEarlierVolume] ?? 0
         }
         self.expiry = fields[number: Tag.expiry].map { QueueTime(milliseconds: UInt64($0)) }
         for (tag, path) in Tag.flags { self[keyPath: path] = fields.has(tag) }
