@@ -117,10 +117,12 @@ package struct HTTPClient: Sendable {
     }
 
     package func send(
-        _ request: Request, resolver: Resolver, isForeign: Bool = false, on loop: any EventLoop
+        _ request: Request, resolver: Resolver, isAbsolute: Bool = false, isForeign: Bool = false,
+        on loop: any EventLoop
     ) async throws(HTTPFailure) -> Response {
         let paths = try await resolver.webPaths(
-            to: self.host, isSecure: self.security != nil, isForeign: isForeign, on: loop)
+            to: self.host, isSecure: self.security != nil, isAbsolute: isAbsolute,
+            isForeign: isForeign, on: loop)
         return try await self.send(request, by: paths, on: loop)
     }
 
@@ -154,6 +156,7 @@ package struct HTTPClient: Sendable {
             }
             if failure.kind == .withdrawn || failure.followsUpload { break }
         }
+        if failure.kind == .unreachable || failure.kind == .timedOut { paths.first?.forget() }
         throw failure
     }
 

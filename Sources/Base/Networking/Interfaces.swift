@@ -17,24 +17,39 @@ package enum Interfaces {
         }
     }
 
-    /// The local IPv4 address of the route to the Internet, or nil if there is no such route.
-    package static var routedAddress: IPAddress? {
+    /// The address from which the system sends to the Internet by IPv4, if it has such a route.
+    package static var routedAddress: IPAddress? { Self.source(to: Self.anyHost.v4) }
+
+    /// The same for IPv4 and IPv6.
+    package static var routedAddresses: [IPAddress] {
+        [Self.anyHost.v4, Self.anyHost.v6].compactMap(Self.source)
+    }
+
+    private static func source(to host: IPAddress) -> IPAddress? {
         guard Sockets.simulated == nil else { return nil }
-        let probe = socket(AF_INET, Int32(SOCK_DGRAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
+        let kind = Int32(SOCK_DGRAM.rawValue | SOCK_CLOEXEC.rawValue)
+        let probe = socket(host.isV4 ? AF_INET : AF_INET6, kind, 0)
         guard probe >= 0 else { return nil }
         defer { close(probe) }
         // Connecting a datagram socket chooses the route, and sends nothing.
-        let isRouted = Self.anyHost.withSockAddr { connect(probe, $0, socklen_t($1)) == 0 }
-        // A sockaddr_in is read by position, since its members may belong to a C module of NIO's.
-        var words: [UInt32] = [0, 0, 0, 0]
-        var size = socklen_t(MemoryLayout<sockaddr_in>.size)
+        let isRouted = host.socketAddress(port: 25).withSockAddr {
+            connect(probe, $0, socklen_t($1)) == 0
+        }
+        // The address is read by position, since its members may belong to a C module of NIO's.
+        var words: [UInt64] = [0, 0, 0, 0]
+        var size = socklen_t(words.count * MemoryLayout<UInt64>.size)
         let isNamed = words.withUnsafeMutableBytes { bytes in
-            bytes.withMemoryRebound(to: sockaddr.self) { getsockname(probe, $0.baseAddress, &size) }
+            getsockname(probe, bytes.baseAddress?.assumingMemoryBound(to: sockaddr.self), &size)
                 == 0
         }
-        return isRouted && isNamed ? IPAddress(v4: UInt32(bigEndian: words[1])) : nil
+        guard isRouted, isNamed else { return nil }
+        return host.isV4
+            ? IPAddress(v4: UInt32(truncatingIfNeeded: words[0].bigEndian))
+            : IPAddress(v6: words[1].bigEndian, words[2].bigEndian)
     }
 
-    /// This is the address of a.root-servers.net.
-    private static let anyHost = IPAddress(v4: 0xC629_0004).socketAddress(port: 25)
+    /// These are the addresses of a.root-servers.net.
+    private static let anyHost = (
+        v4: IPAddress(v4: 0xC629_0004), v6: IPAddress(v6: 0x2001_0503_BA3E_0000, 0x2_0030)
+    )
 }

@@ -23,7 +23,7 @@ extension AddressRange {
 package struct AddressBlocks {
     private static let inner = [
         "0.0.0.0/8", "10.0.0.0/8", "100.64.0.0/10", "127.0.0.0/8", "169.254.0.0/16",
-        "172.16.0.0/12", "192.168.0.0/16", "224.0.0.0/3", "::/16", "fc00::/6",
+        "172.16.0.0/12", "192.168.0.0/16", "198.18.0.0/15", "224.0.0.0/3", "::/16", "fc00::/6",
     ].compactMap { AddressRange($0) }
 
     private let ranges: [AddressRange]
@@ -58,9 +58,10 @@ package struct AddressBlocks {
 
 extension IPAddress {
     /// RFC 1918, 6598, 3927, 7335, 4193 and 4291. Debian gives a machine's own name 127.0.1.1.
+    /// Clouds give pods the ranges of RFC 2544 and RFC 1112 §4, which the Internet does not route.
     private static let privateRanges = [
         "10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10", "169.254.0.0/16",
-        "192.0.0.0/29", "fc00::/7", "fe80::/10", "127.0.1.1",
+        "192.0.0.0/29", "198.18.0.0/15", "240.0.0.0/4", "fc00::/7", "fe80::/10", "127.0.1.1",
     ].compactMap { AddressRange($0) }
 
     /// Whether receivers on the Internet see another address in its place.

@@ -327,6 +327,13 @@ package struct Settings: Hashable, Sendable {
 package struct Endpoint: Hashable, Sendable, CustomStringConvertible {
     package var host: String
     package var port: Int
+    /// The name was written with a final dot, which turns the DNS search list off. `host` lacks the
+    /// dot, as TLS and the names of queue groups do.
+    package var isAbsolute = false
+    /// The name to look up.
+    package var writtenHost: String { self.isAbsolute ? self.host + "." : self.host }
+    /// The host and the port, as a URL has them.
+    var authority: String { self.isAbsolute ? "\(self.host).:\(self.port)" : self.description }
     package init(host: String, port: Int) {
         self.host = host
         self.port = port

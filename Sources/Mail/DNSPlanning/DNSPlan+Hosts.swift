@@ -51,6 +51,11 @@ extension DNSPlan {
                     .warning, advice: self.sources.question(for: source.node, self.mail.domain))
             }
             let finding = "\(helo) does not have the address \(address)"
+            if let meant = named.first(where: source.alternatives.contains) {
+                return entry.publish(
+                    "\(address)", "\(finding), from which \(source.node) sends",
+                    advice: "or send from \(meant): add it to delivery.source on \(source.node)")
+            }
             let domain = self.mail.domain
             guard let use = try self.zone.use(of: helo, in: domain, besides: self.sources.own)
             else { return entry.publish("\(address)", finding) }

@@ -3,7 +3,7 @@
 // The DNS plan needs each node's public address for the SPF and PTR records, but a node behind NAT
 // cannot see that address. The plan tries these sources for each node, in this order:
 // 1. The addresses that the settings tell the node to use, or state as its addresses after NAT.
-// 2. A public address of the node's interfaces.
+// 2. The source address of the node's route to the Internet, if it is public.
 // 3. The addresses of the node's EHLO name. These are marked as assumed.
 //
 // For example, a node has only 10.0.0.5, and its EHLO name resolves to 203.0.113.25. The plan
@@ -25,11 +25,23 @@ package struct SendingSources {
         package var isPooled = false
         /// The addresses of its interfaces; empty if they are not known.
         package var local: [IPAddress] = []
+        /// The source addresses of its routes to the Internet, as far as they are known.
+        package var routed: [IPAddress] = []
         package var usesIPv6 = true
 
         package init(name: String, helo: String) {
             self.name = name
             self.helo = helo
+        }
+
+        /// For each family, the address that mail leaves from if the settings name none. Without a
+        /// known route, that is the first public address.
+        package var systemSources: [IPAddress] {
+            (self.usesIPv6 ? [true, false] : [true]).compactMap { isV4 in
+                let family = self.local.filter { $0.isV4 == isV4 && !$0.isLoopback }
+                return family.first(where: self.routed.contains) ?? family.first(where: \.isPublic)
+                    ?? family.first
+            }
         }
     }
 
@@ -39,6 +51,8 @@ package struct SendingSources {
         package let helo: String
         /// Only the DNS says that the node has this address.
         package let isAssumed: Bool
+        /// The node's addresses that `delivery.source` could choose instead.
+        var alternatives: [IPAddress] = []
     }
 
     package private(set) var all: [Source] = []
@@ -89,20 +103,17 @@ package struct SendingSources {
         var known = node.stated.filter { !$0.isPrivate }
         var isBehindNAT = known.count < node.stated.count
         if node.stated.isEmpty {
-            let local = node.local.filter { !$0.isLoopback && ($0.isV4 || node.usesIPv6) }
-            for family in [true, false].map({ isV4 in local.filter { $0.isV4 == isV4 } }) {
-                let open = family.filter { !$0.isPrivate }
-                // The system chooses one address. Of several, the named one is the likeliest.
-                let named = open.count > 1 ? try zone.addresses(node.helo) : []
-                known += (open.filter(named.contains) + open).prefix(1)
-            }
-            isBehindNAT =
-                known.isEmpty || local.contains(where: \.isV4) && !known.contains(where: \.isV4)
+            let chosen = node.systemSources
+            known = chosen.filter { !$0.isPrivate }
+            isBehindNAT = known.isEmpty || chosen.contains { $0.isV4 && $0.isPrivate }
         }
         for address in known {
             let own = node.isPooled ? try zone.confirmedName(of: address) : nil
+            let others = node.local.filter { $0.isPublic && $0.isV4 == address.isV4 }
             self.all.append(
-                Source(node: node.name, address: address, helo: own ?? node.helo, isAssumed: false))
+                Source(
+                    node: node.name, address: address, helo: own ?? node.helo, isAssumed: false,
+                    alternatives: node.stated.isEmpty ? others : []))
         }
         guard isBehindNAT else { return false }
         let isPublic = Settings.isPublic(hostname: node.helo)

@@ -69,6 +69,9 @@ extension DeliveryLoop {
                 contact.countResult(of: lease, isRefused: false)
                 contact.sendingIP.accepted(begunAt: contact.beginning, self.now)
             }
+            if let reply = batch.doubtedRefusal {
+                connection.reactions.shortenConnections(after: reply)
+            }
             self.noteAccepted(batch, result, on: contact)
             self.learnRecipients(of: batch, result, at: destination)
             steps.carry(contact.tellJudge(accepted: lease))
@@ -91,6 +94,7 @@ extension DeliveryLoop {
         if !steps.newConnection.isEmpty {
             var rest = batch.rest(steps.newConnection)
             rest.restarts = batch.restarts + 1
+            rest.doubtedRefusal = steps.doubtedRefusal
             rest.lastVerdict = steps.binding ?? rest.lastVerdict
             destination.putBack(rest)
         }
@@ -115,6 +119,7 @@ extension DeliveryLoop {
         var newConnection: [Int] = []
         /// See `NextStep.newConnection`.
         var binding: Verdict?
+        var doubtedRefusal: Reply?
         var ownTransaction: [Int] = []
 
         /// Adds the rulings to the verdict of the first recipient that the host has accepted.
@@ -176,6 +181,7 @@ extension DeliveryLoop {
             case .newConnection(let binding):
                 steps.newConnection.append(position)
                 steps.binding = binding ?? steps.binding
+                if judgement == .unconfirmed { steps.doubtedRefusal = result[i].refusal }
             case .ownTransaction: steps.ownTransaction.append(position)
             }
         }
@@ -246,7 +252,13 @@ extension DeliveryLoop {
             host: host.name,
             canMove: destination.hosts.hasAlternative(to: host, for: batch, self.now),
             canRestart: batch.restarts < Destination.Limit.restarts, earlier: nil)
-        switch stepRules.nextStep(result[0]) {
+        var ending = result[0]
+        if case .failed(let reply, by: .host) = ending, connection.contact.mayBeSessionLimit(reply)
+        {
+            connection.contact.isStopping = true
+            ending = .newConnection(reply)
+        }
+        switch stepRules.nextStep(ending) {
         case .settle(let verdict):
             switch verdict.kind {
             case .delivered, .relayed, .stored: probe.answer(.valid)

@@ -196,6 +196,8 @@ struct RecipientBatch {
     var wasRefused = false
     /// Reconnects after failures caused by the previous connection.
     var restarts = 0
+    /// The refusal on a long connection that the next transaction confirms or refutes.
+    var doubtedRefusal: Reply?
     /// How often the message was sent to a host as a whole.
     var bodiesSent = 0
     /// Its place among the provider's waiting mail; see ProviderTurns.

@@ -24,9 +24,10 @@ static const int posthouse_ares_no_memory = ARES_ENOMEM;
 // are set so that the system's files change nothing.
 //
 // address: 4 or 16 bytes, in network order. interface: of a link-local address, else "".
-static inline int posthouse_ares_open(
+// tcp_only: if 0, TCP is used only after a truncated answer.
+static inline int posthouse_ares_channel(
     ares_channel *channel, int family, const void *address, int port, const char *interface,
-    int timeout_ms, int udp_bytes)
+    int timeout_ms, int udp_bytes, int tcp_only)
 {
     char lookups[] = "b";
     // Since 1.31 c-ares caches answers unless ARES_OPT_QUERY_CACHE is given with a lifetime of 0.
@@ -37,7 +38,7 @@ static inline int posthouse_ares_open(
         char newer[256];
     } options;
     memset(&options, 0, sizeof options);
-    options.known.flags = ARES_FLAG_NOCHECKRESP | ARES_FLAG_EDNS;
+    options.known.flags = ARES_FLAG_NOCHECKRESP | ARES_FLAG_EDNS | (tcp_only ? ARES_FLAG_USEVC : 0);
     options.known.timeout = timeout_ms;
     options.known.tries = 1;
     options.known.ndots = 1;
@@ -62,6 +63,14 @@ static inline int posthouse_ares_open(
     }
     if (interface[0]) ares_set_local_dev(*channel, interface);
     return ARES_SUCCESS;
+}
+
+static inline int posthouse_ares_open(
+    ares_channel *channel, int family, const void *address, int port, const char *interface,
+    int timeout_ms, int udp_bytes)
+{
+    return posthouse_ares_channel(
+        channel, family, address, port, interface, timeout_ms, udp_bytes, 0);
 }
 
 // Reads and writes one socket. Since 1.32 ares_process_fd also ends each query that has waited five

@@ -61,7 +61,10 @@ struct GuestTests {
         }
     }
 
-    @Test(arguments: ["554 Enough", "421 4.3.0 That will do", "550 5.7.1 Relaying denied"])
+    @Test(arguments: [
+        "554 Enough", "421 4.3.0 That will do", "550 5.7.1 Relaying denied",
+        "552 4.3.1 Session size exceeds fixed maximum session size", "550 Mailbox unavailable",
+    ])
     func `a host that objects gets the message again at once, and then ten`(reply: String)
         async throws
     {
@@ -70,12 +73,10 @@ struct GuestTests {
         #expect(try await self.carried(25, by: behaviour) == [13, 10, 3])
     }
 
-    @Test func `only the third deferral in a row is an objection`() async throws {
-        var (once, lasting) = (ScriptedServer.Behaviour(), ScriptedServer.Behaviour())
-        once.message = { .say([13, 14, 16].contains($0) ? "451 4.3.0 Later" : "250 2.0.0 taken") }
-        lasting.message = { .say((13...15).contains($0) ? "451 4.3.0 Later" : "250 2.0.0 taken") }
-        #expect(try await self.carried(30, by: once, undelivered: 3) == [30])
-        #expect(try await self.carried(30, by: lasting, undelivered: 2) == [15, 10, 6])
+    @Test func `a late deferral ends only its own connection`() async throws {
+        var behaviour = ScriptedServer.Behaviour()
+        behaviour.message = { .say($0 == 13 ? "451 4.3.0 Later" : "250 2.0.0 taken") }
+        #expect(try await self.carried(25, by: behaviour, undelivered: 1) == [13, 12])
     }
 
     @Test func `a host that hangs up on a late message gets ten`() async throws {
@@ -84,12 +85,13 @@ struct GuestTests {
         #expect(try await self.carried(25, by: behaviour, undelivered: 1) == [13, 10, 2])
     }
 
-    @Test func `only the third unknown recipient in a row is an objection`() async throws {
-        var (once, lasting) = (ScriptedServer.Behaviour(), ScriptedServer.Behaviour())
-        once.message = { .say($0 == 13 ? "550 5.1.1 No such user" : "250 2.0.0 taken") }
-        lasting.message = { .say((13...15).contains($0) ? "550 5.1.1 No such user" : "250 Taken") }
-        #expect(try await self.carried(25, by: once, undelivered: 1) == [25])
-        #expect(try await self.carried(30, by: lasting, undelivered: 2) == [15, 10, 6])
+    @Test(arguments: [(10, "554 Enough"), (11, "550 5.1.1 No such user")])
+    func `an early refusal is final, and so is a missing mailbox`(number: Int, reply: String)
+        async throws
+    {
+        var behaviour = ScriptedServer.Behaviour()
+        behaviour.message = { .say($0 == number ? reply : "250 2.0.0 taken") }
+        #expect(try await self.carried(15, by: behaviour, undelivered: 1) == [15])
     }
 
     @Test func `as many messages as the settings say, or the route`() async throws {

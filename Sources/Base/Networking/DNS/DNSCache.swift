@@ -2,7 +2,7 @@
 //
 // Written   only by the resolver's thread, before callers get the answer, so identical queries are
 //           not repeated. That thread clears the cache when the servers change, so answers of old
-//           servers never return. Other threads clear it at an operator's request.
+//           servers never return. Other threads only remove answers.
 // Read      by any thread.
 
 import Primitives
@@ -64,6 +64,19 @@ final class DNSCache: Sendable {
         }
     }
 
+    /// Removes the addresses of a host, however they were asked for.
+    func forget(host: String) {
+        let kinds: [Question.Kind] = [.v4, .addresses, .host(ipv6: false), .host(ipv6: true)]
+        self.addresses.withLock { table in
+            for name in [host, host + "."] {
+                for kind in kinds {
+                    table.remove(Question(name: name, kind: kind))
+                    table.remove(Question(name: name, kind: kind, followsUnsigned: true))
+                }
+            }
+        }
+    }
+
     func forget() {
         self.unsigned.withLock { $0 = AnswerTable() }
         self.textless.withLock { $0 = AnswerTable() }
@@ -85,6 +98,8 @@ struct AnswerTable<Name: Hashable & Sendable, Answer: Sendable>: Sendable {
         guard let row = self.rows[name], now < row.end else { return nil }
         return row.answer
     }
+
+    mutating func remove(_ name: Name) { self.rows[name] = nil }
 
     /// A full table is cleared, which is cheaper than eviction by age.
     mutating func store(_ name: Name, _ answer: Answer, until end: Instant) {

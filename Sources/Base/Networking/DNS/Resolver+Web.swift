@@ -17,17 +17,20 @@ extension Resolver {
         return Array(result.prefix(limit))
     }
 
-    /// - Parameter isForeign: others have named the host, so the hosts file and the search list do
-    ///   not apply.
+    /// - Parameters:
+    ///   - isAbsolute: the host was written with a final dot, so the search list does not apply.
+    ///   - isForeign: others have named the host, so the hosts file does not apply either.
     package func webPaths(
-        to host: String, isSecure: Bool, isForeign: Bool = false, on loop: any EventLoop,
-        where permits: WebPath.AddressCheck? = nil
+        to host: String, isSecure: Bool, isAbsolute: Bool = false, isForeign: Bool = false,
+        on loop: any EventLoop, where permits: WebPath.AddressCheck? = nil
     ) async throws(HTTPFailure) -> [WebPath] {
-        try await WebPath.all(to: host, isSecure: isSecure, where: permits) { answer in
+        let forget: @Sendable () -> Void = { self.forget(host: host) }
+        return try await WebPath.all(to: host, isSecure: isSecure, where: permits, forget: forget) {
+            answer in
             if isForeign {
                 self.addresses(host, ipv6: true, on: loop, answer)
             } else {
-                self.host(host, ipv6: true, on: loop, answer)
+                self.host(isAbsolute ? host + "." : host, ipv6: true, on: loop, answer)
             }
         }
     }

@@ -101,6 +101,10 @@ package final class Resolver: Sendable {
         self.recent.forget()
     }
 
+    /// Call when all addresses of a host have failed. The host may have moved, as a replaced
+    /// container does long before its TTL ends.
+    package func forget(host: String) { self.recent.forget(host: host) }
+
     /// Looks up the MX records of `name`. `body` runs once on `loop`, synchronously if the answer
     /// is cached and the caller is on `loop`.
     package func mx(

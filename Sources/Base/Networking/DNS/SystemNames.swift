@@ -104,7 +104,7 @@ struct SystemNames: Equatable, Sendable {
         return dots >= self.dots ? [name] + completed : completed + [name]
     }
 
-    private static func withoutFinalDot(_ name: some StringProtocol) -> String {
+    fileprivate static func withoutFinalDot(_ name: some StringProtocol) -> String {
         String(name.hasSuffix(".") ? name.dropLast() : name[...])
     }
 }
@@ -149,7 +149,7 @@ struct WatchedNames {
 enum HostsFile {
     /// The addresses of `name` in the order of the lines; a line may be as long as it likes.
     static func addresses(of name: String, in text: String) -> [IPAddress] {
-        let wanted = name.lowercased()
+        let wanted = SystemNames.withoutFinalDot(name).lowercased()
         var found: [IPAddress] = []
         for line in text.utf8.split(separator: UInt8(ascii: "\n")) {
             let words = line.prefix { $0 != UInt8(ascii: "#") }

@@ -17,10 +17,13 @@ package struct WebPath: Sendable {
     /// An address, or a name for the proxy.
     private let host: String
     private let proxy: WebProxy?
+    /// Removes the server's addresses from the DNS cache.
+    private(set) var forget: @Sendable () -> Void = {}
 
     /// Returns the paths in the order to try. There is none if `permits` forbids every address.
     package static func all(
         to host: String, isSecure: Bool, where permits: AddressCheck? = nil,
+        forget: @escaping @Sendable () -> Void,
         lookUp: (@escaping @Sendable (AddressAnswer) -> Void) -> Void
     ) async throws(HTTPFailure) -> [WebPath] {
         let hasProxy = isSecure && WebProxy.serves(host)
@@ -45,7 +48,7 @@ package struct WebPath: Sendable {
             address throws(HTTPFailure) in
             WebPath(
                 host: "\(address)",
-                proxy: hasProxy && WebProxy.serves(address) ? try WebProxy() : nil)
+                proxy: hasProxy && WebProxy.serves(address) ? try WebProxy() : nil, forget: forget)
         }
     }
 

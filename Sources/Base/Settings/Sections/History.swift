@@ -80,7 +80,7 @@ package struct WebURL: Hashable, Sendable, CustomStringConvertible {
             self.userInfo = String(authority[..<at])
             authority = authority[at...].dropFirst()
         }
-        guard let server = Syntax.endpoint(authority, defaultPort: self.isSecure ? 443 : 80),
+        guard let server = Syntax.server(authority, defaultPort: self.isSecure ? 443 : 80),
             server.port > 0
         else { return nil }
         let path = rest[authority.endIndex...]

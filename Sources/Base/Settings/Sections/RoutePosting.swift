@@ -30,7 +30,7 @@ extension Settings {
 
 extension WebURL {
     /// The URL without the parts that may hold a secret.
-    package var origin: String { "\(self.isSecure ? "https" : "http")://\(self.server)" }
+    package var origin: String { "\(self.isSecure ? "https" : "http")://\(self.server.authority)" }
 
     /// The URL as it is shown to those who may not see secrets.
     package var masked: String { "\(self.origin)/…" }
@@ -42,7 +42,7 @@ extension WebURL {
 
     var textWithSecrets: String {
         let login = self.userInfo.map { $0 + "@" } ?? ""
-        return "\(self.isSecure ? "https" : "http")://\(login)\(self.server)\(self.path)"
+        return "\(self.isSecure ? "https" : "http")://\(login)\(self.server.authority)\(self.path)"
     }
 
     /// Whether the text is meant as a URL, even if it is not a valid one.

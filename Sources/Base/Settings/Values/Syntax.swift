@@ -107,6 +107,13 @@ package enum Syntax {
         return Self.endpoint(host: name, rest: text[cut...], defaultPort: defaultPort)
     }
 
+    /// Like `endpoint`, for the server of a URL. It notes the final dot of a name.
+    static func server(_ text: Substring, defaultPort: Int) -> Endpoint? {
+        var server = Self.endpoint(text, defaultPort: defaultPort)
+        server?.isAbsolute = text.prefix { $0 != ":" }.hasSuffix(".")
+        return server
+    }
+
     private static func endpoint(
         host: String, rest: some StringProtocol, defaultPort: Int?
     ) -> Endpoint? {

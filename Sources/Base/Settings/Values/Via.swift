@@ -16,7 +16,7 @@ extension Settings {
             if let maildir { return "maildir:\(maildir.text)" }
             if let socket { return "lmtp:unix:\(socket)" }
             let name = self.scheme.rawValue
-            return self.endpoint.host.isEmpty ? name : "\(name)://\(self.endpoint)"
+            return self.endpoint.host.isEmpty ? name : "\(name)://\(self.endpoint.authority)"
         }
     }
 }
@@ -51,7 +51,7 @@ extension Settings.Via {
             guard let port = scheme.port, rest.hasPrefix("://") else { return nil }
             rest = rest.dropFirst(3)
             if rest.hasSuffix("/") { rest = rest.dropLast() }
-            guard let endpoint = Syntax.endpoint(rest, defaultPort: port), endpoint.port > 0,
+            guard let endpoint = Syntax.server(rest, defaultPort: port), endpoint.port > 0,
                 scheme != .mx || Syntax.domain(endpoint.host) != nil
             else { return nil }
             self.endpoint = endpoint

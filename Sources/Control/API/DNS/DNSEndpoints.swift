@@ -116,6 +116,7 @@ package struct SendersDocument: Document {
         package var publicAddresses: [String] = []
         package var pools: [Pool] = []
         package var interfaces: [String] = []
+        package var routedAddresses: [String] = []
         package var usesIPv6 = true
 
         package init() {}
@@ -129,6 +130,9 @@ package struct SendersDocument: Document {
             visitor.visit("pools", &self.pools, "The pools in the node's settings.")
             visitor.visit(
                 "interfaces", &self.interfaces, "The machine's addresses; empty if not known.")
+            visitor.visit(
+                "routed_addresses", &self.routedAddresses,
+                "The source addresses of the machine's routes to the Internet.")
             visitor.visit("ipv6", &self.usesIPv6)
         }
     }

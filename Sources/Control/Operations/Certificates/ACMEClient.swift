@@ -164,7 +164,10 @@ struct ACMEClient {
             host: url.server.host, port: url.server.port, time: Limit.requestTime, tls: self.tls)
         let answer: Answer
         do throws(HTTPFailure) {
-            answer = Answer(try await client.send(request, resolver: self.resolver, on: self.loop))
+            answer = Answer(
+                try await client.send(
+                    request, resolver: self.resolver, isAbsolute: url.server.isAbsolute,
+                    on: self.loop))
         } catch {
             var reason = "cannot reach the CA at \(url.server): \(Self.quoted(error.reason))"
             if case .tls = error.kind { reason += " (a private CA needs acme.ca)" }

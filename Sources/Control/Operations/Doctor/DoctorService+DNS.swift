@@ -32,6 +32,7 @@ extension SendersDocument.Node {
             return pool
         }
         self.interfaces = (Interfaces.addresses ?? []).map(\.description)
+        self.routedAddresses = Interfaces.routedAddresses.map(\.description)
         self.usesIPv6 = delivery.ipv6
     }
 }

@@ -59,8 +59,9 @@ struct NotificationSender: Sendable {
         let client = HTTPClient(
             host: url.server.host, port: url.server.port, time: Self.timeout, tls: tls)
         do {
-            let status = try await client.send(request, resolver: self.resolver, on: self.loop)
-                .status
+            let status = try await client.send(
+                request, resolver: self.resolver, isAbsolute: url.server.isAbsolute, on: self.loop
+            ).status
             return (200..<300).contains(status) ? nil : "HTTP status \(status)"
         } catch {
             return error.reason

@@ -22,7 +22,8 @@ struct TokenEndpoint: Sendable {
         let isLoopback: WebPath.AddressCheck = { $0.isLoopback }
         do {
             return try await self.resolver.webPaths(
-                to: url.server.host, isSecure: url.isSecure, on: self.loop,
+                to: url.server.host, isSecure: url.isSecure, isAbsolute: url.server.isAbsolute,
+                on: self.loop,
                 where: url.isSecure ? nil : isLoopback)
         } catch {
             throw TokenFailure(

@@ -104,7 +104,8 @@ struct WebhookClient: Sendable {
     private func paths(to url: WebURL, isOperators: Bool) async throws(HTTPFailure) -> [WebPath] {
         let host = url.server.host
         if isOperators {
-            return try await self.resolver.webPaths(to: host, isSecure: url.isSecure, on: self.loop)
+            return try await self.resolver.webPaths(
+                to: host, isSecure: url.isSecure, isAbsolute: url.server.isAbsolute, on: self.loop)
         }
         if let objection = self.addressPolicy.objection(to: url) { throw HTTPFailure(objection) }
         let paths = try await self.resolver

@@ -39,6 +39,10 @@ package struct Judgement: Equatable, Sendable {
         replyClass: .rateLimited, scope: .source, rule: "messages-per-connection",
         action: .fewerMessages)
 
+    /// The refusal may be due to the length of its connection, so a new one must confirm it.
+    package static let unconfirmed = Judgement(
+        replyClass: .unknown, scope: .message, rule: "long-connection", action: .fewerMessages)
+
     package var replyClass: ReplyClass
     package var scope: ReplyScope
     /// The name of a built-in rule, or the provider and pattern of one in the settings.
@@ -58,13 +62,6 @@ package struct Judgement: Equatable, Sendable {
         self.rule = rule
         self.action = action
         self.alerts = alerts
-    }
-
-    /// The reply has no cause that excludes the number of messages on its connection.
-    package var mayBeMessageLimit: Bool {
-        [.unknown, .temporary, .protocol, .rateLimited, .relayDenied, .badDomain]
-            .contains(self.replyClass)
-            && self.action != .fewerMessages && self.scope != .senderDomain && !self.isStated
     }
 
     /// Call this for a 4xx greeting of a host that serves other connections. If the reply gives no

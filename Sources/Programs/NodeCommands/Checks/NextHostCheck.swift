@@ -31,7 +31,7 @@ struct NextHostCheck {
             ]
         }
         let names = self.settings.nextHosts.map(\.route)
-            .filter { $0.namesHost && $0.scheme != .mx }.map(\.via.host)
+            .filter { $0.namesHost && $0.scheme != .mx }.map(\.via.writtenHost)
             .filter { IPAddress($0) == nil }.withoutDuplicates
         let answers = self.ask(names) { resolver, name, loop, answer in
             resolver.host(name, ipv6: self.settings.delivery.ipv6, on: loop, answer)
@@ -121,7 +121,7 @@ struct NextHostCheck {
     private func circles(_ found: [String: [IPAddress]], _ local: [IPAddress]) -> [SettingsFault] {
         var warnings: [SettingsFault] = []
         for (_, route) in self.settings.nextHosts where route.scheme != .mx {
-            let (host, port) = (route.via.host, route.via.port)
+            let (host, port) = (route.via.writtenHost, route.via.port)
             let addresses = IPAddress(host).map { [$0] } ?? found[host] ?? []
             for address in addresses
             where self.settings.listener(at: address, port: port, local: []) == nil {

@@ -101,6 +101,7 @@ struct SendingNodes: Sendable {
         return delivering.compactMap { described in
             var node = SendingSources.Node(name: described.name, helo: described.helo)
             node.local = described.interfaces.compactMap { IPAddress($0) }
+            node.routed = described.routedAddresses.compactMap { IPAddress($0) }
             node.usesIPv6 = described.usesIPv6
             node.isPooled = hasPools
             // A node lists the addresses of other nodes' interfaces too, and those of proxies.
@@ -127,7 +128,7 @@ struct SendingNodes: Sendable {
             node.stated = open + (open.count < inner.stated.count ? outer : [])
         } else {
             // NAT usually translates only IPv4.
-            let own = inner.stated.isEmpty && inner.usesIPv6 ? inner.local : open
+            let own = inner.stated.isEmpty ? inner.systemSources : open
             let v6 = own.filter { !$0.isV4 && !$0.isPrivate && !$0.isLoopback }
             node.stated = outer + (outer.allSatisfy(\.isV4) ? v6.prefix(1) : [])
         }

@@ -215,7 +215,10 @@ struct Installation {
     ) throws(CommandFailure) -> [String] {
         let delivery = self.settings.delivery
         let bound = delivery.source.compactMap { IPAddress($0) }
-        let visible = bound.isEmpty ? (Interfaces.addresses ?? []).filter(\.isV4) : bound
+        var node = SendingSources.Node(name: self.settings.node.name, helo: hostname)
+        node.local = Interfaces.addresses ?? []
+        node.routed = Interfaces.routedAddresses
+        let visible = bound.isEmpty ? node.systemSources.filter(\.isV4) : bound
         guard given.isEmpty, delivery.publicAddresses.isEmpty, self.settings.pools.isEmpty,
             !visible.contains(where: \.isPublic)
         else { return try Self.checkedPublicAddresses(given) }

@@ -38,8 +38,6 @@ final class HostContact {
     var begunAt: NIODeadline
     var transactions = 0
     var eximSigns = EximSigns()
-    /// The last transactions in a row that the host has refused, if `isBeyondUsualLength`.
-    private var lateRefusals: ClosedRange<Int>?
     /// The connection takes no more work.
     var isStopping = false
 
@@ -118,24 +116,19 @@ final class HostContact {
     }
 
     /// The present transaction is beyond the number that every host is known to take.
-    var isBeyondUsualLength: Bool {
-        self.transactions >= ThrottleTuner.usualMessages
-            && self.destination.hostOptions.messagesPerConnection == nil
+    var isBeyondUsualLength: Bool { self.transactions >= ThrottleTuner.usualMessages }
+
+    /// Neither the settings nor the table of providers limits the messages of a connection.
+    var learnsMessageLimit: Bool {
+        self.destination.hostOptions.messagesPerConnection == nil
             && self.sendingIP.tuner.provider.messagesPerConnection == nil
     }
 
-    /// Returns whether the host seems to object to the number of messages. Any host defers some
-    /// recipients and rejects some mailboxes, which counts only for the third message in a row.
-    func noteLateRefusal(_ reply: Reply, _ judgement: Judgement, at stage: ReplyStage) -> Bool {
-        let isRejection = reply.isPermanent && judgement.action == .nothing && !judgement.isStated
-        guard self.isBeyondUsualLength, judgement.mayBeMessageLimit || isRejection else {
-            return false
-        }
-        let row = self.lateRefusals.flatMap { $0.upperBound + 1 >= self.transactions ? $0 : nil }
-        let refused = (row?.lowerBound ?? self.transactions)...self.transactions
-        self.lateRefusals = refused
-        let isFinal = stage == .mail || reply.code == 421 || reply.isPermanent
-        return isFinal && judgement.mayBeMessageLimit || refused.count >= 3
+    /// Whether the length of the connection may have caused this refusal. Hosts word their limits
+    /// in any way, so only the code for a missing mailbox rules that out. Exchange uses 5.1.10.
+    func mayBeSessionLimit(_ reply: Reply) -> Bool {
+        self.isBeyondUsualLength && reply.enhanced != EnhancedCode(5, 1, 1)
+            && reply.enhanced != EnhancedCode(5, 1, 10)
     }
 
     var origin: ConnectionSource {

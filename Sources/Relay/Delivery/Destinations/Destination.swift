@@ -206,7 +206,8 @@ final class Destination {
         self.plan = .finding
         self.owner.prepareTLSPolicy(for: self)
         HostFinder(
-            self.target, routing: self.owner.routing, names: self.owner.names,
+            self.target, isAbsolute: self.hostOptions.isAbsolute, routing: self.owner.routing,
+            names: self.owner.names,
             seed: self.owner.draw(), on: self.owner.loop
         ) { [self, owner = self.owner] result in
             // A lookup may outlast the service.
@@ -605,6 +606,9 @@ final class Destination {
             self.growthPausedUntil = now + Limit.growthPause
         } else {
             self.hosts.failed(host, now)
+            if !self.hosts.reachable(now).contains(where: { $0.name == host.name }) {
+                self.owner.names.forgetHost(host.name)
+            }
         }
     }
 

@@ -42,6 +42,8 @@ package struct NameService: Sendable {
         { $1(true) }
     /// Clears cached answers.
     package var forget: @Sendable () -> Void = {}
+    /// Clears the cached addresses of one host.
+    package var forgetHost: @Sendable (String) -> Void = { _ in }
 
     /// Uses one lookup for all host names and treats every negative answer as confirmed.
     package init(mx: @escaping MXLookup, addresses: @escaping AddressLookup) {
@@ -63,6 +65,7 @@ package struct NameService: Sendable {
         self.reverse = { resolver.names(of: $0, on: $1, $2) }
         self.texts = { resolver.texts($0, on: $1, $2) }
         self.forget = { resolver.forget() }
+        self.forgetHost = { resolver.forget(host: $0) }
     }
 }
 
@@ -99,6 +102,7 @@ final class HostFinder: @unchecked Sendable {
     private let loop: any EventLoop  // existential: any group's loop, once per search
     private let relayIdentity: RelayIdentity
     private let ipv6: Bool
+    private let isAbsolute: Bool
     private var generator: Generator
     private var answers: [AddressAnswer?] = []
     private var open = 0
@@ -109,13 +113,14 @@ final class HostFinder: @unchecked Sendable {
     /// Starts the search. `done` is called once, synchronously if no query is needed.
     @discardableResult
     init(
-        _ target: Target, routing: Routing, names: NameService, seed: UInt64,
+        _ target: Target, isAbsolute: Bool, routing: Routing, names: NameService, seed: UInt64,
         on loop: any EventLoop, _ done: @escaping (HostPlanResult) -> Void
     ) {
         self.names = names
         self.loop = loop
         self.relayIdentity = routing.relayIdentity
         self.ipv6 = routing.ipv6
+        self.isAbsolute = isAbsolute
         self.generator = Generator(seed: seed)
         self.done = done
         switch target {
@@ -129,9 +134,11 @@ final class HostFinder: @unchecked Sendable {
         case .exchangers(let domain, let port):
             names.mx(domain, loop) { self.lookUp(routed: domain, port: port, $0) }
         case .domain(let domain, let port):
+            let isServed = routing.servedDomains?.pattern(of: domain) != nil
             names.mx(domain, loop) { answer in
                 let plan = HostPlan(
-                    domain: domain, port: port, answer: answer, relayIdentity: self.relayIdentity,
+                    domain: domain, port: port, answer: answer, isServed: isServed,
+                    relayIdentity: self.relayIdentity,
                     generator: &self.generator)
                 let isUnsigned = if case .records(_, false) = answer { true } else { false }
                 self.lookUp(plan, isUnsigned: isUnsigned)
@@ -150,7 +157,8 @@ final class HostFinder: @unchecked Sendable {
 
     private func lookUp(host: String, port: Int) {
         let plan = HostPlan(host: host, port: port)
-        self.names.host(host, self.ipv6, self.loop) { self.finish(plan, [$0]) }
+        let name = self.isAbsolute ? host + "." : host
+        self.names.host(name, self.ipv6, self.loop) { self.finish(plan, [$0]) }
     }
 
     private func lookUp(routed domain: String, port: Int, _ answer: MXAnswer) {

@@ -88,6 +88,8 @@ package struct HostPlan: Sendable {
     private let origin: Origin
     /// One of the exchangers is this relay.
     private var foundOurselves = false
+    /// The exchangers come from the MX records of a domain that this relay does not serve.
+    private var hasForeignRecords = false
 
     private enum Origin {
         case mx
@@ -97,8 +99,10 @@ package struct HostPlan: Sendable {
         case route
     }
 
+    /// - Parameter isServed: the domain is one of `relay.domains`.
     package init(
-        domain: String, port: Int, answer: MXAnswer, relayIdentity: RelayIdentity,
+        domain: String, port: Int, answer: MXAnswer, isServed: Bool = false,
+        relayIdentity: RelayIdentity,
         generator: inout Generator
     ) {
         self.domain = domain
@@ -106,6 +110,7 @@ package struct HostPlan: Sendable {
         switch answer {
         case .records(let records, _):
             self.origin = .mx
+            self.hasForeignRecords = !isServed
             self.order(records, relayIdentity, &generator)
         case .noRecords:
             self.origin = .domain
@@ -182,8 +187,16 @@ package struct HostPlan: Sendable {
         for (record, answer) in zip(self.exchangers, answers) {
             switch answer {
             case .addresses(let all, _):
-                let own = all.contains { relayIdentity.isEndpoint($0, port: self.port) }
-                if own {
+                let own = all.filter { relayIdentity.isEndpoint($0, port: self.port) }
+                // Parked domains publish such a host to refuse mail. It does not mean this relay.
+                if self.hasForeignRecords,
+                    own.contains(where: { $0.isLoopback || $0.isUnspecified })
+                {
+                    plan.ignored.append("\(record.host): a loopback address")
+                    plan.exchangers.removeAll { $0.host == record.host }
+                    continue
+                }
+                if !own.isEmpty {
                     plan.foundOurselves = true
                     hosts.removeAll { $0.preference >= record.preference }
                     return hosts.isEmpty

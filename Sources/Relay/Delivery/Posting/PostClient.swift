@@ -63,8 +63,11 @@ struct PostClient: Sendable {
             host: server.host, port: server.port, time: time, tls: try self.tls(),
             minimum: self.route.minimumTLS == .tls13 ? .tls13 : nil)
         let owner = self.owner
-        let paths = try await WebPath.all(to: server.host, isSecure: self.url.isSecure) { answer in
-            owner.loop.execute { owner.names.host(server.host, true, owner.loop, answer) }
+        let forget: @Sendable () -> Void = { owner.names.forgetHost(server.host) }
+        let paths = try await WebPath.all(
+            to: server.host, isSecure: self.url.isSecure, forget: forget
+        ) { answer in
+            owner.loop.execute { owner.names.host(server.writtenHost, true, owner.loop, answer) }
         }
         return try await client.send(request, by: paths, on: owner.loop)
     }

@@ -39,6 +39,8 @@ package struct HostOptions: Hashable, Sendable {
     package var messagesPerConnection: Int?
     /// A route names the host.
     package var isRouted = false
+    /// See `Endpoint.isAbsolute`.
+    package var isAbsolute = false
     /// The client certificate to present to the host.
     package var identity: CertificateFiles?
     /// A file with the authorities that replace the system's.
@@ -73,6 +75,8 @@ package struct RelayIdentity: Sendable {
         self.endpoints.contains { pair in
             guard pair.port == port else { return false }
             if pair.address == address { return true }
+            // Linux connects to loopback in place of the unspecified address.
+            if address.isUnspecified, pair.address.isLoopback { return true }
             return pair.address.isUnspecified
                 && (address.isLoopback || self.local.contains(address))
         }
@@ -171,6 +175,7 @@ package struct Routing: Sendable {
             return (.domain(domain, port: self.port), hostOptions)
         }
         hostOptions.isRouted = true
+        hostOptions.isAbsolute = route.via.isAbsolute
         hostOptions.dialect = route.scheme == .lmtp ? .lmtp : .smtp
         hostOptions.beginsWithTLS = route.scheme == .smtps
         hostOptions.tls = TLSLevel(route.tls)

@@ -80,16 +80,12 @@ struct Reactions {
         if stage == .connect, reply.isTransient, self.hostWorks {
             judgement.assumeConnectionLimit()
         }
-        if self.contact.noteLateRefusal(reply, judgement, at: stage) {
-            self.shortenConnections(after: reply)
-            // A reply that asks for less mail is obeyed too.
-            if judgement.action == .nothing { return .messageLimit }
-        }
-        self.owner.meters.count(judgement.replyClass)
         // A mailbox server is no provider: its reply codes are reliable, and it is not throttled.
         if self.contact.options.dialect == .lmtp {
             (judgement.action, judgement.alerts) = (.nothing, false)
         }
+        if self.needsNewConnection(after: reply, judgement, at: stage) { return .unconfirmed }
+        self.owner.meters.count(judgement.replyClass)
         if self.contact.isForeign || self.leavesToFallback(lease, reply, judgement) {
             if judgement.action != .nothing, judgement.replyClass != .greylisted {
                 judgement.action = .defer(nil)
@@ -134,15 +130,38 @@ struct Reactions {
         return judgement
     }
 
+    /// Returns whether a new connection must confirm a refusal that has come late on this one.
+    /// A deferral of a recipient or of the content needs none, because the queue retries that mail.
+    private func needsNewConnection(
+        after reply: Reply, _ judgement: Judgement, at stage: ReplyStage
+    )
+        -> Bool
+    {
+        guard self.contact.mayBeSessionLimit(reply) else { return false }
+        let isOfSession = reply.isPermanent || reply.code == 421 || stage == .mail
+        if judgement.action == .nothing {
+            // A host that has reached its limit would refuse all further mail too.
+            self.contact.isStopping = true
+            return isOfSession
+        }
+        // Any other action defers the mail. A request for less mail may mean this connection.
+        if isOfSession, judgement.isThrottling, judgement.concernsSource, !judgement.isStated,
+            judgement.replyClass == .rateLimited
+        {
+            self.contact.isStopping = true
+            self.shortenConnections(after: reply)
+        }
+        return false
+    }
+
     /// Handles a connection that has ended without the answer to a final dot.
     func missVerdict(_ failure: ClientFailure) {
         if self.contact.isBeyondUsualLength { self.shortenConnections(after: failure.reply) }
     }
 
-    /// The host loses the messages that it has earned. If the reply has another cause, a new
-    /// connection will get it again.
-    private func shortenConnections(after reply: Reply) {
-        self.contact.isStopping = true
+    /// The host loses the messages that it has earned.
+    func shortenConnections(after reply: Reply) {
+        guard self.contact.learnsMessageLimit else { return }
         var refusal = ThrottleTuner.Refusal(reply, .messageLimit, begunAt: self.contact.beginning)
         refusal.messages = ThrottleTuner.usualMessages
         _ = self.sendingIP.react(to: refusal, nodes: 1, self.owner.now)

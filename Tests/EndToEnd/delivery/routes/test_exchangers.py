@@ -67,6 +67,7 @@ def test_mail_whose_exchanger_is_this_node_waits_for_a_route(rig: ExchangerRig) 
     node, exchangers = rig.relay, {"by-name.test": "relay.test", "by-address.test": "other.test"}
     port = node.settings["delivery"]["port"] = free_port()
     node.settings["listener"].append({"address": f"{OWN}:{port}"})
+    node.settings["relay"]["domains"] = ["by-address.test"]
     rig.start()
     for domain, name in exchangers.items():
         rig.dns.put(domain, "MX", f"10 {name}.")
@@ -80,3 +81,16 @@ def test_mail_whose_exchanger_is_this_node_waits_for_a_route(rig: ExchangerRig) 
     node.retry()
     for domain in exchangers:
         rig.equal("hops", len(rig.arrived(f"ann@{domain}").values("Received")), 1)
+
+
+def test_a_parked_domain_has_no_mail_host(rig: ExchangerRig) -> None:
+    node = rig.relay
+    rig.leaves_mail_queued = True
+    node.settings["delivery"]["port"] = node.port
+    rig.dns.put("nowhere.test", "A", "0.0.0.0")
+    rig.start()
+    for domain, name in ("parked.test", "localhost"), ("blank.test", "nowhere.test"):
+        rig.dns.put(domain, "MX", f"10 {name}.")
+        node.send(f"ann@{domain}")
+        node.wait_for_log("destination suspended", f"{domain} has no host that takes mail")
+    rig.equal("warnings", node.logged("mail would come back to this node"), [])

@@ -146,6 +146,27 @@ struct HostPlanTests {
         #expect(Self.code(loop) == EnhancedCode(4, 4, 6))
     }
 
+    @Test(arguments: ["127.0.0.1", "0.0.0.0"])
+    func `a stranger's MX at our loopback listener is no mail host`(address: String) {
+        let us = RelayIdentity(names: [], endpoints: [(IPAddress("127.0.0.1")!, 25)])
+        func result(_ answer: MXAnswer, isServed: Bool = false) -> HostPlanResult {
+            var generator = Generator(seed: 1)
+            let plan = HostPlan(
+                domain: "d.example", port: 25, answer: answer, isServed: isServed,
+                relayIdentity: us, generator: &generator)
+            let answers = [Self.addresses(address), Self.addresses("192.0.2.1")]
+            return plan.result(answers, relayIdentity: us, ipv6: true, generator: &generator)
+        }
+        let parked = Self.records([(10, "a")])
+        let text = "d.example has no host that takes mail (a: a loopback address)"
+        #expect(result(parked) == .absent(Reply(550, EnhancedCode(5, 4, 4), text), []))
+        #expect(Self.code(result(parked, isServed: true)) == EnhancedCode(4, 4, 6))
+        #expect(Self.code(result(.noRecords)) == EnhancedCode(4, 4, 6))
+        let backup = PlannedHost(
+            name: "b", address: IPAddress("192.0.2.1")!, port: 25, preference: 20)
+        #expect(result(Self.records([(10, "a"), (20, "b")])) == .hosts([backup]))
+    }
+
     @Test func `a route's host is never given up`() {
         let plan = HostPlan(host: "hub.example", port: 25)
         for answer in [AddressAnswer.noDomain, .noRecords] {
