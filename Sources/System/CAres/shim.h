@@ -24,10 +24,10 @@ static const int posthouse_ares_no_memory = ARES_ENOMEM;
 // are set so that the system's files change nothing.
 //
 // address: 4 or 16 bytes, in network order. interface: of a link-local address, else "".
-// tcp_only: if 0, TCP is used only after a truncated answer.
-static inline int posthouse_ares_channel(
+// udp_bytes: the largest answer over UDP. With 0, the channel uses only TCP.
+static inline int posthouse_ares_open(
     ares_channel *channel, int family, const void *address, int port, const char *interface,
-    int timeout_ms, int udp_bytes, int tcp_only)
+    int timeout_ms, int udp_bytes)
 {
     char lookups[] = "b";
     // Since 1.31 c-ares caches answers unless ARES_OPT_QUERY_CACHE is given with a lifetime of 0.
@@ -38,7 +38,8 @@ static inline int posthouse_ares_channel(
         char newer[256];
     } options;
     memset(&options, 0, sizeof options);
-    options.known.flags = ARES_FLAG_NOCHECKRESP | ARES_FLAG_EDNS | (tcp_only ? ARES_FLAG_USEVC : 0);
+    options.known.flags = ARES_FLAG_NOCHECKRESP | ARES_FLAG_EDNS;
+    if (udp_bytes == 0) options.known.flags |= ARES_FLAG_USEVC;
     options.known.timeout = timeout_ms;
     options.known.tries = 1;
     options.known.ndots = 1;
@@ -63,14 +64,6 @@ static inline int posthouse_ares_channel(
     }
     if (interface[0]) ares_set_local_dev(*channel, interface);
     return ARES_SUCCESS;
-}
-
-static inline int posthouse_ares_open(
-    ares_channel *channel, int family, const void *address, int port, const char *interface,
-    int timeout_ms, int udp_bytes)
-{
-    return posthouse_ares_channel(
-        channel, family, address, port, interface, timeout_ms, udp_bytes, 0);
 }
 
 // Reads and writes one socket. Since 1.32 ares_process_fd also ends each query that has waited five

@@ -55,6 +55,9 @@ class NameServer:
         self._udp.bind((self.address, self.port))
         in_background(self._serve_udp, self._udp)
 
+    def close_tcp(self) -> None:
+        self._tcp.close()
+
     def close(self) -> None:
         self._tcp.close()
         # Linux reports that the socket is not connected, but wakes its reader.

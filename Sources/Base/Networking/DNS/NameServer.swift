@@ -105,7 +105,8 @@ final class NameServer {
     }
 
     func ask(_ message: [UInt8], _ attempt: Attempt) {
-        guard let channel = self.channelForNext() else {
+        guard let channel = attempt.part.usesTCP ? self.channelForTCP() : self.channelForNext()
+        else {
             attempt.end(posthouse_ares_no_memory, UnsafeBufferPointer(start: nil, count: 0))
             return
         }
@@ -123,19 +124,27 @@ final class NameServer {
             }, Unmanaged.passRetained(attempt).toOpaque())
     }
 
+    private func channelForTCP() -> AresChannel? {
+        if let channel = self.channels.first(where: \.usesTCP) { return channel }
+        let channel = AresChannel(self.address, timeout: self.timeout, usesTCP: true)
+        if let channel { self.channels.append(channel) }
+        return channel
+    }
+
     private func channelForNext() -> AresChannel? {
         if let current {
             // c-ares closes the port when no query is pending, so the next query gets a new one.
             if current.open == 0 { current.used = 0 }
             if current.used < Limit.questionsPerPort { return current }
         }
-        var next = self.channels.first { $0.open == 0 }
+        let usual = self.channels.filter { !$0.usesTCP }
+        var next = usual.first { $0.open == 0 }
         next?.used = 0
-        if next == nil, self.channels.count < Limit.ports {
-            next = AresChannel(self.address, timeout: self.timeout)
+        if next == nil, usual.count < Limit.ports {
+            next = AresChannel(self.address, timeout: self.timeout, usesTCP: false)
             if let next { self.channels.append(next) }
         }
-        self.current = next ?? self.channels.min { $0.open < $1.open }
+        self.current = next ?? usual.min { $0.open < $1.open }
         return self.current
     }
 
@@ -173,6 +182,8 @@ final class NameServer {
 /// One channel of c-ares with one server: one port for UDP, one connection.
 final class AresChannel {
     fileprivate let pointer: ares_channel
+    /// It never tries UDP.
+    fileprivate let usesTCP: Bool
     /// Questions without an answer.
     fileprivate var open = 0
     /// Questions since the port was opened.
@@ -183,15 +194,16 @@ final class AresChannel {
     /// Looked up at run time, since the library may be newer than its header was.
     private let processSockets = dlsym(nil, "ares_process_fds")
 
-    fileprivate init?(_ server: DNSServerAddress, timeout: Duration) {
+    fileprivate init?(_ server: DNSServerAddress, timeout: Duration, usesTCP: Bool) {
         guard Self.isReady else { return nil }
         var pointer: ares_channel?
         let result = posthouse_ares_open(
             &pointer, server.address.isV4 ? AF_INET : AF_INET6, server.address.bytes,
             Int32(server.port), server.interface, Int32(clamping: timeout.inMilliseconds),
-            NameServer.Limit.answerBytes)
+            usesTCP ? 0 : NameServer.Limit.answerBytes)
         guard result == posthouse_ares_success, let pointer else { return nil }
         self.pointer = pointer
+        self.usesTCP = usesTCP
     }
 
     fileprivate var sources: [pollfd] {

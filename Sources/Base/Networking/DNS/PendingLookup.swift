@@ -117,6 +117,8 @@ final class QuestionPart {
     var aliases = 0
     /// If set, only this server is queried.
     let only: NameServer?
+    /// It tests TCP, so its failure says nothing about a server's other answers.
+    var usesTCP = false
     var servers: [NameServer] = []
     var failover = ServerFailover([])
     /// Incremented on each restart. Responses from earlier rounds are ignored.

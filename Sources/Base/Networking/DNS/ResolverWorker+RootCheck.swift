@@ -2,6 +2,9 @@
 //
 // The root has no TXT record. Proving that needs its keys and a signed denial, so the test also
 // fails with forwarders that drop only the denials.
+//
+// The test then repeats its question over TCP. A key set can outgrow UDP, as the root's does in a
+// rollover. Without TCP, validation would then fail, and all direct mail would wait.
 
 import Primitives
 
@@ -29,12 +32,30 @@ extension ResolverWorker {
         }
     }
 
+    /// Takes the result of the test's present query. Returns true if another query follows.
+    func continueRootCheck(_ lookup: PendingLookup) -> Bool {
+        let part = lookup.parts[0]
+        guard var result = part.result else { return false }
+        if part.usesTCP {
+            result.secure = true
+            result.failure = result.failure.map { DNSFailure(.server, "over TCP, \($0.reason)") }
+        } else if result.secure, result.failure == nil {
+            let next = QuestionPart(lookup, part.type, part.name)
+            next.usesTCP = true
+            lookup.parts = [next]
+            self.begin(next)
+            return true
+        }
+        self.rootResult = result
+        return false
+    }
+
     /// Not from a callback of libunbound, whose context may be deleted here.
     func endRootCheck(_ now: Instant) {
         guard let deadline = self.rootCheck.deadline, self.rootResult != nil || now >= deadline
         else { return }
-        let result =
-            self.rootResult ?? DNSResult(failure: DNSFailure(.timeout, "no answer in time"))
+        let silence = DNSFailure(.timeout, "no answer in time; the test needs UDP and TCP")
+        let result = self.rootResult ?? DNSResult(failure: silence)
         self.rootResult = nil
         switch self.rootCheck.end(isSecure: result.secure && result.failure == nil, at: now) {
         case .passed: return self.tell(.working)

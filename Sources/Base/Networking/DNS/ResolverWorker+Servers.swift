@@ -68,7 +68,7 @@ extension ResolverWorker {
         while let attempt = self.failoverTimers.popDue(now) {
             if attempt.isAnswered { continue }
             let part = attempt.part
-            self.note(silenceFor: attempt, now)
+            if !part.usesTCP { self.note(silenceFor: attempt, now) }
             if part.isOver || part.latest !== attempt { continue }
             self.step(part, part.failover.next())
         }
@@ -109,7 +109,7 @@ extension ResolverWorker {
                 self.tellSilence()
                 if isCurrent { self.take(message, for: part, attempt) }
             case .failure(let reason):
-                attempt.server.health.failed()
+                if !part.usesTCP { attempt.server.health.failed() }
                 if isCurrent { self.fail(part, attempt, DNSFailure(.server, reason)) }
             }
         }

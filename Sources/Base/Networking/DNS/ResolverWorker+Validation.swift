@@ -28,6 +28,7 @@ private final class Validation {
 extension ResolverWorker {
     /// Returns false if the query is to go to the servers directly.
     func beginValidation(_ part: QuestionPart) -> Bool {
+        guard !part.usesTCP else { return false }
         switch (part.lookup.origin, self.validator) {
         case (.rootCheck, let validator?): self.validate(part, validator, SystemClock.bootTime())
         case (.question(let question), .some):

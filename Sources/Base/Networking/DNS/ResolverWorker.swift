@@ -260,8 +260,7 @@ final class ResolverWorker {
             self.end(lookup, nil)
         case .trial: self.end(lookup, nil)
         case .rootCheck:
-            self.rootResult = lookup.parts[0].result
-            self.end(lookup, nil)
+            if !self.continueRootCheck(lookup) { self.end(lookup, nil) }
         case .question(let question):
             if let first = results.first { self.recent.noteAbsence(in: first, to: question) }
             switch question.kind {

@@ -8,8 +8,8 @@ import Primitives
 
 struct RootCheck: Equatable {
     enum Limit {
-        /// Enough for two queries that each meet a silent first server.
-        static let time = Duration.seconds(6)
+        /// Enough for three queries that each meet a silent first server.
+        static let time = Duration.seconds(8)
     }
     enum Verdict: Equatable {
         case passed, failed

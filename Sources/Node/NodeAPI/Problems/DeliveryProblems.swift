@@ -249,7 +249,7 @@ extension ProblemKind {
             not work.
             """,
         remedy: """
-            the log shows the cause; set dns.servers to servers that return DNSSEC signatures, or \
-            set dns.dnssec = false
+            the log shows the cause; set dns.servers to servers that return DNSSEC signatures and \
+            answer over TCP, or set dns.dnssec = false
             """)
 }

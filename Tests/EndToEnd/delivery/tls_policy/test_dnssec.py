@@ -60,6 +60,12 @@ def test_dnssec_stripped(rig: PolicyRig) -> None:
     send_with_warning(rig)
 
 
+def test_dnssec_without_tcp(rig: PolicyRig) -> None:
+    rig.dns.close_tcp()
+    send_with_warning(rig)
+    rig.require("the cause in the log", lambda: bool(rig.relay.daemon.find(DANE_OFF, "over TCP")))
+
+
 def test_dnssec_private_zones(rig: PolicyRig) -> None:
     Domain(rig, "not-listed", "private.test").expect(Deferred())
     for zone in ("internal", "corp", "lan"):
