@@ -81,6 +81,23 @@ extension DeliveryLoop {
         {
             return classifier.excusesHost
         }
+        self.requeue(batch, steps, after: contact)
+        if steps.verdicts.contains(where: { $0.verdict.kind == .deferred }) {
+            destination.filing.fileDeferred(batch)
+        }
+        if result.isTaken {
+            self.conclude(lease, steps.verdicts, circumstances)
+        } else {
+            self.checkKeyRecord(of: lease, steps.verdicts, on: contact) {
+                self.conclude(lease, $0, circumstances)
+            }
+        }
+        return classifier.excusesHost
+    }
+
+    /// Returns the recipients without a verdict to their destination.
+    private func requeue(_ batch: RecipientBatch, _ steps: Steps, after contact: HostContact) {
+        let destination = contact.destination
         if let moving = steps.moving {
             var rest = batch.rest(moving.positions)
             rest.bodiesSent = batch.bodiesSent
@@ -98,17 +115,6 @@ extension DeliveryLoop {
             rest.lastVerdict = steps.binding ?? rest.lastVerdict
             destination.putBack(rest)
         }
-        if steps.verdicts.contains(where: { $0.verdict.kind == .deferred }) {
-            destination.filing.fileDeferred(batch)
-        }
-        if result.isTaken {
-            self.conclude(lease, steps.verdicts, circumstances)
-        } else {
-            self.checkKeyRecord(of: lease, steps.verdicts, on: contact) {
-                self.conclude(lease, $0, circumstances)
-            }
-        }
-        return classifier.excusesHost
     }
 
     /// The recipients of a transaction, by their `NextStep`.

@@ -134,9 +134,7 @@ struct Reactions {
     /// A deferral of a recipient or of the content needs none, because the queue retries that mail.
     private func needsNewConnection(
         after reply: Reply, _ judgement: Judgement, at stage: ReplyStage
-    )
-        -> Bool
-    {
+    ) -> Bool {
         guard self.contact.mayBeSessionLimit(reply) else { return false }
         let isOfSession = reply.isPermanent || reply.code == 421 || stage == .mail
         if judgement.action == .nothing {
