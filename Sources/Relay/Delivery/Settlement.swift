@@ -69,6 +69,9 @@ extension DeliveryLoop {
                 contact.countResult(of: lease, isRefused: false)
                 contact.sendingIP.accepted(begunAt: contact.beginning, self.now)
             }
+            if let reply = batch.doubtedRefusal {
+                connection.reactions.shortenConnections(after: reply)
+            }
             self.noteAccepted(batch, result, on: contact)
             self.learnRecipients(of: batch, result, at: destination)
             steps.carry(contact.tellJudge(accepted: lease))
@@ -78,22 +81,7 @@ extension DeliveryLoop {
         {
             return classifier.excusesHost
         }
-        if let moving = steps.moving {
-            var rest = batch.rest(moving.positions)
-            rest.bodiesSent = batch.bodiesSent
-            destination.move(rest, from: contact.host, moving.verdict)
-        }
-        // `putBack` inserts at the front, so iterate in reverse.
-        for position in steps.ownTransaction.reversed() {
-            destination.putBack(batch.rest([position]))
-        }
-        if !steps.nextTransaction.isEmpty { destination.putBack(batch.rest(steps.nextTransaction)) }
-        if !steps.newConnection.isEmpty {
-            var rest = batch.rest(steps.newConnection)
-            rest.restarts = batch.restarts + 1
-            rest.lastVerdict = steps.binding ?? rest.lastVerdict
-            destination.putBack(rest)
-        }
+        self.requeue(batch, steps, after: contact)
         if steps.verdicts.contains(where: { $0.verdict.kind == .deferred }) {
             destination.filing.fileDeferred(batch)
         }
@@ -107,6 +95,28 @@ extension DeliveryLoop {
         return classifier.excusesHost
     }
 
+    /// Returns the recipients without a verdict to their destination.
+    private func requeue(_ batch: RecipientBatch, _ steps: Steps, after contact: HostContact) {
+        let destination = contact.destination
+        if let moving = steps.moving {
+            var rest = batch.rest(moving.positions)
+            rest.bodiesSent = batch.bodiesSent
+            destination.move(rest, from: contact.host, moving.verdict)
+        }
+        // `putBack` inserts at the front, so iterate in reverse.
+        for position in steps.ownTransaction.reversed() {
+            destination.putBack(batch.rest([position]))
+        }
+        if !steps.nextTransaction.isEmpty { destination.putBack(batch.rest(steps.nextTransaction)) }
+        if !steps.newConnection.isEmpty {
+            var rest = batch.rest(steps.newConnection)
+            rest.restarts = batch.restarts + 1
+            rest.doubtedRefusal = steps.doubtedRefusal
+            rest.lastVerdict = steps.binding ?? rest.lastVerdict
+            destination.putBack(rest)
+        }
+    }
+
     /// The recipients of a transaction, by their `NextStep`.
     private struct Steps {
         var verdicts: [(index: UInt16, verdict: Verdict)] = []
@@ -115,6 +125,7 @@ extension DeliveryLoop {
         var newConnection: [Int] = []
         /// See `NextStep.newConnection`.
         var binding: Verdict?
+        var doubtedRefusal: Reply?
         var ownTransaction: [Int] = []
 
         /// Adds the rulings to the verdict of the first recipient that the host has accepted.
@@ -176,6 +187,7 @@ extension DeliveryLoop {
             case .newConnection(let binding):
                 steps.newConnection.append(position)
                 steps.binding = binding ?? steps.binding
+                if judgement == .unconfirmed { steps.doubtedRefusal = result[i].refusal }
             case .ownTransaction: steps.ownTransaction.append(position)
             }
         }
@@ -246,7 +258,13 @@ extension DeliveryLoop {
             host: host.name,
             canMove: destination.hosts.hasAlternative(to: host, for: batch, self.now),
             canRestart: batch.restarts < Destination.Limit.restarts, earlier: nil)
-        switch stepRules.nextStep(result[0]) {
+        var ending = result[0]
+        if case .failed(let reply, by: .host) = ending, connection.contact.mayBeSessionLimit(reply)
+        {
+            connection.contact.isStopping = true
+            ending = .newConnection(reply)
+        }
+        switch stepRules.nextStep(ending) {
         case .settle(let verdict):
             switch verdict.kind {
             case .delivered, .relayed, .stored: probe.answer(.valid)

@@ -24,6 +24,7 @@ static const int posthouse_ares_no_memory = ARES_ENOMEM;
 // are set so that the system's files change nothing.
 //
 // address: 4 or 16 bytes, in network order. interface: of a link-local address, else "".
+// udp_bytes: the largest answer over UDP. With 0, the channel uses only TCP.
 static inline int posthouse_ares_open(
     ares_channel *channel, int family, const void *address, int port, const char *interface,
     int timeout_ms, int udp_bytes)
@@ -38,6 +39,7 @@ static inline int posthouse_ares_open(
     } options;
     memset(&options, 0, sizeof options);
     options.known.flags = ARES_FLAG_NOCHECKRESP | ARES_FLAG_EDNS;
+    if (udp_bytes == 0) options.known.flags |= ARES_FLAG_USEVC;
     options.known.timeout = timeout_ms;
     options.known.tries = 1;
     options.known.ndots = 1;
