@@ -5,6 +5,7 @@
 // - A client, a domain or a webhook moves only by a change that takes it from an account that
 //   stays. Removing, renaming or sorting accounts states no move, and neither does a rollback.
 // - An API key never leaves its account, because the account's people know its token.
+// - No client leaves a paused account, because that would end its pause.
 // - A client that can no longer send needs no account, so one change may remove both.
 //
 // See       Ownership; Docs/Internals/Access.md#changes-of-owner.
@@ -42,13 +43,10 @@ package struct OwnerGuard: Sendable {
         after.addRows([], domains.filter { $0.provenance == .command })
         var refusals = isRollback ? Self.changedKinds(of: accounts, in: new) : []
         var warnings: [String] = []
-        let disabled = Set(accounts.filter(\.isDisabled).map(\.name))
+        let byName = Dictionary(uniqueKeysWithValues: accounts.map { ($0.name, $0) })
         for move in try await self.relevant(before.moves(to: after), under: new) {
-            let removal =
-                disabled.contains(move.from)
-                ? "first run posthouse account update \(move.from) --enable, or account delete"
-                : "first store a change that keeps \(move.from) and only takes this from it"
-            if let step = move.step(forRemoval: removal, isRollback: isRollback) {
+            let release = "store a change that keeps \(move.from) and only takes this from it"
+            if let step = move.step(from: byName[move.from], release, isRollback: isRollback) {
                 refusals.append("\(move.text); \(step)")
             } else {
                 warnings.append("\(move.text), \(move.consequence)")
@@ -58,17 +56,19 @@ package struct OwnerGuard: Sendable {
     }
 
     /// Checks a command that would store this row.
-    package func check(_ row: AccountRow, under settings: Settings) async throws {
-        guard row.options.hasClients else { return }
+    package func check(_ row: AccountRow, over old: AccountRow?, under settings: Settings)
+        async throws
+    {
+        guard row.options.hasClients || old?.options.hasClients == true else { return }
         let rows = try await self.node.readRows(AccountRow.self).all()
         let after = Ownership(settings, rows.filter { $0.name != row.name } + [row])
         let moves = try await self.relevant(
             Ownership(settings, rows).moves(to: after), under: settings)
+        let byName = Dictionary(uniqueKeysWithValues: rows.map { ($0.name, $0) })
         let refusals = moves.compactMap { move in
-            let removal =
-                "first take it from the account: posthouse account update \(move.from) "
-                + "\(move.object.option) ''"
-            return move.step(forRemoval: removal, isRollback: false).map { "\(move.text); \($0)" }
+            let release = "run posthouse account update \(move.from) \(move.object.option) ''"
+            return move.step(from: byName[move.from], release, isRollback: false)
+                .map { "\(move.text); \($0)" }
         }
         guard !refusals.isEmpty else { return }
         throw APIError(.accessNeedsChoice, Self.shortened(refusals).joined(separator: "\n"))
@@ -141,23 +141,33 @@ extension Ownership.Move {
     }
 
     /// Returns what the operator must do instead, or nil if the move is allowed.
-    fileprivate func step(forRemoval removal: String, isRollback: Bool) -> String? {
+    ///
+    /// - Parameter release: how to take the object from its account on purpose.
+    fileprivate func step(from account: AccountRow?, _ release: String, isRollback: Bool) -> String?
+    {
         if case .key = self.object {
             return "a token stays with its owner, so keep the name or generate a new token"
         }
-        guard self.cause != .precedence else {
+        let ending = self.object.ending.map { "To end its access, first \($0). " } ?? ""
+        if self.object.isClient, account?.pause != nil, self.cause != .precedence {
+            return "that would end its pause. \(ending)To let it send, resume \(self.from) first"
+        }
+        switch self.cause {
+        case .precedence:
             return "first take it from \(self.from), or declare \(self.to) after that account"
-        }
-        guard self.cause != .declaration else {
+        case .declaration:
             return "name it in the new [[account]], or first take it away with account update"
+        case .removal where account?.isDisabled == true:
+            return "first run posthouse account update \(self.from) --enable, or account delete"
+        case .removal:
+            return "removing or renaming \(self.from) would end its restrictions and its "
+                + "unsubscribes. \(ending)To go on without them, first \(release)"
+        case .stated where isRollback:
+            return Self.rollbackStep
+        case .stated:
+            guard case .domain = self.object, self.to.isEmpty else { return nil }
+            return "first declare the domain a second time, without an account"
         }
-        guard self.cause != .removal else {
-            return "removing or renaming \(self.from) would end its restrictions, its pause and "
-                + "its unsubscribes, so \(removal)"
-        }
-        guard !isRollback else { return Self.rollbackStep }
-        guard case .domain = self.object, self.to.isEmpty else { return nil }
-        return "first declare the domain a second time, without an account"
     }
 }
 
@@ -170,6 +180,15 @@ extension Ownership.Object {
         case .key(let id): "the API key \(id) (see posthouse key list)"
         case .domain(let name): "the domain \(name)"
         case .webhook(let name, _): "the webhook \(name)"
+        }
+    }
+
+    /// How to stop such a client from sending.
+    fileprivate var ending: String? {
+        switch self {
+        case .user: "remove the user (posthouse user remove)"
+        case .network(_, .smtp): "take it out of relay.allow and the listeners' allow"
+        case .network, .localUser, .key, .domain, .webhook: nil
         }
     }
 

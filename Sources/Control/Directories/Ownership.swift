@@ -27,7 +27,7 @@ struct Ownership {
         /// Many accounts may use one name or one URL.
         case webhook(name: String, url: String)
 
-        fileprivate var isClient: Bool {
+        var isClient: Bool {
             switch self {
             case .user, .localUser, .network: true
             case .key, .domain, .webhook: false
@@ -151,7 +151,9 @@ struct Ownership {
 
     /// Returns what leaves an account. An object that has had no account loses nothing by a move.
     func moves(to next: Ownership) -> [Move] {
-        self.objects.compactMap { object in
+        // A new network may be a part of a wider one.
+        let newClients = next.objects.filter { $0.isClient && self.claims[$0] == nil }
+        return (self.objects + newClients).compactMap { object in
             guard let (from, to) = self.owners(of: object, next), to != from, !from.isEmpty else {
                 return nil
             }

@@ -172,7 +172,7 @@ package final class AccountService: Sendable {
         if let row = former?.row, row.life != .deleted {
             throw Self.refusal(ofNameOf: row, isByOperator: platform == nil)
         }
-        try await OwnerGuard(self.node).check(account, under: self.accounts.settings)
+        try await OwnerGuard(self.node).check(account, over: nil, under: self.accounts.settings)
         try await self.refuseIfOwnMailIsQueued(for: account)
         var batch = TableBatch()
         batch.put(account, if: .unchanged(former))
@@ -328,7 +328,8 @@ package final class AccountService: Sendable {
                 limits = stored.row
             }
             try await change(&account, limits)
-            try await OwnerGuard(self.node).check(account, under: self.accounts.settings)
+            try await OwnerGuard(self.node).check(
+                account, over: found.row, under: self.accounts.settings)
             batch.append(AccountKind.batch(storing: account, over: found))
             guard try await self.node.tables.commitUnlessConflict(batch, audit: audit) else {
                 continue

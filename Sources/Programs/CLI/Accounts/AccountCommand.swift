@@ -265,9 +265,17 @@ struct AccountUpdate: APICommand {
         }
         var query = AccountUpdateQuery()
         query.keepsPlatformAccess = self.keepPlatformAccess
-        try api.callAndShow(API.updateAccount, self.account.path, query: query, body: request) {
-            $0.description
-        }
+        let limits = self.limits
+        let setsClients = limits.users != nil || limits.networks != nil || limits.localUsers != nil
+        let old = setsClients ? try api.client.call(API.showAccount, self.account.path).value : nil
+        let new = try api.callAndShow(
+            API.updateAccount, self.account.path, query: query, body: request
+        ) { $0.description }
+        let released = Set(old?.clients ?? []).subtracting(new.clients).sorted()
+        guard !released.isEmpty else { return }
+        api.terminal.tell(
+            "warning: unless another account matches them, these clients are now unrestricted: "
+                + Human.safe(released.joined(separator: ", ")))
     }
 }
 
@@ -442,3 +450,9 @@ extension AccountCommand: CommandWithExamples {
 
 extension AccountsQuery: PagedQuery {}
 extension AccountsDocument: PagedDocument {}
+
+extension AccountDocument {
+    fileprivate var clients: [String] {
+        self.options.users + self.options.localUsers + self.options.networks.map(\.description)
+    }
+}

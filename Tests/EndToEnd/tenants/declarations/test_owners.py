@@ -61,8 +61,24 @@ def test_removing_an_account_frees_no_client(rig: OwnersRig) -> None:
             node.command("account", "update", name, "--enable", f"--{option}", client)
             rig.exits(node.call(f"account delete {name} --yes"), 64, client, f"--{option} ''")
             rig.begins(rig.offer(), "MAIL: 550 5.7.1")
-            node.command("account", "update", name, f"--{option}", "")
+            rig.exits(node.call(f"account update {name} --{option} ''"), 0, "unrestricted", client)
             node.command("account", "delete", name, "--yes")
+
+
+def test_no_client_leaves_a_paused_account(rig: OwnersRig) -> None:
+    rig.start()
+    node = rig.relay
+    rig.exits(node.run("user", "add", "jo", "--cluster", content="a long password\n"), 0)
+    node.command("account", "create", "spam", "--no-own", "--users", "jo")
+    rig.apply({"account": [CAFE | {"networks": ["127.0.0.0/28"]}]})
+    for name in ("spam", "cafe"):
+        node.command("account", "pause", name)
+    rig.refuses({"account": [CAFE]}, "end its pause", "relay.allow")
+    rig.exits(node.call(f"account create part --networks {OFFICE}"), 64, "end its pause")
+    for line in ("update spam --users ''", "delete spam --yes"):
+        rig.exits(node.call(f"account {line}"), 64, "end its pause", "user remove")
+    node.command("user", "remove", "jo", "--cluster")
+    node.command("account", "delete", "spam", "--yes")
 
 
 def test_a_client_that_cannot_send_leaves_with_its_account(rig: OwnersRig) -> None:
