@@ -19,7 +19,8 @@ class DirectRig(Rig):
         del self.relay.settings["route"]
         self.relay.settings["delivery"] |= {"port": self.host.port, "source": [LOOPBACK]}
         self.dns.ttl_seconds = 0
-        self.dns.publish(f"relay.test. A {LOOPBACK}\nclient.test. MX 1 relay.test.")
+        self.dns.publish(f"relay.test. A {LOOPBACK}\nmx.test. A {LOOPBACK}\n"
+                         "client.test. MX 1 mx.test.")
         self.start()
 
     def publish_plan(self) -> None:
@@ -56,7 +57,7 @@ def test_a_customers_domain(rig: DirectRig) -> None:
     rig.equal("the findings", found, {("warning", "shop", "shop.test is not verified"),
                                       ("warning", None, "only accounts have sending domains")})
     rig.equal("the account's errors", errors(rig.doctor(10, "--account", "shop")),
-              {("dkim", "shop"), ("spf", "shop"), ("dmarc", "shop")})
+              {("dkim", "shop"), ("spf", "shop")})
     rig.exits(node.call("doctor --account shoe"), 66, "shoe")
 
     # A customer's claim does not change the plan of the operator's domain.
@@ -71,7 +72,7 @@ def test_an_own_accounts_domain(rig: DirectRig) -> None:
     rig.open()
     wait_for("the key", lambda: "shop.test" in rig.relay.command("domain", "list"))
     rig.equal("the errors", errors(rig.doctor(10)),
-              {("ptr", None), ("dkim", "website"), ("spf", "website"), ("dmarc", "website")})
+              {("ptr", None), ("dkim", "website"), ("spf", "website")})
     rig.equal("the plan of one domain",
               {one.get("account") for one in rig.relay.ask("dns shop.test")["records"]},
               {"website"})
