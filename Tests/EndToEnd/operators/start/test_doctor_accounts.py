@@ -2,6 +2,7 @@
 
 import json
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -112,7 +113,8 @@ def test_many_accounts(rig: DirectRig, count: int) -> None:
     """Half of the customers are unverified, and some have name servers that do not answer."""
     rig.open()
     node, (private, record) = rig.relay, next(keys(1))
-    for number in range(count):
+
+    def add_customer(number: int) -> None:
         name, domain = f"a{number}", f"d{number}.test"
         if number % 2 == 0:
             rig.dns.put(f"s._domainkey.{domain}", "TXT", record)
@@ -123,6 +125,9 @@ def test_many_accounts(rig: DirectRig, count: int) -> None:
         rig.equal("verified", added.json["verified"], number % 2 == 0)
         if number % 50 == 0:
             rig.dns.faults[domain, "TXT"] = Fault.TIMEOUT
+
+    with ThreadPoolExecutor(8) as pool:
+        list(pool.map(add_customer, range(count)))
     rig.dns.put("1.0.0.127.in-addr.arpa", "PTR", "relay.test.")
     begin = time.monotonic()
     found = rig.doctor(0)
