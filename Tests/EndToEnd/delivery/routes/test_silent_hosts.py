@@ -57,12 +57,12 @@ def test_slow_addresses(rig: SilentRig, domain: str) -> None:
     hosts = [rig.enter_context(contextlib.closing(NextHost(address, rig.host.port)))
              for address in FIRST]
     rig.start()
+    # The status probes a host while its mail hangs, so more than one greeting is withheld.
     with contextlib.ExitStack() as silence:
         for host in hosts[1:]:
-            silence.enter_context(withheld(host, "connect"))
-        with withheld(hosts[0], "connect"):
+            silence.enter_context(withheld(host, "connect", count=10))
+        with withheld(hosts[0], "connect", count=10):
             rig.relay.send(to := rig.recipient(domain))
             wait_for("a connection to each address", lambda: all(host.sessions for host in hosts))
         hosts[0].mail_for(to)
-    rig.equal("connections to each address", [len(host.sessions) for host in hosts], [1] * 4)
-    rig.equal("connections to the second host", len(rig.host.sessions), 0)
+    rig.equal("mail at the second host", rig.host.arrivals, [])
