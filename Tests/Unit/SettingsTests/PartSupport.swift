@@ -27,13 +27,13 @@ func nodeFile(_ more: String) -> String {
 }
 
 /// A node's files, as it would submit them.
-func submission(_ own: String, _ files: [String: String] = [:]) throws -> Submission {
+func submission(_ own: String, _ files: [String: String] = [:]) throws -> FileProposal {
     let files = machine(files.merging(["/etc/own.toml": nodeFile(own)]) { $1 })
-    return Submission(try NodeFiles("/etc/own.toml", files))
+    return FileProposal(try NodeFiles("/etc/own.toml", files))
 }
 
 /// The version after a submission, as other nodes read it.
-func submitted(_ files: Submission, over present: SettingsBundle?) throws -> SettingsBundle {
+func submitted(_ files: FileProposal, over present: SettingsBundle?) throws -> SettingsBundle {
     let bundle = try files.checked(over: present ?? SettingsBundle(), version: nil).bundle
     return try SettingsBundle(encoded: bundle.encoded)
 }

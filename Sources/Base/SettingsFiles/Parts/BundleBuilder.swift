@@ -82,7 +82,7 @@ extension SettingsBundle {
 
     /// Moves the files' parts, and this machine's storable keys, into the commands' part. The
     /// bundle gets hashes by which nodes recognize the copies in their files.
-    package func adopting(_ submission: Submission) throws(SettingsFaults) -> Draft {
+    package func adopting(_ submission: FileProposal) throws(SettingsFaults) -> Draft {
         let files = submission.files
         let all = try OpenParts(self, mainFile: files.path)
         let machine = MachineKeys(files, over: all, adopted: self.adoptedHashes).settings

@@ -1,7 +1,7 @@
 // NodeFiles.swift - a node's settings files, divided into the machine's keys and shared entries.
 //
 // The machine's keys, such as listeners and paths, apply on this node as they are written. The
-// shared entries apply on no node until the cluster has stored them; see Submission.
+// shared entries apply on no node until the cluster has stored them; see FileProposal.
 //
 // See       Docs/Internals/Secrets.md#parts.
 

@@ -135,7 +135,7 @@ extension Authority {
             try CertificateInfo(pem: own.certificate).notBefore
             > CertificateInfo(pem: row.certificate).notBefore
         // A backup was restored on a machine with an authority of its own.
-        let isForeign = try !self.trusts(row) && self.state.roster.members == [self.state.name]
+        let isForeign = try !self.trusts(row) && self.state.authorized.members == [self.state.name]
         let isLost = self.node.seal.fault(opening: row.privateKey, of: row) == .lost
         if isNewer || isForeign || isLost { try await self.store(own) }
     }
@@ -214,7 +214,7 @@ extension Authority {
     /// Needs no quorum: a node with an expired certificate has no links.
     func renewIfDue() async throws {
         let (state, hosts) = (self.state, self.hosts)
-        guard let own = state.roster[state.name], !state.roster.isRevoked(own),
+        guard let own = state.authorized[state.name], !state.authorized.isRevoked(own),
             let authority = try self.kept()
         else { return }
         let files = CertificateFiles(state.cluster, data: state.settings.node.data)

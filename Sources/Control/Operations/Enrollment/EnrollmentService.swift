@@ -48,8 +48,8 @@ package final class EnrollmentService: Sendable {
         let files = try Self.inFolder { try authority.folder.records() }
         try Self.inFolder { try authority.folder.remove(files) }
         let (rows, members) = (state.tokens.all(), state.members.map(\.name))
-        let keys = state.roster.keys.filter {
-            !members.contains($0.node) && !state.roster.isRevoked($0)
+        let keys = state.authorized.keys.filter {
+            !members.contains($0.node) && !state.authorized.isRevoked($0)
         }
         // Each table fits into one batch. Tokens go first, since they make keys.
         var (tokens, passes, machines) = (TableBatch(), TableBatch(), TableBatch())

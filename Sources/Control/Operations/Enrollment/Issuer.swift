@@ -189,8 +189,8 @@ final class Issuer: JoinResponder {
             .keyFingerprint.bytes
         guard token.row.claim == nil else {
             // A repeat records nothing, so it cannot undo a removal.
-            let row = state.roster.key(of: request.node, fingerprint: key)
-            guard state.authority == nil || row.map(state.roster.isRevoked) == false else {
+            let row = state.authorized.key(of: request.node, fingerprint: key)
+            guard state.authority == nil || row.map(state.authorized.isRevoked) == false else {
                 throw Self.used(by: request.node)
             }
             return request.isDryRun ? JoinAnswer() : answer
@@ -202,7 +202,8 @@ final class Issuer: JoinResponder {
             // The certificate alone admits the machine, unless the authority is stored meanwhile.
             batch.delete(AuthorityRow.self, AuthorityRow.nodes, if: .absent)
         } else {
-            batch.put(state.roster.enrolling(request.node, fingerprint: key), if: .unchanged(known))
+            batch.put(
+                state.authorized.enrolling(request.node, fingerprint: key), if: .unchanged(known))
             batch.delete(MemberPass.self, RowKey(request.node))
         }
         let audit = node.auditRow(

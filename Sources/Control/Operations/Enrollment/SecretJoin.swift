@@ -45,7 +45,7 @@ extension Issuer {
             .keyFingerprint.bytes
         var batch = TableBatch()
         batch.put(
-            state.roster.enrolling(request.node, fingerprint: key),
+            state.authorized.enrolling(request.node, fingerprint: key),
             if: .unchanged(known))
         batch.delete(MemberPass.self, RowKey(request.node))
         let audit = node.auditRow(

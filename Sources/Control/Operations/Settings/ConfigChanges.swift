@@ -40,9 +40,9 @@ enum ConfigChange: Sendable {
     /// - Parameters:
     ///   - again: whether to include the objects that were adopted before.
     ///   - submits: the node's files first replace the files' part.
-    case adopt(Submission, again: Bool, submits: Bool)
+    case adopt(FileProposal, again: Bool, submits: Bool)
     /// A node's files replace the files' part.
-    case submit(Submission)
+    case submit(FileProposal)
     /// The files' part gets newer certificates.
     case renew(FileParts)
 

@@ -44,7 +44,7 @@ extension ConfigService {
     }
 
     /// Returns the version that results from a node's files.
-    func applying(_ submission: Submission, to present: SettingsBundle) async throws
+    func applying(_ submission: FileProposal, to present: SettingsBundle) async throws
         -> SettingsBundle
     {
         try await BlockingWork.run { () -> Result<SettingsBundle, any Error> in
@@ -53,7 +53,7 @@ extension ConfigService {
     }
 
     /// Makes the checks of a node's files that need no other node.
-    func check(_ submission: Submission, over present: SettingsBundle) async throws {
+    func check(_ submission: FileProposal, over present: SettingsBundle) async throws {
         let faults = try await BlockingWork.run { () -> Result<[String], any Error> in
             Result {
                 let combined = try submission.checked(over: present, version: nil).settings

@@ -42,13 +42,13 @@ actor FileReview {
         let present: SettingsBundle
         /// False if the version's files were lost with the seal key.
         let isWhole: Bool
-        let result: Submission.Comparison
+        let result: FileProposal.Comparison
         let digest: Digest256
         let wasStored: Bool
         var isChecked = false
     }
 
-    let submission: Submission
+    let submission: FileProposal
     private let config: ConfigService
     private let keys: any KeyFileSet  // `any`: the domains' service is in another target
     /// What the node has last submitted before its upgrade, until the majority is the source.
@@ -66,7 +66,7 @@ actor FileReview {
     private(set) var narrowed: (version: UInt64, notes: [String]) = (0, [])
 
     init(
-        _ submission: Submission, _ config: ConfigService, keys: any KeyFileSet,
+        _ submission: FileProposal, _ config: ConfigService, keys: any KeyFileSet,
         formerInputs: FileParts?
     ) {
         self.submission = submission
@@ -170,7 +170,7 @@ actor FileReview {
             Result { () throws(SettingsFaults) in
                 let result = try submission.comparison(with: present)
                 let before = try former.map { inputs throws(SettingsFaults) in
-                    try Submission(submission.files, inputs: inputs).comparison(with: present)
+                    try FileProposal(submission.files, inputs: inputs).comparison(with: present)
                 }
                 return Compared(
                     row: row, present: present, isWhole: isWhole, result: result,

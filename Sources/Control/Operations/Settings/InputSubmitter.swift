@@ -154,13 +154,13 @@ package actor InputSubmitter {
         let path = self.reloader.path
         let submission = await BlockingWork.run {
             Result { () throws(SettingsFaults) in
-                Submission(try NodeFiles(path, ReadFiles().access))
+                FileProposal(try NodeFiles(path, ReadFiles().access))
             }
         }
         return self.review(of: try submission.mapError(SettingsRefusal.init).get())
     }
 
-    private func review(of submission: Submission) -> FileReview {
+    private func review(of submission: FileProposal) -> FileReview {
         FileReview(
             submission, self.config, keys: self.keys, formerInputs: self.record?.formerInputs)
     }
@@ -232,7 +232,7 @@ package actor InputSubmitter {
             }
             let contents = (kept + change.taken).map { ($0, ReadFiles.Content.success($1)) }
             let access = await self.reloader.current.files.replacing(contents).access
-            let new = await BlockingWork.run { Submission(old.files.reading(through: access)) }
+            let new = await BlockingWork.run { FileProposal(old.files.reading(through: access)) }
             self.take(.success(self.review(of: new)))
             for (path, _) in change.taken {
                 self.node.logger.notice("file read again", metadata: ["file": "\(path)"])

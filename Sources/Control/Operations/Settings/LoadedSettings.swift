@@ -152,7 +152,7 @@ package struct StartingSettings: Sendable {
     package private(set) var needsVersion = false
     private(set) var record: MachineRecord?
     /// The files as they were read. The value is nil if they could not be read.
-    private(set) var submission: Submission?
+    private(set) var submission: FileProposal?
 
     /// The files alone, without the cluster's settings.
     package init(alone path: String) throws(SettingsRefusal) {
@@ -170,7 +170,7 @@ package struct StartingSettings: Sendable {
         self.record = saved.record
         self.unused = saved.fault
         do throws(SettingsFaults) {
-            let submission = Submission(try own.get())
+            let submission = FileProposal(try own.get())
             self.submission = submission
             let present = saved.version?.bundle ?? SettingsBundle()
             let load = { (bundle: SettingsBundle) in

@@ -52,7 +52,7 @@ package struct AdoptableUsers: AdoptableInput {
     private static func digest(of hash: String) -> UInt64 { SHA256.digest(Array(hash.utf8)).a }
 
     /// An adopted user's line has no effect, so a new password there would leave the old one valid.
-    func refuseEdits(in submission: Submission, since present: SettingsBundle) async throws {
+    func refuseEdits(in submission: FileProposal, since present: SettingsBundle) async throws {
         let edited = await BlockingWork.run { submission.editedUsers(since: present) }
         guard !edited.isEmpty else { return }
         let adopted = try await self.node.readRows(AdoptedObject.self)

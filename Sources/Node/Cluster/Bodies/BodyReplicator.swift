@@ -147,7 +147,7 @@ final class BodyReplicator {
 
     /// Sends a complete body, or its end, to peers. It ends at `position` in the local journal.
     func place(
-        _ submission: Submission, queueID: QueueID, _ enqueue: Enqueue, head: ByteBuffer,
+        _ submission: IncomingMessage, queueID: QueueID, _ enqueue: Enqueue, head: ByteBuffer,
         memory: MessageBody?, position: UInt64, report: ReportID? = nil
     ) {
         let now = SystemClock.bootTime()
@@ -344,7 +344,7 @@ final class BodyReplicator {
     }
 
     /// Complete client messages that are still waiting for R copies.
-    var ofClients: [(queueID: QueueID, client: Submission.Client)] {
+    var ofClients: [(queueID: QueueID, client: IncomingMessage.Client)] {
         self.sorted { $0.ended?.report == nil }.compactMap { key in
             self.placings[key]?.ended.map { ($0.queueID, $0.client) }
         }

@@ -15,7 +15,7 @@ final class Placing {
     /// Details known once the body's last byte has arrived. A class, since it is large.
     final class Ended {
         let queueID: QueueID
-        let client: Submission.Client
+        let client: IncomingMessage.Client
         let enqueue: Enqueue
         /// The report's id if this message is a report; nil if it came from a client.
         let report: ReportID?
@@ -24,7 +24,7 @@ final class Placing {
         let since: Instant
 
         init(
-            queueID: QueueID, client: Submission.Client, enqueue: Enqueue, report: ReportID?,
+            queueID: QueueID, client: IncomingMessage.Client, enqueue: Enqueue, report: ReportID?,
             memory: MessageBody?, trailer: BodyTrailer, since: Instant
         ) {
             (self.queueID, self.client, self.enqueue) = (queueID, client, enqueue)

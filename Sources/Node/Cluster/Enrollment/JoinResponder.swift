@@ -40,7 +40,7 @@ package struct EnrollmentState: Sendable {
     /// The list includes machines that are connected and not admitted yet.
     package var members: [Member]
     package var removed: [NodeName]
-    package var roster: Roster
+    package var authorized: AuthorizedKeys
     /// The value is nil if the cluster does not store the CA.
     package var authority: AuthorityRow?
     package var tokens: ResidentRows<JoinTokenRecord>
@@ -96,10 +96,10 @@ extension NodeEnrollment {
     fileprivate var state: EnrollmentState? {
         guard let mesh = self.context.mesh else { return nil }
         let context = self.context
-        let (own, roster) = (context.ownHolder.node, context.roster)
+        let (own, authorized) = (context.ownHolder.node, context.authorized)
         let connected = [own] + context.directory.peers.filter(\.hasControl).map(\.name)
-        let removed = roster.views.filter { $0.desired == .removed }.map(\.name)
-        let members = (connected + roster.members).filter { !removed.contains($0) }.map {
+        let removed = authorized.views.filter { $0.desired == .removed }.map(\.name)
+        let members = (connected + authorized.members).filter { !removed.contains($0) }.map {
             EnrollmentState.Member(
                 name: $0, address: mesh.address(of: $0)?.description ?? "",
                 isConnected: connected.contains($0))
@@ -116,7 +116,7 @@ extension NodeEnrollment {
             cluster: mesh.settings, name: own,
             certificate: mesh.certificates.current.server.certificates[0],
             address: "\(mesh.settings.advertise ?? mesh.settings.listen)", seeds: seeds,
-            members: members, removed: removed, roster: roster, authority: self.authority,
+            members: members, removed: removed, authorized: authorized, authority: self.authority,
             tokens: context.machine.queue.records.tables.rows(JoinTokenRecord.self, at: now),
             isReady: context.phase == .ready && context.node?.hasQuorum == true,
             now: context.wallClock())

@@ -1,7 +1,7 @@
 // NodeEnrollment+Keys.swift - allows peer links only for the recorded public keys of members.
 //
 // A removed machine may know the key of the cluster's CA, and so can sign itself a certificate. The
-// cluster therefore records each member's public key in a table. Roster.swift has the rules, and
+// cluster therefore records each member's public key in a table. AuthorizedKeys has the rules, and
 // this file applies them. It checks the Hello that opens each link. Once a second, and when the
 // table changes, it also checks the open links and updates this node's own row.
 //
@@ -25,7 +25,7 @@ import Spool
 import Tables
 
 extension NodeEnrollment {
-    private var ownKey: Roster.OwnKey? { self.context.mesh?.certificates.current.key }
+    private var ownKey: AuthorizedKeys.OwnKey? { self.context.mesh?.certificates.current.key }
 
     private var recordsKeys: Bool {
         self.context.machine.queue.records.tables.count(of: MemberKey.table) > 0
@@ -33,7 +33,7 @@ extension NodeEnrollment {
 
     func pass(for peer: NodeName) -> Hello.Pass? {
         guard self.recordsKeys, let ownKey else { return nil }
-        return self.context.roster.pass(for: peer, ownKey)
+        return self.context.authorized.pass(for: peer, ownKey)
     }
 
     func refusal(of peer: Hello, _ link: PeerLink) -> LinkRefusal? {
@@ -42,20 +42,20 @@ extension NodeEnrollment {
         let isNeeded =
             self.context.machine.configuration.contains(peer.incarnation)
             && self.context.node?.members.isConfigured(peer.node) == true
-        return self.refusal(of: peer, link, self.context.roster, acceptsRevoked: isNeeded)
+        return self.refusal(of: peer, link, self.context.authorized, acceptsRevoked: isNeeded)
     }
 
     private func refusal(
-        of peer: Hello, _ link: PeerLink, _ roster: Roster, acceptsRevoked: Bool
+        of peer: Hello, _ link: PeerLink, _ authorized: AuthorizedKeys, acceptsRevoked: Bool
     ) -> LinkRefusal? {
         let key = link.certificate?.keyFingerprint.bytes ?? []
-        if !key.isEmpty, roster[peer.node]?.fingerprint == key { link.hadRecordedKey = true }
+        if !key.isEmpty, authorized[peer.node]?.fingerprint == key { link.hadRecordedKey = true }
         guard let ownKey, !key.isEmpty,
-            roster.admits(peer, fingerprint: key, ownKey, acceptsRevoked: acceptsRevoked)
+            authorized.admits(peer, fingerprint: key, ownKey, acceptsRevoked: acceptsRevoked)
         else {
             return LinkRefusal(
                 .unknownKey,
-                "\(roster.own.node) does not know the key of \(peer.node): that node was "
+                "\(authorized.own.node) does not know the key of \(peer.node): that node was "
                     + "removed or replaced, has another key, or has not joined with a token. If "
                     + "this lasts, stop \(peer.node), move its data directory aside, and run "
                     + "posthouse join there with a new token")
@@ -74,19 +74,21 @@ extension NodeEnrollment {
 
     func keepKeys() {
         guard self.recordsKeys, let mesh = self.context.mesh, let ownKey else { return }
-        let roster = self.context.roster
+        let authorized = self.context.authorized
         for link in mesh.links where !link.isOver {
             // A node that has changed its own key keeps its links. If all nodes do so at once, the
             // last one needs them to record its key.
-            if link.hadRecordedKey, let peer = link.hello, roster.hasOwnRow(peer) { continue }
+            if link.hadRecordedKey, let peer = link.hello, authorized.hasOwnRow(peer) { continue }
             // NodeRemovals closes the links of a removed node, after it has heard of its removal.
             guard let peer = link.hello,
-                let refusal = self.refusal(of: peer, link, roster, acceptsRevoked: true)
+                let refusal = self.refusal(of: peer, link, authorized, acceptsRevoked: true)
             else { continue }
             link.refuse(refusal)
         }
         if !self.ownKeys.contains(ownKey.fingerprint) { self.ownKeys.append(ownKey.fingerprint) }
-        if self.ownKeys.count > 1, roster[roster.own.node]?.fingerprint == ownKey.fingerprint {
+        if self.ownKeys.count > 1,
+            authorized[authorized.own.node]?.fingerprint == ownKey.fingerprint
+        {
             self.ownKeys = [ownKey.fingerprint]
             self.context.logger.notice("the node's new key is recorded")
         }
@@ -95,11 +97,11 @@ extension NodeEnrollment {
         else { return }
         var batch = TableBatch()
         let applied = self.context.machine.applied.index
-        if let own = roster.ownUpdate(ownKey, earlier: self.ownKeys, applied: applied) {
+        if let own = authorized.ownUpdate(ownKey, earlier: self.ownKeys, applied: applied) {
             batch.put(own.key, if: self.unchanged(own.key))
             batch.put(own.pass)
         }
-        for key in roster.keys where roster.isLeader && roster.isRevoked(key) {
+        for key in authorized.keys where authorized.isLeader && authorized.isRevoked(key) {
             // The deletion makes all nodes change their passes, which the removed node must not
             // learn.
             let isLinked = PeerLinkKind.allCases.contains { mesh.isUp(key.node, $0) }

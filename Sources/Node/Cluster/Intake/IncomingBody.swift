@@ -40,7 +40,7 @@ final class IntakeLane {
 }
 
 /// One message's content on its way to the disks. Confined to the SMTP session's event loop. After
-/// `finish`, the node works on a `Submission`, and this object only waits for the verdict.
+/// `finish`, the node works on an `IncomingMessage`, and this object only waits for the verdict.
 package final class IncomingBody: MessageSink {
     /// Content bytes of one compressed block.
     static let blockBytes = 64 << 10
@@ -181,7 +181,7 @@ package final class IncomingBody: MessageSink {
     ) {
         self.verdict = verdict
         self.reading.take()?.cancel()
-        let content: Submission.Content
+        let content: IncomingMessage.Content
         if let streaming = self.streaming {
             content = .streamed(streaming.finish(lane: self.lane))
             // 1 The submission now owns the stream. 2 The client may disconnect before the node
@@ -190,7 +190,7 @@ package final class IncomingBody: MessageSink {
         } else {
             content = .whole(self.encodeWhole())
         }
-        let submission = Submission(
+        let submission = IncomingMessage(
             envelope: envelope, destinations: destinations, receivedFrom: receivedFrom, head: head,
             content: content, contentBytes: UInt64(self.contentBytes),
             pieces: self.pieces, body: NIOLoopBound(self, eventLoop: self.loop), loop: self.loop,
@@ -204,7 +204,7 @@ package final class IncomingBody: MessageSink {
     }
 
     /// Digest and blocks of a body of at most one block.
-    private func encodeWhole() -> Submission.Whole {
+    private func encodeWhole() -> IncomingMessage.Whole {
         let lane = self.lane
         for piece in self.pieces { piece.withUnsafeReadableBytes { lane.digest.update($0) } }
         if self.pieces.count == 1 {
@@ -220,7 +220,7 @@ package final class IncomingBody: MessageSink {
             }
             lane.encode(UnsafeRawBufferPointer(rebasing: lane.block[..<offset]), for: self.node)
         }
-        return Submission.Whole(
+        return IncomingMessage.Whole(
             blocks: lane.encoded, blockCount: self.contentBytes > 0 ? 1 : 0,
             digest: lane.digest.finish())
     }
@@ -246,7 +246,7 @@ package final class IncomingBody: MessageSink {
 }
 
 /// A message whose content is complete, on its way to the queue.
-struct Submission: Sendable {
+struct IncomingMessage: Sendable {
     /// All blocks of a small body.
     struct Whole: Sendable {
         var blocks: [UInt8]
@@ -370,9 +370,9 @@ private final class StreamedContent {
         self.block = UnsafeMutableRawBufferPointer(start: nil, count: 0)
     }
 
-    func finish(lane: IntakeLane) -> Submission.Streamed {
+    func finish(lane: IntakeLane) -> IncomingMessage.Streamed {
         self.complete(lane: lane)
-        return Submission.Streamed(
+        return IncomingMessage.Streamed(
             stream: self.stream, blockCount: self.blockCount, digest: self.digest.finish(),
             storedBytes: self.storedBytes, blocks: self.kept)
     }

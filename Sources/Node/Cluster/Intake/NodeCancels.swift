@@ -44,7 +44,7 @@ extension Node {
 
     /// - Parameter asked: the expected queue id; nil matches any node session.
     /// - Returns: the client of the cancelled message; nil if none waits under this number.
-    private func giveUp(_ number: UInt64, of asked: QueueID? = nil) -> Submission.Client? {
+    private func giveUp(_ number: UInt64, of asked: QueueID? = nil) -> IncomingMessage.Client? {
         guard var waiter = self.waiters[number],
             case .submission(let client, _, let queueID) = waiter.purpose,
             asked.map({ $0 == queueID }) ?? true
@@ -87,7 +87,7 @@ extension Node {
     /// Cancels messages whose SMTP sessions were closed with a refusal. Runs before the node
     /// session closes. Messages whose clients disconnected on their own stay accepted.
     func giveUpRefused(_ then: @escaping () -> Void) {
-        var waiting: [(queueID: QueueID, client: Submission.Client)] = self.waiters.numbers
+        var waiting: [(queueID: QueueID, client: IncomingMessage.Client)] = self.waiters.numbers
             .compactMap {
                 guard case .submission(let client, _, let queueID)? = self.waiters[$0]?.purpose
                 else {

@@ -22,7 +22,7 @@ import Storage
 
 extension Node {
     /// Takes a complete message from any loop.
-    func submit(_ submission: Submission) {
+    func submit(_ submission: IncomingMessage) {
         if self.loop.inEventLoop {
             self.enqueue(submission)
         } else {
@@ -30,7 +30,7 @@ extension Node {
         }
     }
 
-    func enqueue(_ submission: Submission) {
+    func enqueue(_ submission: IncomingMessage) {
         guard self.phase == .ready || self.phase == .stopping else {
             return self.refuse(submission, .unavailable)
         }
@@ -93,7 +93,7 @@ extension Node {
     /// - Returns: the receipt for the Enqueue, with this node as the only holder, and the journal
     ///   position that must be synced for the body to be durable.
     private func store(
-        _ submission: Submission, queueID: QueueID, head: ByteBuffer
+        _ submission: IncomingMessage, queueID: QueueID, head: ByteBuffer
     ) -> (BodyReceipt, position: UInt64) {
         let digest: BodyDigest
         var position: UInt64 = 0
@@ -125,7 +125,7 @@ extension Node {
         return (receipt, position)
     }
 
-    func refuse(_ submission: Submission, _ refusal: IntakeRefusal) {
+    func refuse(_ submission: IncomingMessage, _ refusal: IntakeRefusal) {
         if case .streamed(let streamed) = submission.content {
             self.storage.abandon(streamed.stream)
             self.bodies.placements.abandon(streamed.stream)
@@ -173,7 +173,7 @@ extension Node {
     private func reportSubmission(
         envelope: Envelope, destinations: [String], content: ByteBuffer,
         head: @escaping @Sendable (QueueID) -> ByteBuffer
-    ) -> Submission {
+    ) -> IncomingMessage {
         var blocks: [UInt8] = []
         var blockCount = 0
         var rest = content
@@ -187,10 +187,11 @@ extension Node {
             }
             blockCount += 1
         }
-        return Submission(
+        return IncomingMessage(
             envelope: envelope, destinations: destinations, receivedFrom: "", head: head,
             content: .whole(
-                Submission.Whole(blocks: blocks, blockCount: blockCount, digest: digest.finish())),
+                IncomingMessage.Whole(
+                    blocks: blocks, blockCount: blockCount, digest: digest.finish())),
             contentBytes: UInt64(content.readableBytes), pieces: [], body: nil, loop: nil)
     }
 }
@@ -201,7 +202,7 @@ extension BodyDigest {
     }
 }
 
-extension Submission.Client {
+extension IncomingMessage.Client {
     /// Sends the refusal to the SMTP session. The body has no open journal stream at this point.
     func refuse(_ refusal: IntakeRefusal) {
         guard let body, let loop else { return }

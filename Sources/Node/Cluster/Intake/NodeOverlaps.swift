@@ -59,7 +59,7 @@ extension Node {
     private static let orphanWait: Duration = .seconds(3)
 
     /// Chooses the order of a client's message's copies and its Enqueue.
-    func acceptancePath(for client: Submission.Client) -> AcceptancePath {
+    func acceptancePath(for client: IncomingMessage.Client) -> AcceptancePath {
         guard self.mesh != nil else { return .alone }
         // The word of a single holder is not enough to cancel a message.
         guard self.copies > 1 else { return self.context.read { $0.isAlone } ? .alone : .serial }

@@ -89,7 +89,7 @@ final class NodeOwners {
         var owner: ResourceOwner?
     }
 
-    func admit(_ submission: Submission) -> Result<Charge, IntakeRefusal> {
+    func admit(_ submission: IncomingMessage) -> Result<Charge, IntakeRefusal> {
         var room = self.room
         // The blocks of a large body have already taken their disk space.
         if case .streamed(let body) = submission.content {
@@ -131,7 +131,7 @@ final class NodeOwners {
     /// The command with this id has been applied.
     func end(_ queueID: QueueID) { self.shares.end(queueID) }
 
-    private func expectedUse(of submission: Submission, isExact: Bool) -> MailUse {
+    private func expectedUse(of submission: IncomingMessage, isExact: Bool) -> MailUse {
         let storedBytes =
             switch submission.content {
             case .whole(let whole): whole.blocks.count

@@ -18,7 +18,7 @@ struct PeerCertificates: Sendable {
     /// For clients without a certificate. Its session tickets are not valid for `server`.
     let open: TLSServerContext
     let identity: CertificateFiles
-    let key: Roster.OwnKey
+    let key: AuthorizedKeys.OwnKey
 
     /// - Throws: an error that names the file and says what to do about it, also if the certificate
     ///   is for another name than `node`.
@@ -31,7 +31,7 @@ struct PeerCertificates: Sendable {
         self.client = try TLSClientContext(
             trust: .authority(settings.ca), identity: identity, minimum: .tls13)
         self.open = try TLSServerContext([identity], authority: settings.ca)
-        self.key = Roster.OwnKey(
+        self.key = AuthorizedKeys.OwnKey(
             fingerprint: self.server.certificates[0].keyFingerprint.bytes,
             secret: try self.server.secret.bytes)
         let shown = self.server.certificates[0].commonName

@@ -39,7 +39,7 @@ final class NodeRows {
         }
     }
 
-    func refusal(of submission: Submission) -> IntakeRefusal? {
+    func refusal(of submission: IncomingMessage) -> IntakeRefusal? {
         let facts = submission.envelope.facts
         // Strangers' mail adds no rows, and reports about our own mail must be accepted.
         if self.threatensMail, submission.envelope.isTrusted, !facts.has(.passedReport),

@@ -50,7 +50,7 @@ struct FilesCheck {
     }
 
     /// The announcements are not known here, so the number of missing voters is not either.
-    private static func standing(of files: Submission.Comparison, in status: ClusterDocument)
+    private static func standing(of files: FileProposal.Comparison, in status: ClusterDocument)
         -> FileElection.Standing
     {
         let members = status.nodes.map(\.name)
@@ -67,13 +67,14 @@ struct FilesCheck {
     }
 
     private static func standing(
-        afterUpgradeOf node: NodeSettings, _ files: Submission.Comparison, _ present: SettingsBundle
+        afterUpgradeOf node: NodeSettings, _ files: FileProposal.Comparison,
+        _ present: SettingsBundle
     ) -> FileElection.Standing {
         guard !files.set.isEmpty else { return .idle }
         guard let former = node.saved.formerInputs, files.hasHadFiles else {
             return .applies(.majority)
         }
-        let before = Submission(node.submission.files, inputs: former)
+        let before = FileProposal(node.submission.files, inputs: former)
         // Entries that cannot be compared are not the stored ones.
         let isEdit = (try? before.comparison(with: present))?.differing.isEmpty == true
         return isEdit && !node.settings.isClustered ? .applies(.majority) : .noSource

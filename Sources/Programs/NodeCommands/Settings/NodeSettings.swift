@@ -14,7 +14,7 @@ struct NodeSettings {
     let version: UInt64?
     /// The newest version that the node has applied.
     let newest: UInt64?
-    let submission: Submission
+    let submission: FileProposal
     let saved: SavedSettings
     /// The version in which the files apply.
     let bundle: SettingsBundle
@@ -24,7 +24,7 @@ struct NodeSettings {
     private init(_ path: String, over saved: SavedSettings, _ access: FileAccess)
         throws(SettingsFaults)
     {
-        self.submission = Submission(try NodeFiles(path, access))
+        self.submission = FileProposal(try NodeFiles(path, access))
         (self.bundle, self.combined) = try self.submission.checked(
             over: saved.bundle ?? SettingsBundle(), version: saved.number)
         self.saved = saved

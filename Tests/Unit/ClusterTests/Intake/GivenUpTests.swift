@@ -38,11 +38,11 @@ struct GivenUpTests {
         return try await rig.on(place) { node in
             let drawn = node.context.machine.allocateQueueID()
             let queueID = try #require(drawn)
-            let submission = Submission(
+            let submission = IncomingMessage(
                 envelope: Envelope(sender: "", recipients: []), destinations: [],
                 receivedFrom: "", head: { _ in ByteBuffer() },
                 content: .whole(
-                    Submission.Whole(
+                    IncomingMessage.Whole(
                         blocks: [], blockCount: 0, digest: Digest256(a: 0, b: 0, c: 0, d: 0))),
                 contentBytes: 0, pieces: [], body: nil, loop: nil)
             node.propose(

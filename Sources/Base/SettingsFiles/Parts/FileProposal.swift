@@ -1,4 +1,4 @@
-// Submission.swift - one reading of a node's files, and the version in which those files apply.
+// FileProposal.swift - one reading of a node's files, and the version in which those files apply.
 //
 // The files replace the files' part of a version as a whole. The commands' part stays.
 //
@@ -8,7 +8,7 @@
 package import Primitives
 package import Settings
 
-package struct Submission: Sendable {
+package struct FileProposal: Sendable {
     /// How the files compare with a version.
     package struct Comparison: Sendable {
         /// The inputs without adopted lines, and without the copies that `join` has made.

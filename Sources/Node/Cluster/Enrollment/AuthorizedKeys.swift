@@ -1,4 +1,4 @@
-// Roster.swift - which public key may act as which member, by one node's applied state.
+// AuthorizedKeys.swift - which public key may act as which member, by one node's applied state.
 //
 // A removed machine may know the key of the cluster's CA, and can then sign itself a certificate
 // for any name. So a certificate is not enough: a peer gets links and secrets only if a replicated
@@ -29,7 +29,7 @@ import Spool
 import Storage
 import Tables
 
-package struct Roster: Sendable {
+package struct AuthorizedKeys: Sendable {
     /// What a node knows of its own private key.
     struct OwnKey: Equatable {
         var fingerprint: [UInt8]
@@ -172,10 +172,10 @@ package struct Roster: Sendable {
 }
 
 extension NodeContext {
-    var roster: Roster {
+    var authorized: AuthorizedKeys {
         let configuration = self.machine.configuration
         let founders = self.record?.members.filter { configuration.contains($0.incarnation) } ?? []
-        return Roster(
+        return AuthorizedKeys(
             own: self.ownHolder,
             keys: self.machine.queue.records.rows(MemberKey.self).all(),
             passes: self.machine.queue.records.rows(MemberPass.self)
@@ -189,7 +189,7 @@ extension NodeContext {
     /// - Parameter certificate: the one of its link; nil for this node itself.
     func isMember(_ name: NodeName, certificate: CertificateInfo?) -> Bool {
         guard let certificate else { return name == self.identity.node }
-        return self.roster.isMember(name, fingerprint: certificate.keyFingerprint.bytes)
+        return self.authorized.isMember(name, fingerprint: certificate.keyFingerprint.bytes)
     }
 }
 
