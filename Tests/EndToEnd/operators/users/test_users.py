@@ -119,6 +119,7 @@ def test_changes(rig: Rig) -> None:
         with connect(a) as client:
             sasl.plain(client, "app", "first").must_be(235)
             rig.begins(client.offer(rig.recipient("far.test")), "MAIL: 55")
+        a.command("config", "unset", "account[shop].users", "--yes")
         a.command("config", "unset", "account[shop]")
     with rig.case("a real client"):
         recipient = rig.recipient("far.test")

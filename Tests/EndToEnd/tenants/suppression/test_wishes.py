@@ -123,9 +123,9 @@ def test_moves(rig: MarksRig) -> None:
     rig.click(links[2])
     rig.equal("what is stopped", [is_stopped(rig, to, WEEKLY) for to in readers], [True, False] * 2)
     rig.wait_until_empty()
-    del node.settings["account"]
+    node.settings["account"] = [{"name": "shop", "own": False}]
     node.reload()
-    wait_for("the customer", lambda: node.call("account create shop").returncode == 0)
+    wait_for("the customer", lambda: not node.ask("account show shop")["own"])
     shop, club = rig.customer(), rig.customer("club")
     rig.equal("the old links", [rig.click(url).status for url in links[1::2]], [200, 200])
     for app, name, expected in ((shop, "weekly", True), (shop, "daily", False),
