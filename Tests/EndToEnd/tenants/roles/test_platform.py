@@ -22,7 +22,7 @@ def test_sign_up(rig: RoleRig) -> None:
     for line, code in (("account create shop", 0), ("domain add new.test --account shop", 0),
                        ("key create app --role send --account shop", 0), ("platform list", 0),
                        ("domain add shop.test --account shop --verified", 77),
-                       ("key create boss --role admin", 65), ("key list", 65),
+                       ("key create boss --role admin", 65), ("key list", 0),
                        ("key create fair --role platform --account shop", 65)):
         rig.equal(f"the exit code of {line}", mall.run(line), code)
     (made,) = mall.call("GET", "/v1/keys?account=shop").json["keys"]
