@@ -79,8 +79,10 @@ def test_name_of_a_removed_account(rig: MarksRig) -> None:
     readers = [rig.reader() for _ in range(3)]
     left, angry, dead = (rig.submit(WEEKLY, SENDER, to) for to in readers)
     rig.wait_until_empty()
-    node.settings["account"] = [{"name": "letters", "networks": [LOOPBACK]}]
-    node.reload()
+    letters = {"name": "letters", "networks": [LOOPBACK]}
+    for accounts in ([{"name": "shop"}, letters], [letters]):
+        node.settings["account"] = accounts
+        node.reload()
     mall = Key(node, "mall", "platform")
     wait_for("a disabled account", lambda: node.ask("account show shop")["state"] == "disabled")
     rig.equal("the creation before a deletion", mall.run("account create shop"), 65)

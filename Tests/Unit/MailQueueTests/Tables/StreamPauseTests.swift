@@ -58,7 +58,7 @@ import Testing
         mail.send("shop", .of(10, .delivered))
         mail.send("shop", Self.badList, mark: .bulk)
         let pause = try #require(mail.account("shop").pause)
-        #expect(pause.stream == nil && pause.reason.contains("10 of 47"))
+        #expect(pause.stream == nil && pause.reason.contains("10 of 50"))
         mail.resume("shop")
         let record = mail.rig.queue.statistics.brake.brakeRecord(
             of: mail.account("shop").id, in: mail.rig.queue.records)
