@@ -20,7 +20,7 @@ package enum Interfaces {
     /// The address from which the system sends to the Internet by IPv4, if it has such a route.
     package static var routedAddress: IPAddress? { Self.source(to: Self.anyHost.v4) }
 
-    /// The same for IPv4 and IPv6.
+    /// The source addresses of this machine's routes to the Internet, for IPv4 and IPv6.
     package static var routedAddresses: [IPAddress] {
         [Self.anyHost.v4, Self.anyHost.v6].compactMap(Self.source)
     }

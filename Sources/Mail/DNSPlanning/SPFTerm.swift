@@ -36,7 +36,7 @@ enum SPFTerm {
     case explanation
     case unknownModifier
 
-    /// Nil if the term is malformed.
+    /// Returns nil if the term is malformed.
     init?(_ text: String) {
         guard text.utf8.allSatisfy({ (0x21...0x7E).contains($0) }) else { return nil }
         let name = text.prefix { $0.isLetter || $0.isNumber || "-_.".contains($0) }

@@ -103,7 +103,7 @@ extension Checkup {
         return all
     }
 
-    /// Nil if no account has a domain.
+    /// Returns nil if no account has a domain.
     private func nodePlanner(_ settings: Settings, _ nodes: SendingNodes) async throws
         -> NodePlanner?
     {

@@ -139,7 +139,7 @@ final class SourceSelector {
         return usable.isEmpty ? window : usable
     }
 
-    /// Nil if any address of the pool may carry its mail.
+    /// Returns nil if any address of the pool may carry this destination's mail.
     private func boundAddresses(in pool: Pools.Pool) -> [IPAddress]? {
         self.key.source.flatMap { pool.isOwn($0) ? [$0] : nil }
     }
