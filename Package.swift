@@ -222,7 +222,7 @@ let package = Package(
             "Relay/Admission",
             [
                 "Primitives", "Settings", "SMTP", "Milter", "Networking", "MailPolicy", "NodeAPI",
-                "Feedback", nio, logging, metrics,
+                "Feedback", "OpenSSL", nio, logging, metrics,
             ]),
         library(
             "Relay/Reception",

@@ -9,6 +9,8 @@ package enum EventKind: UInt8, Hashable, Sendable, CaseIterable {
     case bounced = 12, complained, unsubscribed
     /// These concern an account, and no message.
     case domainVerified = 15, domainLost, accountPaused
+    /// A client has sent the message again, and that copy was dropped.
+    case repeated = 18
     /// The mail never entered the queue.
     case refused = 20
 
@@ -32,6 +34,7 @@ package enum EventKind: UInt8, Hashable, Sendable, CaseIterable {
         case .domainVerified: "domain_verified"
         case .domainLost: "domain_lost"
         case .accountPaused: "account_paused"
+        case .repeated: "repeated"
         case .refused: "refused"
         }
     }
@@ -64,7 +67,7 @@ package enum EventKind: UInt8, Hashable, Sendable, CaseIterable {
     package static var labels: String { Self.allCases.map(\.label).joined(separator: ", ") }
 
     /// Webhooks and readers of the stream get it only if they name it.
-    package var isOptIn: Bool { self == .refused || self.isAboutAccount }
+    package var isOptIn: Bool { self == .refused || self == .repeated || self.isAboutAccount }
 
     package var isAboutAccount: Bool {
         self == .domainVerified || self == .domainLost || self == .accountPaused

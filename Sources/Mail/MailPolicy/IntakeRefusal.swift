@@ -29,7 +29,7 @@ package enum IntakeRefusal: Error, Equatable, Sendable {
     case userLimit
     /// The account has reached its queue quota: 452 4.3.1.
     case accountQuota
-    /// The owner has no room for the message's new idempotency key. Only HTTP has such keys.
+    /// The owner has no room for the message's new idempotency key.
     case tooManyKeys
     /// The account of the client's key was deleted: 550 5.7.1.
     case accountGone

@@ -76,7 +76,7 @@ extension EventDocument {
         self.node = Self.known(event.node)
         self.by = Self.known(event.details.by)
         self.reason = Self.known(event.details.reason)
-        self.reportID = Self.known(event.details.report)
+        self.describeRelation(of: event)
         guard !event.kind.isAboutAccount else {
             self.account = Self.known(event.message.account.name)
             self.domain = Self.known(event.domain)
@@ -86,6 +86,17 @@ extension EventDocument {
         }
         self.describeMessage(of: event)
         self.describeAttempt(of: event)
+    }
+
+    private mutating func describeRelation(of event: Event) {
+        guard let other = Self.known(event.details.related) else { return }
+        switch event.kind {
+        case .repeated:
+            (self.otherID, self.reason) = (other, "The client's retry \(other) was dropped")
+        case .dropped:
+            (self.otherID, self.reason) = (other, "A client's retry of message \(other)")
+        case _: self.reportID = other
+        }
     }
 
     private mutating func describeMessage(of event: Event) {

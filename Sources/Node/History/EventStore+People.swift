@@ -31,8 +31,8 @@ package struct PersonalHistory: Sendable {
 
     fileprivate mutating func add(own event: Event) {
         if self.own.count < Self.messagesMax { self.own.insert(event.id) }
-        guard self.reports.count < Self.messagesMax,
-            let report = QueueID(text: event.details.report)
+        guard event.kind == .reportSent, self.reports.count < Self.messagesMax,
+            let report = QueueID(text: event.details.related)
         else { return }
         self.reports.insert(report)
     }

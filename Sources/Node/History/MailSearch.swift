@@ -174,7 +174,7 @@ package struct MailSearch: Sendable {
 extension EventKind {
     /// The events that say where a recipient stands.
     package static let outcomes = Self.allCases.filter {
-        $0 != .reportSent && $0 != .possibleDuplicate && !$0.isAboutAccount
+        $0 != .reportSent && $0 != .possibleDuplicate && $0 != .repeated && !$0.isAboutAccount
     }
 
     /// The recipient is in the queue, and another outcome will replace this one.

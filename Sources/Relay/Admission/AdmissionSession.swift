@@ -54,6 +54,9 @@ package final class AdmissionSession {
     var placeholder: PlaceholderSearch?
     var recorded = RecordedFields()
     var tagger = HeaderTagger()
+    var marks = RepeatMarks()
+    /// Whether the queue could recognize a retry of the last message.
+    package var hasFingerprint: Bool { self.marks.fingerprint != nil }
     var repair: StoredRepair?
     /// The session is being transcribed, so an accepted message stays until `takeAccepted`.
     package var keepsAccepted = false

@@ -66,7 +66,7 @@ package struct RewrittenCopy: Sendable {
             loop.execute { self.store(holdReason, on: loop) { waiter.resume(returning: $0) } }
         }
         switch verdict {
-        case .accepted(let id): return id
+        case .accepted(let id), .repeated(let id): return id
         case .refused(let refusal): throw .queue(refusal)
         }
     }

@@ -29,6 +29,7 @@ extension AdmissionSession {
             self.sink = sink
             self.hasCheckedUpload = false
             self.beginRecording()
+            self.marks = RepeatMarks()
             self.authors = self.principal.sendingAccount.flatMap { AuthorCheck($0) }
             self.placeholder = self.principal.keyAccount == nil ? nil : PlaceholderSearch()
             return nil
@@ -47,7 +48,10 @@ extension AdmissionSession {
     package func append(_ piece: ByteBuffer?) {
         guard let sink = self.sink else { return }
         if self.noteReport(piece) {
-            if let piece { self.authors?.scan(piece) }
+            if let piece {
+                self.authors?.scan(piece)
+                self.marks.scan(piece)
+            }
             if self.placeholder != nil {
                 piece?.withUnsafeReadableBytes { _ = self.placeholder?.scan($0) }
             }
@@ -131,7 +135,8 @@ extension AdmissionSession {
                 return self.refuse(error)
             }
         }
-        let principal = self.principal
+        let (principal, time) = (self.principal, SystemClock.wallTime())
+        self.marks.finish(message, of: principal, client: client, at: time)
         self.policy.annotate(&message.envelope, of: principal, limit: self.userLimit)
         message.envelope.facts.classify(stated: principal.stream, header: message.lists)
         if self.placeholder.take()?.isFound == true,
@@ -146,7 +151,6 @@ extension AdmissionSession {
             return self.askFilters(chain, filtered, message, trace)
         }
         self.noteHeader(of: client, trace, in: &message)
-        let time = SystemClock.wallTime()
         let messageID: PendingMessage.MessageID =
             message.added.contains(.messageID)
             ? .added(time) : .given(self.service.log.logLevel <= .info ? client.messageID : nil)
@@ -193,6 +197,7 @@ extension AdmissionSession {
         guard let destinations = self.route(&given, in: sink, head: head) else { return }
         let pending = given
         self.isFinishing = true
+        self.marks.give(to: sink)
         sink.finish(
             envelope: pending.envelope, destinations: destinations,
             receivedFrom: pending.trace.origin, head: head,
@@ -207,6 +212,11 @@ extension AdmissionSession {
         switch verdict {
         case .refused(.repeated): self.answerReport(about: nil)
         case .refused(let refusal): self.client?.answerFinish(.failure(.queue(refusal)))
+        case .repeated(let first):
+            self.service.messageLog.info("repeated") { fields in
+                pending.describe(id: first.text, of: self.principal, in: &fields)
+            }
+            self.client?.answerFinish(.success(first))
         case .accepted(let queueID):
             let principal = self.principal
             self.service.meter.accept(from: principal)
@@ -218,6 +228,7 @@ extension AdmissionSession {
                 // The client has gone without its answer: it will send the message again.
                 if self.client == nil { fields.add(flag: "unconfirmed") }
             }
+            if self.client == nil { self.service.intake.noteUnanswered(queueID) }
             if self.keepsAccepted { self.accepted = (pending.envelope, pending.bytes) }
             self.client?.answerFinish(.success(queueID))
         }

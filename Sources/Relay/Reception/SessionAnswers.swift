@@ -135,11 +135,26 @@ extension SessionHandler: AdmissionClient {
             self.session.answerFinish(refused: self.decision(refusal), into: &self.out)
         }
         self.transcribe(verdict: result)
+        if case .success(let queueID) = result, self.session.hasEndedInput,
+            self.admission?.hasFingerprint == true, let context = self.context
+        {
+            return self.awaitReset(after: queueID, context)
+        }
         // The next commands may end another message.
         let endedAt = self.endedAt
         self.goOn()
         guard let waited = self.context.map({ $0.eventLoop.now - endedAt }) else { return }
         self.shared.meters.replied(in: .nanoseconds(waited.nanoseconds))
+    }
+
+    /// The client has closed its side before the reply. It may be a script that still reads, or it
+    /// may have given up. Only in the second case is the reply answered by a reset.
+    private func awaitReset(after queueID: QueueID, _ context: ChannelHandlerContext) {
+        context.eventLoop.assumeIsolated().scheduleTask(in: .seconds(1)) {
+            let wasReset = self.context == nil && !self.session.isClosed
+            if wasReset { self.shared.intake.noteUnanswered(queueID) } else { self.goOn() }
+        }
+        self.flush(context)
     }
 
     func resumeContent() { if let context = self.context { self.readOn(context) } }

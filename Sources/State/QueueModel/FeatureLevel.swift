@@ -30,6 +30,8 @@ package enum FeatureLevel {
     /// The brake counts and pauses each stream by itself, and compares an account's refusals for
     /// spam with the results of all nodes.
     package static let streamPauses: UInt8 = 8
+    /// The queue recognizes a client's retry by its fingerprint.
+    package static let repeats: UInt8 = 8
 }
 
 extension Command {

@@ -41,7 +41,7 @@ import Testing
             ])
         let events = try self.log.events()
         #expect(events[5].nextAttempt.map { $0 - events[5].time >= .seconds(54) } == true)
-        #expect(events[6].message.isReport && events[7].details.report == report.text)
+        #expect(events[6].message.isReport && events[7].details.related == report.text)
     }
 
     @Test(arguments: [FeatureLevel.attemptEvents - 1, FeatureLevel.attemptEvents])

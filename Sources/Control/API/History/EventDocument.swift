@@ -17,6 +17,7 @@ package struct EventDocument: Document {
     package var by: String?
     package var reason: String?
     package var reportID: String?
+    package var otherID: String?
     package var id = ""
     package var messageID: String?
     package var from: String?
@@ -72,6 +73,7 @@ package struct EventDocument: Document {
         visitor.visit("actor", &self.by, "A local user, `token`, or `NAME (key ID)`.")
         visitor.visit("reason", &self.reason)
         visitor.visit("report_id", &self.reportID, "The queue id of a report.")
+        visitor.visit("other_id", &self.otherID, "The queue id of a retry, or of its first copy.")
         visitor.visit("id", &self.id, "The queue id.")
         visitor.visit("message_id", &self.messageID, "The first 200 bytes of the Message-ID.")
         visitor.visit("from", &self.from, "Empty for the null sender.")

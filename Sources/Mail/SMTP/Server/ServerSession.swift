@@ -233,6 +233,9 @@ package struct ServerSession: ~Copyable {
     /// Bytes have been received and not processed.
     package var hasInput: Bool { self.input.readableBytes > 0 }
 
+    /// The client has closed its side, and no command is left.
+    package var hasEndedInput: Bool { self.isInputClosed && !self.hasInput }
+
     /// The greeting is due, but the driver must ask first. Input from now on is not early.
     package mutating func postponeGreeting() {
         if self.phase == .silent { self.phase = .awaiting(.greeting) }

@@ -1,5 +1,7 @@
 // ServerValues.swift - the limits of a server session, and the values it returns.
 
+package import Primitives
+
 /// Per-session limits.
 package struct ServerLimits: Hashable, Sendable {
     /// The default of `messages`.
@@ -44,6 +46,9 @@ package struct ReceivedMessage: Equatable, Sendable {
     /// The driver must apply a `MessageRepair` before it checks or queues the message.
     package var hasLongLine: Bool
     package var ownFields: OwnFields
+    /// See `HeaderScanner` for these two.
+    package var date: WallTime?
+    package var subjectHash: UInt64
 
     /// - Parameter reader: has read all of the content.
     package init(
@@ -60,6 +65,8 @@ package struct ReceivedMessage: Equatable, Sendable {
         self.repairs = reader.repairs
         self.hasLongLine = reader.hasLongLine
         self.ownFields = reader.ownFields
+        self.date = reader.header.date
+        self.subjectHash = reader.header.subjectHash
     }
 }
 

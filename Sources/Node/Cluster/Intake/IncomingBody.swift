@@ -73,6 +73,8 @@ package final class IncomingBody: MessageSink {
     private var ownersRefusal: IntakeRefusal?
     private var reading: BlockRead?
     package var filtered: Filtered?
+    private var fingerprint: Fingerprint?
+    private var keyName: Fingerprint.Digest?
 
     init(node: Node, loop: any EventLoop, lane: IntakeLane, resume: @escaping () -> Void) {
         self.node = node
@@ -174,6 +176,19 @@ package final class IncomingBody: MessageSink {
         return true
     }
 
+    package func recognize(by fingerprint: Fingerprint) { self.fingerprint = fingerprint }
+
+    package func recognize(byKey name: Fingerprint.Digest) { self.keyName = name }
+
+    /// The key of an HTTP request wins over the header field.
+    private func fieldKey(of envelope: Envelope) -> IdempotencyKey? {
+        guard let name = self.keyName, !envelope.facts.has(.idempotencyKey) else { return nil }
+        // The name covers all that makes a repeat, so no message can conflict with the key.
+        return IdempotencyKey(
+            name: (name.high, name.low), request: 0, keysMax: self.node.options.idempotencyKeysMax,
+            account: envelope.facts[text: .account])
+    }
+
     package func finish(
         envelope: Envelope, destinations: [String], receivedFrom: String = "",
         head: @escaping @Sendable (QueueID) -> ByteBuffer,
@@ -190,15 +205,17 @@ package final class IncomingBody: MessageSink {
         } else {
             content = .whole(self.encodeWhole())
         }
-        let submission = IncomingMessage(
+        var submission = IncomingMessage(
             envelope: envelope, destinations: destinations, receivedFrom: receivedFrom, head: head,
             content: content, contentBytes: UInt64(self.contentBytes),
             pieces: self.pieces, body: NIOLoopBound(self, eventLoop: self.loop), loop: self.loop,
-            filtered: self.filtered)
+            filtered: self.filtered, fingerprint: self.fingerprint,
+            fieldKey: self.fieldKey(of: envelope))
+        if let key = submission.fieldKey { key.add(to: &submission.envelope.facts) }
         self.pieces = []
         if self.isCutOff {
             let refusal = self.ownersRefusal ?? .full
-            return self.node.onLoop { $0.refuse(submission, refusal) }
+            return self.node.onLoop { [submission] in $0.refuse(submission, refusal) }
         }
         self.node.submit(submission)
     }
@@ -271,13 +288,14 @@ struct IncomingMessage: Sendable {
         var body: NIOLoopBound<IncomingBody>?
         var loop: (any EventLoop)?
         var hasKey: Bool
+        var fieldKey: IdempotencyKey?
     }
 
     var client: Client {
         // The receipt of a report that is passed on is such a key.
         let hasKey =
             IdempotencyKey(self.envelope.facts) != nil || self.envelope.facts.has(.passedReport)
-        return Client(body: self.body, loop: self.loop, hasKey: hasKey)
+        return Client(body: self.body, loop: self.loop, hasKey: hasKey, fieldKey: self.fieldKey)
     }
 
     var envelope: Envelope
@@ -292,6 +310,9 @@ struct IncomingMessage: Sendable {
     var body: NIOLoopBound<IncomingBody>?
     var loop: (any EventLoop)?
     var filtered: Filtered?
+    var fingerprint: Fingerprint?
+    /// The key from `Posthouse-Idempotency-Key`. The envelope has it too.
+    var fieldKey: IdempotencyKey?
 }
 
 /// The blocks of a body that is larger than one block.

@@ -71,6 +71,10 @@ package final class Intake: MessageIntake {
         self.node.onLoop { $0.reservations.release(queueID) }
     }
 
+    package func noteUnanswered(_ queueID: QueueID) {
+        self.node.onLoop { $0.replies.noteUnanswered(queueID) }
+    }
+
     package func report(symptoms: [StatusReason], from source: String) {
         self.node.onLoop { $0.context.vitals.set(symptoms, from: source) }
     }

@@ -65,6 +65,7 @@ extension Node {
 
     /// Proposes a Cancel. Local leases of the message are withheld until its result is known.
     func cancel(_ queueID: QueueID) {
+        self.replies.noteUnanswered(queueID)
         guard queueID.session == self.context.machine.session,
             let own = self.context.machine.allocateQueueID()
         else {

@@ -63,6 +63,7 @@ extension Node {
             receivedFrom: submission.receivedFrom)
         message.envelope.noteMessageID(in: head)
         message.holdReason = submission.filtered?.holdReason
+        message.fingerprint = submission.fingerprint
         var body: MessageBody?
         if self.options.delivers, !submission.pieces.isEmpty || submission.contentBytes == 0 {
             var parts: [ByteBuffer] = []

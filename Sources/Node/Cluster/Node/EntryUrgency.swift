@@ -16,7 +16,7 @@ extension EntryUrgency {
             let kind = Self.kind(of: entry)
             if kind == .enqueue {
                 self.hasEnqueue = true
-            } else if kind == .outcome {
+            } else if kind == .outcome || kind == .replies {
                 self.outcomes += 1
             } else {
                 self.isUrgent = true

@@ -308,9 +308,20 @@ extension Node {
         if case .enqueued = result {
             verdict = .accepted(queueID)
             self.rates.accepted.add()
+            if self.context.read({ $0.queue.awaitsReplyReport(queueID) }) {
+                self.replies.noteVerdict(queueID, at: now)
+            }
             if let body, self.options.delivers, queueID.session == self.context.machine.session {
                 self.bodies.recent.insert(queueID, body)
             }
+        } else if result == .refused(.idempotencyKey), let key = client.fieldKey {
+            let answer = self.context.read { $0.queue.records.answer(to: key, at: $0.queue.time) }
+            verdict =
+                if case .queued(let first, _) = answer {
+                    .repeated(first)
+                } else {
+                    .refused(.tooManyKeys)
+                }
         } else if result == .refused(.userLimit) {
             verdict = .refused(.userLimit)
         } else if result == .refused(.repeated) {

@@ -121,6 +121,7 @@ extension Node {
 
     /// Closes the node session after all other commands have results.
     func closeSession(_ closed: @escaping () -> Void) {
+        self.reportReplies(at: SystemClock.bootTime())
         guard self.context.machine.session != .none else { return self.waitForResults(closed) }
         self.propose(
             .closeSession,

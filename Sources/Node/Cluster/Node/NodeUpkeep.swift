@@ -57,6 +57,7 @@ extension Node {
 
     private func maintainState(_ now: Instant) {
         self.giveUpOverdue(now)
+        self.reportReplies(at: now)
         self.giveUpSessionless(now)
         self.reservations.expire()
         self.countHolders(now)

@@ -15,6 +15,8 @@ package enum IntakeVerdict: Equatable, Sendable {
     /// Durably accepted: answer `250 2.0.0 Ok id=<queueID.text>`. Delivery starts when the verdict
     /// callback returns, so write and flush the reply inside it.
     case accepted(QueueID)
+    /// Nothing is queued, since the key of `recognize(byKey:)` has already queued this message.
+    case repeated(QueueID)
     case refused(IntakeRefusal)
 }
 
@@ -100,6 +102,10 @@ package protocol MessageIntake: ProblemSink {
     func onPeerSignIn(_ take: @escaping @Sendable (SignInNote) -> Void)
     func release(_ queueID: QueueID)
 
+    /// The client of this accepted message had gone before its reply. Call within a second after
+    /// the verdict.
+    func noteUnanswered(_ queueID: QueueID)
+
     /// For the cluster's status. A nil value says that SMTP sessions are no longer short.
     func noteSessionShortage(largestOwners: String?)
 
@@ -144,6 +150,12 @@ package protocol MessageSink: AnyObject {
     /// Set before `finish`.
     var filtered: Filtered? { get set }
 
+    /// Call before `finish`, so that the queue can recognize the client's retry.
+    func recognize(by fingerprint: Fingerprint)
+
+    /// Call before `finish` to give the message an idempotency key of this name.
+    func recognize(byKey name: Fingerprint.Digest)
+
     /// Submits the complete content. The node allocates the queue id and calls `head` for the
     /// header fields to prepend: Received with the id, and any missing fields. Each line ends in
     /// CRLF. `destinations[i]` is the group of `envelope.recipients[i]` (RouteTable).
@@ -169,6 +181,10 @@ package protocol MessageSink: AnyObject {
 extension MessageSink {
     /// A sink without a disk has no space to save.
     package func cutOff(with refusal: IntakeRefusal) {}
+
+    /// A sink without a queue has no earlier messages.
+    package func recognize(by fingerprint: Fingerprint) {}
+    package func recognize(byKey name: Fingerprint.Digest) {}
 }
 
 extension MessageIntake {
@@ -177,6 +193,9 @@ extension MessageIntake {
     package var greetingMark: String { "" }
 
     package var transcripts: TranscriptRecorder? { nil }
+
+    /// Only a queue recognizes retries.
+    package func noteUnanswered(_ queueID: QueueID) {}
 
     /// An intake without a queue has nothing to share.
     package var refusesOwners: Bool { false }

@@ -33,7 +33,7 @@ struct PostfixLog {
             let what = ["failed": "non-delivery", "delayed": "delay"][event["reason"] ?? ""]
             let report = Self.id(event["report_id"] ?? "")
             lines = [("bounce", "sender \(what ?? "delivery status") notification: \(report)")]
-        case .dropped, .suppressed, .possibleDuplicate, .refused, nil: break
+        case .dropped, .suppressed, .possibleDuplicate, .repeated, .refused, nil: break
         // Postfix logs nothing of these, and a second result would count the recipient twice.
         case .bounced, .complained, .unsubscribed: break
         case .domainVerified, .domainLost, .accountPaused: break

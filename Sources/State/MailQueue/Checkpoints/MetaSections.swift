@@ -27,6 +27,7 @@ enum MetaSection: UInt8, CaseIterable {
     case droppedReports = 15
     case outliers = 20
     case keptLeases = 21
+    case firstCopies = 22
     case unconfirmed = 243
 
     /// Only builds between 0.2.0 and the tables wrote it, for the users' counts.
@@ -36,7 +37,7 @@ enum MetaSection: UInt8, CaseIterable {
     fileprivate var isLegacy: Bool {
         switch self {
         case .rules, .webhooks, .idempotency, .suppressions: true
-        case .unconfirmed, .keptLeases: false
+        case .unconfirmed, .keptLeases, .firstCopies: false
         case .providers, .throttle, .sources, .tables, .statistics, .droppedReports, .outliers:
             false
         }
@@ -57,6 +58,7 @@ extension MailQueue {
         case .providers: self.core.destinations.encodeProviders(into: &writer)
         case .outliers: self.outliers.encode(into: &writer)
         case .keptLeases: self.roster.encodeKeptLeases(into: &writer)
+        case .firstCopies: self.firstCopies.encode(into: &writer)
         case .unconfirmed: self.encodeUnconfirmed(into: &writer)
         case .throttle: self.throttle.encode(into: &writer)
         case .sources: self.roster.encodeSources(into: &writer)
@@ -80,6 +82,7 @@ extension MailQueue {
         case .providers: try self.core.destinations.restoreProviders(from: &reader)
         case .outliers: try self.outliers.restore(from: &reader, nodes: self.roster.nodes.count)
         case .keptLeases: try self.roster.restoreKeptLeases(from: &reader)
+        case .firstCopies: try self.firstCopies.restore(from: &reader)
         case .unconfirmed: try self.restoreUnconfirmed(from: &reader)
         case .throttle: try self.throttle.restore(from: &reader)
         case .sources: try self.roster.restoreSources(from: &reader)

@@ -138,6 +138,8 @@ extension MailQueue {
         _ command: Command, index: UInt64, stamp: QueueTime, wall: WallTime?
     ) {
         if command.level > self.level { _ = self.raise(to: command.level) }
+        // A lost entry may have reported a reply, so no message counts as a retry.
+        self.firstCopies.forgetAll()
         // No driver acts on the effects.
         var effects: [Effect] = []
         defer { self.effects = [] }

@@ -106,6 +106,7 @@ extension MailQueue {
         let queueID = self.core.messages[slot].queueID
         if self.core.messages[slot].factTags.has(.keepsContent) { self.keepContent(of: slot) }
         self.forgetUnconfirmed(queueID)
+        self.firstCopies.finish(queueID, isDelivered: !self.core.messages[slot].hasLostRecipient)
         self.core.removeMessage(slot)
         self.effects.append(.messageFinished(queueID))
     }

@@ -19,6 +19,16 @@ enum End {
     case dropped(by: String)
     /// The SMTP client was refused.
     case cancelled
+    /// The message repeats this one.
+    case absorbed(by: QueueID)
+
+    /// The message is taken back, so nobody is told, and nothing counts as a failure.
+    fileprivate var isWithdrawal: Bool {
+        switch self {
+        case .cancelled, .absorbed: true
+        case .failed, .expired, .dropped: false
+        }
+    }
 }
 
 extension MailQueue {
@@ -239,7 +249,7 @@ extension MailQueue {
         let message = self.core[slot].message
         guard !recipients.isEmpty else { return }
         self.record(end, recipients, of: slot)
-        if case .cancelled = end {
+        if end.isWithdrawal {
             for recipient in recipients { self.core.end(Int(recipient), of: slot, .dropped) }
             return
         }
@@ -250,7 +260,7 @@ extension MailQueue {
             let index = Int(index)
             var reply: Reply?
             switch end {
-            case .cancelled: break  // A cancel has returned above.
+            case .cancelled, .absorbed: break  // These have returned above.
             case .dropped: self.endForOperator(index, of: slot, .dropped)
             case .failed(let verdict, by: _):
                 reply = verdict.reply
@@ -272,7 +282,7 @@ extension MailQueue {
                 EndedRecipients.Entry(address: recipient.address, reply: reply))
         }
         switch end {
-        case .cancelled: break
+        case .cancelled, .absorbed: break
         case .dropped(let name): ended.by = name
         case .failed(_, let name): (ended.cause, ended.by) = (.returned, name)
         case .expired: ended.cause = .expired

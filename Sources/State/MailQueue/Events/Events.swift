@@ -71,6 +71,7 @@ extension MailQueue {
             var (kind, details) = (EventKind.dropped, EventDetails())
             switch end {
             case .cancelled: details.reason = self.cancelReason
+            case .absorbed(let first): details.related = first.text
             case .dropped(let by): details = EventDetails(by: by, reason: self.events.reason)
             case .failed(let verdict, let by):
                 (kind, details.verdict, details.by) = (.returned, verdict, by)
@@ -167,6 +168,21 @@ extension MailQueue {
         }
     }
 
+    /// Call before the delivery of a repeat ends. The events belong to the first copy. It may have
+    /// left the queue, so the repeat's row describes it.
+    mutating func recordRepeat(_ slot: UInt32, of first: QueueID) {
+        guard self.events.isOn else { return }
+        var row = self.core.message(of: slot)
+        var details = EventDetails()
+        (details.related, row.queueID) = (row.queueID.text, first)
+        self.events.forgetOffsets()
+        for recipient in self.core.pendingRecipients(of: slot) {
+            details.recipient = Int(recipient)
+            self.events.add(.repeated, details, of: row, level: self.entryLevel)
+        }
+        self.events.forgetOffsets()
+    }
+
     /// The report about `lines` has been queued as the message `id`.
     mutating func recordReport(_ lines: [OwedReport.Line], of message: UInt32, as id: QueueID) {
         let actions = Dictionary(lines.map { ($0.recipient.address, $0.action) }) { $1 }
@@ -174,7 +190,7 @@ extension MailQueue {
         for (index, recipient) in recipients.enumerated() {
             guard let action = actions[recipient.address] else { continue }
             var details = EventDetails(reason: action.label)
-            details.report = id.text
+            details.related = id.text
             self.record(.reportSent, index, of: message, details)
         }
     }

@@ -27,6 +27,7 @@ extension MailQueue {
         let catches = self.catches(of: message, in: slot)
         let stopped = self.stoppedOnArrival(slot, message.envelope)
         let mayLease = catches.isEmpty && stopped == nil
+        let isRepeat = message.fingerprint.map { self.firstCopies.arrive(queueID, $0) } ?? false
         let own = self.roster.openSessionIndex(of: queueID.session)
         if let own { self.outbox.add(.accepted(node: self.roster.sessions[own].node)) }
         for index in 0..<self.core.messages[slot].deliveryCount {
@@ -37,6 +38,9 @@ extension MailQueue {
             }
             if message.holdReason != nil {
                 self.enter(delivery, .held)
+            } else if isRepeat, !flags.contains(.awaitsTime) {
+                let end = (self.time + Self.repeatWait).milliseconds
+                self.enter(delivery, .deferred, payload: end, isEvent: false)
             } else if mayLease, let session, !flags.contains(.awaitsTime),
                 self.mayLeaseFirst(delivery, to: session)
             {

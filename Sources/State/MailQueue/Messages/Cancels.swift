@@ -103,6 +103,9 @@ extension MailQueue {
     /// reply, so deliveries leased to its own session can still be cancelled.
     mutating func cancel(_ queueID: QueueID) -> CommandResult {
         let enqueued = self.takeEnqueue(of: queueID)
+        // The client's retry has had its 250, and now depends on this message.
+        guard !self.firstCopies.hasAbsorbed(queueID) else { return .done }
+        self.firstCopies.doubt(queueID, at: self.time)
         let message = self.core.find(queueID)
         guard message != Slot.none else {
             // The message has ended or was never enqueued.

@@ -183,6 +183,7 @@ extension MailQueue {
             // A closed session cannot submit reports, so its report leases are freed at once.
             for report in self.roster.sessions[index].reports { self.unleaseReport(report) }
             self.effects.append(.sessionClosed(id))
+            self.firstCopies.close(id, isSudden: mayRepeat, at: self.time)
             if mayRepeat { self.markLeases(of: index) }
         } else {
             self.roster.sessions[index].freeAt = min(
@@ -233,6 +234,7 @@ extension MailQueue {
         // Only the scheduler knows how long a node has been absent. See `expiryPostponed`.
         self.promote(now: self.time, limit: Self.promotionsPerEntry) { _ in true }
         self.sweepOutliers()
+        self.firstCopies.endDoubts(at: self.time)
         while let wake = self.core.destinations.forgets.popFirst(upTo: now) {
             if self.core.destinations[wake.slot].forgetAt == wake.key {
                 self.core.forgetSuspension(wake.slot)

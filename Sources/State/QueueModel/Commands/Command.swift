@@ -88,6 +88,8 @@ package struct Command: Hashable, Sendable {
         case clearSuspension(destination: String)
         /// A session: the SMTP client was refused. Also accepted from closed sessions.
         case cancel(QueueID)
+        /// A session, even a closed one: which of its clients have had their 250.
+        case replies(ReplyReport)
         /// The session that leases the report: enqueues its message and removes the pending report.
         case report(of: ReportID, message: Enqueue)
         /// The session that leases the report: nobody may receive it.
@@ -267,6 +269,8 @@ package struct Enqueue: Hashable, Sendable {
     package var plan: LeasePlan?
     /// The holders have only been asked for their copies. Needs `FeatureLevel.overlappedCopies`.
     package var isUnconfirmed = false
+    /// Needs `FeatureLevel.repeats`.
+    package var fingerprint: Fingerprint?
 
     /// A message has at most two reports per recipient, and report numbers have 16 bits.
     package static let recipientsMax = 30_000
@@ -284,9 +288,12 @@ package struct Enqueue: Hashable, Sendable {
 
     /// The message without the fields that `level` cannot encode; nil if it has none of them.
     func reduced(to level: UInt8) -> Enqueue? {
-        guard let envelope = self.envelope.reduced(to: level) else { return nil }
+        let envelope = self.envelope.reduced(to: level)
+        let losesFingerprint = level < FeatureLevel.repeats && self.fingerprint != nil
+        guard envelope != nil || losesFingerprint else { return nil }
         var message = self
-        message.envelope = envelope
+        if let envelope { message.envelope = envelope }
+        if losesFingerprint { message.fingerprint = nil }
         return message
     }
 }

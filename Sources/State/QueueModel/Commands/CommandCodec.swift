@@ -68,6 +68,7 @@ extension Command {
         case .erase(let step): step.encode(at: self.level, into: &writer)
         case .lateEvent(let event): event.encode(into: &writer)
         case .decideSpam(let decisions): writer.list(decisions)
+        case .replies(let report): report.encode(into: &writer)
         case .settings(let settings): settings.encode(into: &writer)
         case .drain(let node, let draining):
             writer.string(node)
@@ -189,6 +190,7 @@ extension Command {
         case .erase: return .erase(try ErasureStep(at: level, from: &reader))
         case .lateEvent: return .lateEvent(try LateEvent(from: &reader))
         case .decideSpam: return .decideSpam(try reader.list(atMost: SpamDecision.countMax))
+        case .replies: return .replies(try ReplyReport(from: &reader))
         case .bodyLost: return .bodyLost(try QueueID(from: &reader))
         case .tick: return .tick
         case .change: return .change(try TableBatch(from: &reader))
@@ -345,6 +347,7 @@ extension Enqueue {
         static let held: UInt8 = 2
         static let planned: UInt8 = 4
         static let unconfirmed: UInt8 = 8
+        static let fingerprint: UInt8 = 16
     }
 
     func encode(into writer: inout ByteWriter) {
@@ -354,6 +357,7 @@ extension Enqueue {
         writer.varint(self.destinations.count)
         var flags = (isOne ? Flag.oneDestination : 0) | (self.holdReason == nil ? 0 : Flag.held)
         if self.isUnconfirmed { flags |= Flag.unconfirmed }
+        if self.fingerprint != nil { flags |= Flag.fingerprint }
         writer.u8(flags | (self.plan == nil ? 0 : Flag.planned))
         for name in isOne ? self.destinations.prefix(1) : self.destinations[...] {
             writer.string(name)
@@ -363,6 +367,9 @@ extension Enqueue {
         writer.string(self.receivedFrom)
         if let holdReason { writer.string(holdReason) }
         self.plan?.encode(into: &writer)
+        guard let fingerprint else { return }
+        fingerprint.digest.encode(into: &writer)
+        writer.bool(fingerprint.isFresh)
     }
     init(at level: UInt8, from reader: inout ByteReader) throws(CodecError) {
         let envelope = try Envelope(from: &reader)
@@ -374,6 +381,7 @@ extension Enqueue {
         var known = Flag.oneDestination | (level >= FeatureLevel.quarantine ? Flag.held : 0)
         if level >= FeatureLevel.placement { known |= Flag.planned }
         if level >= FeatureLevel.overlappedCopies { known |= Flag.unconfirmed }
+        if level >= FeatureLevel.repeats { known |= Flag.fingerprint }
         guard flags & ~known == 0 else { throw .unknown("enqueue flags") }
         if flags & Flag.oneDestination != 0 {
             if count > 0 {
@@ -393,6 +401,9 @@ extension Enqueue {
         if flags & Flag.held != 0 { self.holdReason = try reader.string() }
         if flags & Flag.planned != 0 { self.plan = try LeasePlan(from: &reader) }
         self.isUnconfirmed = flags & Flag.unconfirmed != 0
+        guard flags & Flag.fingerprint != 0 else { return }
+        self.fingerprint = Fingerprint(
+            high: try reader.u64(), low: try reader.u64(), isFresh: try reader.bool())
     }
 }
 

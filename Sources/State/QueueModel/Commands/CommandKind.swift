@@ -28,6 +28,7 @@ extension Command {
         case erase = 60
         case refusals = 70
         case decideSpam = 83
+        case replies = 84
         case copies = 243
     }
 
@@ -36,8 +37,7 @@ extension Command {
         package var isLeaders = false
         /// Requires an open node session.
         package var needsSession = false
-        /// Also accepted from closed sessions: it records a delivery, or a refusal sent to a
-        /// client.
+        /// Also accepted from closed sessions: it records a delivery, or a reply sent to a client.
         package var outlivesSession = false
         /// It may end leases of its own session.
         package var endsLeases = false
@@ -62,7 +62,7 @@ extension Command.Kind {
         case .giveBack: Traits(needsSession: true, endsLeases: true)
         case .grant: Traits(isLeaders: true)
         case .suspend, .clearSuspension, .reach: Traits(needsSession: true)
-        case .cancel: Traits(outlivesSession: true)
+        case .cancel, .replies: Traits(outlivesSession: true)
         case .report, .waiveReport: Traits(needsSession: true, endsLeases: true)
         case .admin, .setRule, .cancelRule: Traits()
         case .expire, .keepTime, .decideSpam: Traits(isLeaders: true)
@@ -97,6 +97,7 @@ extension Command.Kind {
         case .keepTime, .withdraw: FeatureLevel.scheduling
         case .lateEvent: FeatureLevel.lateEvents
         case .decideSpam: FeatureLevel.streamPauses
+        case .replies: FeatureLevel.repeats
         case .reroute: FeatureLevel.rerouting
         case .copies: FeatureLevel.overlappedCopies
         case .reach: FeatureLevel.outliers
@@ -124,6 +125,7 @@ extension Command.Action {
         case .suspend: .suspend
         case .clearSuspension: .clearSuspension
         case .cancel: .cancel
+        case .replies: .replies
         case .report: .report
         case .waiveReport: .waiveReport
         case .admin: .admin

@@ -23,8 +23,8 @@ package struct EventDetails: Hashable, Sendable {
     package var attempt: UInt32 = 0
     package var by = ""
     package var reason = ""
-    /// The queue id of a report.
-    package var report = ""
+    /// The queue id of a report, of a client's retry, or of the first copy of a retry.
+    package var related = ""
     package var verdict: Verdict?
     package var facts = Facts<AttemptFact>()
 
@@ -39,7 +39,7 @@ package struct EventDetails: Hashable, Sendable {
         writer.varint(UInt64(self.attempt))
         writer.string(self.by)
         writer.string(self.reason)
-        writer.string(self.report)
+        writer.string(self.related)
         self.facts.encode(into: &writer)
         writer.bool(self.verdict != nil)
         self.verdict?.encode(into: &writer)
@@ -51,7 +51,7 @@ package struct EventDetails: Hashable, Sendable {
         self.attempt = try reader.varint32()
         self.by = try reader.string()
         self.reason = try reader.string()
-        self.report = try reader.string()
+        self.related = try reader.string()
         self.facts = try Facts(from: &reader)
         if try reader.bool() { self.verdict = try Verdict(from: &reader) }
     }

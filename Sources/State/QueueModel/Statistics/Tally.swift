@@ -35,7 +35,7 @@ package enum Measure: Int, Sendable {
         case .bounced: self = .bounced
         case .complained: self = .complained
         case .unsubscribed: self = .unsubscribed
-        case .held, .released, .reportSent, .possibleDuplicate, .refused: return nil
+        case .held, .released, .reportSent, .possibleDuplicate, .repeated, .refused: return nil
         case .domainVerified, .domainLost, .accountPaused: return nil
         }
     }

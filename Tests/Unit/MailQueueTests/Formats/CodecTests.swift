@@ -97,6 +97,8 @@ struct CommandDice {
         case .suspend: return .suspend(destination: self.text(), reply: self.reply())
         case .clearSuspension: return .clearSuspension(destination: self.text())
         case .cancel: return .cancel(self.queueID())
+        case .replies:
+            return .replies(ReplyReport(answered: [self.queueID()], unanswered: [self.queueID()]))
         case .report: return .report(of: self.report(), message: self.enqueue())
         case .waiveReport: return .waiveReport(self.report())
         case .admin: return .admin(self.admin())

@@ -50,7 +50,7 @@ struct ProviderNotice {
         case .unsubscribed: .unsubscribed
         case .suppressed: .suppressed
         case .held, .released, .dropped, .reportSent, .possibleDuplicate, .refused, .domainVerified,
-            .domainLost, .accountPaused, nil:
+            .domainLost, .accountPaused, .repeated, nil:
             nil
         }
     }

@@ -138,6 +138,7 @@ function details(event) {
     failed && `failed certificate ${failed.name} by ${failed.issuer}`,
     event.tls_fallback && `without TLS (${event.tls_fallback})`,
     event.dkim && `DKIM ${event.dkim}`, event.class?.replace(/_/g, " "),
+    event.other_id && link(url(["messages", event.other_id]), "the other copy"),
     event.report_id && link(url(["messages", event.report_id]), `the sender's report (${event.reason})`)].filter(Boolean);
 }
 

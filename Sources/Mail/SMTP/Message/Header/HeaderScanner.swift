@@ -2,7 +2,8 @@
 //
 // Takes     the content from its first byte, in pieces of any size; line ends are CRLF.
 // Gives     which fields there are, how many Received fields, whether there is a header at all.
-// Never     stores anything except the current field name, the first Message-ID and List-Id.
+// Never     stores anything except the current field name, the first Message-ID and List-Id,
+//           the time in Date, and a hash of the Subject.
 // Limits    `Limit.messageIDBytes`; what is longer is cut.
 // Standard  RFC 5322 §2.1, §2.2; RFC 5321 §6.3 (loops).
 //
@@ -16,6 +17,10 @@ package struct HeaderScanner: Sendable {
     /// Received fields (RFC 5321 §6.3).
     package private(set) var receivedCount = 0
     package private(set) var hasDate = false
+    /// The time in the first Date field; nil if there is none, or if it cannot be read.
+    package var date: WallTime? { self.dateReader.time }
+    /// White space does not count, so the folding of the field does not matter.
+    package var subjectHash: UInt64 { self.subject.value }
     package private(set) var hasMessageID = false
     package private(set) var hasFrom = false
     private var replyToCount = 0
@@ -59,6 +64,9 @@ package struct HeaderScanner: Sendable {
     /// The last bytes of the first TLS-Required field, in lower case and without blanks.
     private var tlsRequired: UInt32 = 0
     private var isInTLSRequired = false
+    private var dateReader = DateReader()
+    private var subject = StableHash()
+    private var isInSubject = false
 
     package enum Limit {
         /// Bytes of a Message-ID that are kept. Those in use have up to 150.
@@ -102,6 +110,7 @@ package struct HeaderScanner: Sendable {
             case _:
                 self.identifier.isOpen = false
                 self.isInTLSRequired = false
+                (self.dateReader.isOpen, self.isInSubject) = (false, false)
                 self.lists.begin(nil)
                 self.takeName(byte)
             }
@@ -141,15 +150,16 @@ package struct HeaderScanner: Sendable {
         self.state = .rest
         self.isFirstLine = false
         switch (self.nameBytes, self.nameHigh, self.nameLow) {
-        // "received", "date", "message-id", "from", "reply-to", "tls-required" as numbers.
+        // "received", "date", "message-id", "from", "reply-to", "tls-required", "subject".
         case (8, 0x7265_6365_6976_6564, _): self.receivedCount += 1
-        case (4, 0x6461_7465, _): self.hasDate = true
+        case (4, 0x6461_7465, _): (self.dateReader.isOpen, self.hasDate) = (!self.hasDate, true)
         case (10, 0x6D65_7373_6167_652D, 0x6964):
             self.identifier.isOpen = !self.hasMessageID
             self.hasMessageID = true
         case (4, 0x6672_6F6D, _): self.hasFrom = true
         case (8, 0x7265_706C_792D_746F, _): self.replyToCount += 1
         case (12, 0x746C_732D_7265_7175, 0x6972_6564): self.isInTLSRequired = self.tlsRequired == 0
+        case (7, 0x73_7562_6A65_6374, _): self.isInSubject = true
         // "list-id", "list-post", "list-unsubscribe", the same with "-post", "precedence".
         case (7, 0x6C_6973_742D_6964, _): self.lists.begin(.id)
         case (9, 0x6C69_7374_2D70_6F73, 0x74): self.lists.begin(.post)
@@ -191,6 +201,12 @@ package struct HeaderScanner: Sendable {
             for byte in bytes[from..<at] where byte > 0x20 {
                 self.tlsRequired = self.tlsRequired << 8 | UInt32(Syntax.lower(byte))
             }
+        }
+        if self.dateReader.isOpen {
+            for byte in bytes[from..<at] where self.dateReader.isOpen { self.dateReader.take(byte) }
+        }
+        if self.isInSubject {
+            for byte in bytes[from..<at] where byte > 0x20 { self.subject.add(UInt64(byte)) }
         }
         if self.lists.current != nil { self.lists.take(bytes[from..<at]) }
         return at

@@ -13,6 +13,7 @@ package struct OwnFields: Equatable, Sendable {
         case tags = "Posthouse-Tags"
         case meta = "Posthouse-Meta"
         case keep = "Posthouse-Keep"
+        case idempotencyKey = "Posthouse-Idempotency-Key"
         /// These two count only where `AddressRewriting.speaksSES`.
         case sesTags = "X-SES-MESSAGE-TAGS"
         case sesList = "X-SES-LIST-MANAGEMENT-OPTIONS"
