@@ -217,9 +217,13 @@ class Machine(contextlib.ExitStack):
         for port in ports:
             self._filter_packets(f"--dport {port} -j {target}")
 
+    def drop(self, match: str) -> None:
+        """Loses the packets of the node's own connections that match these options of iptables."""
+        self._filter_packets(f"{match} -j DROP")
+
     def lose_packets(self, option: str, ports: list[int]) -> None:
-        self._filter_packets(f"-m multiport {option} {','.join(map(str, ports))} "
-                             f"-m length ! --length 0:{LARGEST_PACKET_BYTES} -j DROP")
+        self.drop(f"-m multiport {option} {','.join(map(str, ports))} "
+                  f"-m length ! --length 0:{LARGEST_PACKET_BYTES}")
 
     def _filter_ports(self) -> list[int]:
         return [port_of(one["address"]) for one in self.node.filters

@@ -122,6 +122,8 @@ package struct SimulationRun {
         }
         // With a single connection, mail would wait its turn behind every probe that hangs.
         if case .sickness = self.drill { scenario.connections = max(scenario.connections, 3) }
+        // A message must outlive the wait for the acknowledgement of its final dot.
+        if self.drill == .sickness(.largePacketsLost) { scenario.expire = .seconds(60) }
         // See "Not covered" in Docs/Internals/Delivery.md#outliers.
         if case .outage = self.drill {
             scenario.connectionsPerDestination = max(

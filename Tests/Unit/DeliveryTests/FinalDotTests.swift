@@ -50,6 +50,28 @@ struct AcknowledgementWaitTests {
     }
 }
 
+@Suite("The timeout of a final write, invariant 6")
+struct DotGuardTests {
+    private let start = NIODeadline.uptimeNanoseconds(1_000_000_000)
+
+    @Test func `renewals extend it, and it ends with the last of them`() {
+        var dot = DotGuard(writtenAt: self.start, leaseTime: .seconds(3))
+        #expect(dot.timeout == .seconds(3))
+        let steps = [(2, 3), (4, 0), (5, 0)].map { waited, left in
+            dot.extend(self.start + .seconds(Int64(waited)), leaseTime: .seconds(left))
+        }
+        #expect(steps == [true, true, false] && dot.timeout == .seconds(5))
+    }
+
+    @Test func `no lease extends it beyond its limit`() {
+        var dot = DotGuard(writtenAt: self.start, leaseTime: .seconds(3600))
+        #expect(dot.timeout == DotGuard.timeoutMax)
+        let end = self.start + TimeAmount(DotGuard.timeoutMax)
+        let steps = [end - .milliseconds(1), end].map { dot.extend($0, leaseTime: .seconds(3)) }
+        #expect(steps == [true, false] && dot.timeout == DotGuard.timeoutMax)
+    }
+}
+
 @Suite("The guarded final dot", .timeLimit(.minutes(1)))
 struct FinalDotTests {
     /// Some 200,000 bytes that end with a line end.
@@ -117,7 +139,21 @@ struct FinalDotTests {
         try await server.stop()
     }
 
-    @Test func `a final write that is not acknowledged for G ends the connection`() async throws {
+    @Test func `a final write outlasts G while its lease is renewed`() async throws {
+        let server = try await ScriptedServer.start(Self.slow { _ in .seconds(4) })
+        let bench = try DeliveryBench(port: server.port)
+        bench.leaseSource.rules.withLock { $0.leaseTime = .seconds(3) }
+        bench.take(
+            DeliveryBench.delivery(1, content: String(Self.large.prefix(60_000)) + "\r\n"))
+        #expect(try await bench.outcome().verdicts[0].verdict.kind == .delivered)
+        #expect(server.seen.messages.count == 1 && server.seen.connections == 1)
+        try await bench.stop()
+        try await server.stop()
+    }
+
+    @Test func `without a renewal, a final write that is not acknowledged for G ends`()
+        async throws
+    {
         let server = try await ScriptedServer.start(Self.slow { _ in .hours(1) })
         let bench = try DeliveryBench(port: server.port)
         // One write with its dot, far more than the peer's kernel takes.
@@ -128,7 +164,7 @@ struct FinalDotTests {
         #expect(verdict.kind == .deferred)
         #expect(verdict.reply.lines[0].contains("lost connection"))
         #expect(verdict.reply.lines[0].contains("more than once"))
-        // Nobody's time-out but the kernel's: that of the final dot is ten minutes.
+        // The guard has ended it: the time-out of the final dot is ten minutes.
         #expect(NIODeadline.now() - begun >= .seconds(1))
         #expect(server.seen.messages.isEmpty)
         try await bench.stop()

@@ -195,8 +195,8 @@ package enum Catalogue {
             ).needsRestart,
             Key(
                 "dot_guard", .duration("100ms", to: "30s"), \.dotGuard,
-                "Lease time that must remain before the final dot is sent. The connection is "
-                    + "closed if TCP does not acknowledge the dot within this time."
+                "Lease time that must remain before the final dot is sent. TCP then has at least "
+                    + "this long to deliver the dot, and up to 30s while the session is renewed."
             ).needsRestart,
         ]
     }

@@ -107,6 +107,10 @@ package final class DeliveryLeases: LeaseSource {
 
     package var dotGuard: Duration? { self.node.lease.dotGuard }
 
+    package func leaseTime(of delivery: LeasedDelivery) -> Duration {
+        self.node.lease.timeLeft(of: delivery.session)
+    }
+
     package func readBody(
         of message: QueueID, on loop: any EventLoop,
         _ answer: @escaping (Result<MessageBody, BodyReadError>) -> Void

@@ -61,17 +61,23 @@ final class SessionLease: @unchecked Sendable {
         self.context.shared.lapsesAt.store(0, ordering: .relaxed)
     }
 
-    /// Called on any thread just before a final dot. The session is checked to prevent this race:
+    /// Called on any thread just before a final dot.
+    func mayFinish(of session: SessionID) -> Bool {
+        let left = self.timeLeft(of: session)
+        return left > .zero && left >= self.dotTime
+    }
+
+    /// Called on any thread. The session is checked to prevent this race:
     /// 1 The node session that leased the delivery expires; a new one is opened and renewed.
     /// 2 The delivery is leased to another node.
     /// 3 The local attempt reaches its final dot, which must not be sent (invariant 6).
-    func mayFinish(of session: SessionID) -> Bool {
+    func timeLeft(of session: SessionID) -> Duration {
         // Load the deadline first: the session read next is then the matching one or a later one.
         let lapses = Instant(nanoseconds: self.context.shared.lapsesAt.load(ordering: .acquiring))
         guard self.context.shared.renewedSession.load(ordering: .relaxed) == session.raw else {
-            return false
+            return .zero
         }
-        return SystemClock.bootTime() + self.dotTime <= lapses
+        return max(.zero, lapses - SystemClock.bootTime())
     }
 
     /// Called on any thread before a transaction, to avoid starting one that could not finish.

@@ -118,9 +118,12 @@ package protocol LeaseSource: AnyObject, ProblemSink {
     /// session, with at least the guard time (G) left.
     func mayFinish(_ delivery: LeasedDelivery) -> Bool
 
-    /// How long a final dot may remain unacknowledged. Nil while this is the only node, since no
-    /// other node can take over the lease (Docs/Internals/Consensus.md#leases).
+    /// The guard time (G). Nil while this is the only node, since no other node can take over the
+    /// lease (Docs/Internals/Consensus.md#final-dot).
     var dotGuard: Duration? { get }
+
+    /// How long this delivery's lease holds without another renewal; zero if it has lapsed.
+    func leaseTime(of delivery: LeasedDelivery) -> Duration
 
     /// The node session timeout (T): how long a lease may wait for a connection share.
     var sessionTimeout: Duration { get }

@@ -7,8 +7,8 @@
 //
 // The final dot must never be in flight while another node holds the lease (invariant 6, and
 // Docs/Internals/Consensus.md#leases). So the node confirms the lease right before the final write,
-// and guarantees it for at least G, the guard time. The kernel aborts the connection if it gets no
-// ACK for G. This requires that G starts with the dot:
+// and the kernel aborts the connection if it gets no ACK while the lease lasts (`DotGuard`). This
+// requires that the kernel's timeout starts with the dot:
 //   small message  DATA was the last write and 354 has arrived, so the peer has all earlier bytes.
 //   BDAT           every earlier command has been answered, so the same holds.
 //   large message  slices were written after 354, so TCP_INFO is polled until nothing is unsent or
@@ -94,6 +94,8 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
     private var isWritingSlices = false
     /// The TCP user timeout is set for the final write.
     private var isDotGuarded = false
+    /// Nil once the final write is known to be acknowledged.
+    private var dot: DotGuard?
     /// Created for the first guarded dot.
     private var userTimeout: UserTimeout?
 
@@ -381,7 +383,7 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
         else { return false }
         let end = self.out.readableBytes - self.session.bytesAfterChunk
         self.record.content = end - content.loadedBytes..<end
-        if let time = self.dotGuard { self.guardDot(for: time) }
+        self.guardDot(of: lease)
         return true
     }
 
@@ -514,7 +516,7 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
             self.cut()
             return
         }
-        if let time = self.dotGuard { self.guardDot(for: time) }
+        self.guardDot(of: lease)
         self.out.reserveCapacity(minimumWritableBytes: outgoing.bytes + outgoing.bytes / 64 + 512)
         let start = self.out.readableBytes
         for part in outgoing.parts { outgoing.stuffer.copy(part, into: &self.out) }
@@ -524,9 +526,34 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
         self.rearm()
     }
 
+    /// Call after `mayFinish`, which has guaranteed the guard time.
+    private func guardDot(of lease: Lease) {
+        guard let least = self.dotGuard else { return }
+        let now = self.owner.now
+        let leaseTime = max(least, self.owner.leaseSource.leaseTime(of: lease.delivery))
+        let dot = DotGuard(writtenAt: now, leaseTime: leaseTime)
+        self.dot = dot
+        self.setUserTimeout(dot.timeout)
+    }
+
+    /// Lets an unacknowledged final write profit from the renewals of its lease.
+    private func checkDot(_ now: NIODeadline) {
+        guard var dot = self.dot.take(), let lease = self.current?.lease,
+            self.context?.channel.transmitState()?.isIdle == false
+        else { return }
+        if dot.extend(now, leaseTime: self.owner.leaseSource.leaseTime(of: lease.delivery)) {
+            self.dot = dot
+            self.setUserTimeout(dot.timeout)
+        } else {
+            // The kernel alone could wait longer, since each partial ACK restarts its timeout.
+            self.blame.reportLoss(of: lease)
+            self.cut()
+        }
+    }
+
     /// Sets the TCP user timeout (RFC 5482). Zero restores the kernel's default, which applies to
     /// everything except the final write.
-    private func guardDot(for timeout: Duration) {
+    private func setUserTimeout(_ timeout: Duration) {
         self.isDotGuarded = timeout > .zero
         if self.userTimeout == nil, let context = self.context {
             self.userTimeout = UserTimeout(of: context.channel)
@@ -543,7 +570,8 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
         // Still set if the host refused the message before its content was sent.
         self.loader.release()
         // The final reply proves that the peer received the whole final write.
-        if self.isDotGuarded { self.guardDot(for: .zero) }
+        if self.isDotGuarded { self.setUserTimeout(.zero) }
+        self.dot = nil
         self.idleSince = self.owner.now
         self.sendingIP.times.finished(after: self.idleSince - self.contact.begunAt)
         if self.session.isUnderTLS { self.owner.plaintextFallback.answered(self.host.address) }
@@ -705,6 +733,7 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
     func check(_ now: NIODeadline) {
         if let proxy = self.contact.proxy { self.checkIfSilent(proxy, now) }
         self.checkForLoss(now)
+        self.checkDot(now)
         guard now >= self.deadline, !self.hasEnded else { return }
         if self.isIdle {
             self.quit()
@@ -730,13 +759,13 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
     private func checkForLoss(_ now: NIODeadline) {
         guard self.state == .busy, now - self.contact.begunAt >= .seconds(1),
             let lease = self.current?.lease, lease.opinion.isWanted,
-            !lease.opinion.hasStalledElsewhere, lease.path != nil,
-            self.session.stage != .finalDot, self.host.socket == nil,
+            !lease.opinion.hasStalledElsewhere, lease.path != nil, self.host.socket == nil,
             let state = self.context?.channel.transmitState(),
             self.losses.isLost(state, deadline: self.deadline, now)
         else { return }
-        // Without its final dot, the host has no message.
-        if self.blame.reportLoss(of: lease) { self.cut() }
+        self.losses = LossDetector()
+        // Without its final dot, the host has no message. With it, waiting may prevent a duplicate.
+        if self.blame.reportLoss(of: lease), self.session.stage != .finalDot { self.cut() }
     }
 
     // MARK: - Reading and writing

@@ -40,6 +40,7 @@ final class NoLeases: LeaseSource {
         self.ended == nil ? .ended : .holds
     }
     func mayFinish(_ delivery: LeasedDelivery) -> Bool { self.ended != nil }
+    func leaseTime(of delivery: LeasedDelivery) -> Duration { .zero }
 
     func routesEntirely(
         _ group: String, to destination: String, by table: RouteTable, on loop: any EventLoop,

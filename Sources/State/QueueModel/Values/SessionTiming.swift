@@ -42,7 +42,7 @@ package struct SessionTiming: Hashable, Sendable {
     package var leaderTimeout: Duration { self.timeout.scaled(permille: 1000 + self.driftPermille) }
 
     /// By default, a node that is only silent keeps its leases for this long after its session has
-    /// expired. It then survives a fault of 25 s, and a lost machine's mail moves within 35 s.
+    /// expired. It then survives a fault of 20 s, and a lost machine's mail moves within 35 s.
     package static let silence = Duration.seconds(27)
 
     /// A holder without renewals waits this long for the answers to its final dots, measured like

@@ -3,6 +3,7 @@
 // Checked   Docs/Internals/Architecture.md, invariant 17.
 
 import Cluster
+import Delivery
 import Primitives
 import Replication
 
@@ -30,7 +31,9 @@ extension SimulationRun {
         }
         _ = self.run(world, for: Self.graceTime) { false }
         let fault = "\(sickness) at \(node.name)"
-        self.expectProgress(truth, despite: fault)
+        // The node cannot know whether a final write has arrived, so it waits for TCP.
+        let delay = sickness == .largePacketsLost ? DotGuard.timeoutMax : .zero
+        self.expectProgress(truth, despite: fault, within: Self.deliveryTime + delay)
         truth.check(17, !sickness.forbidsLeading || !node.leads, "it leads despite \(fault)")
         world.set(nil, of: node)
         let dots = truth.dotCounts[node.name]
@@ -40,13 +43,13 @@ extension SimulationRun {
         self.wait(truth, 10, "clients wait after \(fault)") { clients.allSatisfy(\.isIdle) }
     }
 
-    private func expectProgress(_ truth: Truth, despite fault: String) {
+    private func expectProgress(_ truth: Truth, despite fault: String, within time: Duration) {
         let first = truth.promised.count
         self.wait(truth, 17, "no mail is taken with \(fault)") {
             truth.promised.count >= first + Self.checkedMessages
         }
         let places = truth.promised.compactMap { truth.places[$0] }
-        let hasEnded = self.run(truth.world, for: Self.deliveryTime) {
+        let hasEnded = self.run(truth.world, for: time) {
             places.allSatisfy { truth.mail[$0].isFinished }
         }
         truth.check(17, hasEnded, "mail waits with \(fault): \(truth.unrest)")

@@ -46,19 +46,23 @@ final class HostSession: ChannelInboundHandler {
         servers.whenDialled(self)
         servers.truth.connectionBegan(self)
         near.whenReleased = { servers.truth.connectionEnded(self) }
-        near.whenFlushed = { [unowned near] in self.watch($0, guardedFor: near.userTimeout) }
+        near.whenFlushed = { [unowned near] in self.watch($0, from: near) }
     }
 
     var isAtBackup: Bool { self.domain.hasPrefix("backup.") }
     private var world: World { self.servers.truth.world }
 
     /// Returns the extra time that the bytes spend on the way.
-    private func watch(_ bytes: ByteBuffer, guardedFor timeout: Duration?) -> Duration {
+    private func watch(_ bytes: ByteBuffer, from near: SimulatedChannel) -> Duration {
         self.written?.writeImmutableBuffer(bytes)
         guard let content = self.written, Self.isWhole(content) else { return .zero }
         self.written = nil
-        self.dotWrittenAt = self.world.timeline.now
-        self.servers.truth.dotWritten(content, in: self, guardedFor: timeout)
+        let now = self.world.timeline.now
+        self.dotWrittenAt = now
+        self.servers.truth.dotWritten(content, in: self, isGuarded: near.userTimeout != nil)
+        near.afterUserTimeout {
+            if self.dotWrittenAt == now { self.servers.truth.dotArrived(in: self) }
+        }
         return self.servers.dotDelay()
     }
 

@@ -137,6 +137,21 @@ final class SimulatedChannel: Channel, ChannelCore, @unchecked Sendable {
         outgoing.send(.bytes(whole), written, delay: self.whenFlushed?(whole) ?? .zero)
     }
 
+    /// Calls `expire` when the user timeout has passed, if it is still set. Like the kernel, this
+    /// follows later changes of the timeout, and goes on while the process is paused.
+    func afterUserTimeout(_ expire: @escaping () -> Void) {
+        guard self.userTimeout != nil else { return }
+        let (clock, timeline) = (self.process.clock, self.process.timeline)
+        let start = clock.reading(at: timeline.now)
+        func look() {
+            guard let timeout = self.userTimeout else { return }
+            let end = clock.time(at: start + timeout)
+            guard timeline.now < end else { return expire() }
+            timeline.plan(at: end) { look() }
+        }
+        look()
+    }
+
     func close0(error: any Error, mode: CloseMode, promise: EventLoopPromise<Void>?) {
         guard self.isOpen else {
             promise?.fail(ChannelError.alreadyClosed)

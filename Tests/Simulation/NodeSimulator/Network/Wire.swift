@@ -52,14 +52,14 @@ final class Wire {
             self.due += 1
             self.arrive()
         }
-        if let timeout = self.from.userTimeout { self.giveUp(after: timeout) }
+        if self.from.userTimeout != nil { self.giveUpLater() }
         if isTaken { promise?.succeed() }
     }
 
     /// Ends the connection unless all that was sent until now arrives in time (RFC 5482).
-    private func giveUp(after timeout: Duration) {
+    private func giveUpLater() {
         let sent = self.arrived + self.underWay.count
-        self.network.timeline.plan(in: timeout) {
+        self.from.afterUserTimeout {
             guard self.arrived < sent, !self.isCut else { return }
             self.reset()
             if self.from.isOpen { self.from.take(.timeout) }

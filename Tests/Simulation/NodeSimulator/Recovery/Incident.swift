@@ -23,7 +23,8 @@ package enum Incident: String, CaseIterable, Sendable {
     case connectionLimit
     case deferrals, lostVerdicts
 
-    /// Such an incident of up to 25 s must not cause a duplicate.
+    /// Such an incident of up to 25 s must not cause a duplicate. The manual promises only 20 s,
+    /// because real nodes need longer to return.
     var isHarmless: Bool {
         [.pause, .freeze, .isolate, .rollingRestart, .hostDown, .hostSilent, .busyOnce, .busy]
             .contains(self)

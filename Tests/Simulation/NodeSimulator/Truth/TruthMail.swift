@@ -64,8 +64,8 @@ extension Truth {
         return recipients.indices.filter { addresses.contains(recipients[$0].address) }
     }
 
-    /// - Parameter timeout: how long the dot may be on its way.
-    func dotWritten(_ content: ByteBuffer, in session: HostSession, guardedFor timeout: Duration?) {
+    /// - Parameter isGuarded: a timeout limits how long the dot may be on its way.
+    func dotWritten(_ content: ByteBuffer, in session: HostSession, isGuarded: Bool) {
         guard let place = self.place(ofContent: content),
             let node = self.nodes.first(where: { $0.name == session.node })
         else { return }
@@ -76,7 +76,7 @@ extension Truth {
         self.world.note("\(node.name) writes the dot of \(name)")
         self.dotCounts[node.name, default: 0] += 1
         self.checkTime(ofDot: id)
-        self.check(6, timeout != nil || self.nodes.count == 1, "the dot of \(name) has no guard")
+        self.check(6, isGuarded || self.nodes.count == 1, "the dot of \(name) has no guard")
         guard !node.hasStaleClock else { return }
         // Stricter than the invariant: nobody else may even have the permission.
         if let holder = self.queue.holder(of: id) {
@@ -88,11 +88,6 @@ extension Truth {
             self.fail(6, "\(node.name) and \(other.session.node) send \(name) at once")
         }
         self.dots.append((id, session))
-        guard let timeout else { return }
-        let writtenAt = session.dotWrittenAt
-        self.world.timeline.plan(in: timeout) {
-            if session.dotWrittenAt == writtenAt { self.dotArrived(in: session) }
-        }
     }
 
     /// The connection's final dot is no longer on its way.

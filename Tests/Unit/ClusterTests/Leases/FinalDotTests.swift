@@ -41,6 +41,8 @@ struct FinalDotTests {
                 body: delivery.body, origin: delivery.origin, feedback: delivery.feedback,
                 logIndex: delivery.logIndex)
             #expect(!running.deliveryLeases.mayFinish(earlier))
+            #expect(running.deliveryLeases.leaseTime(of: earlier) == .zero)
+            #expect(running.deliveryLeases.leaseTime(of: delivery) > .seconds(3000))
         }
     }
 

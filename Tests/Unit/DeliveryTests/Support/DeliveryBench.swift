@@ -40,6 +40,7 @@ final class NotingLeaseSource: LeaseSource {
         var mayFinish = true
         /// As in a cluster; nil: as on a node that is alone.
         var dotGuard: Duration? = LeaseClock.guardTime
+        var leaseTime = Duration.zero
         var validity = LeaseValidity.holds
         var sessionTimeout = Duration.seconds(4)
         /// Connections that are taken and not returned.
@@ -125,6 +126,7 @@ final class NotingLeaseSource: LeaseSource {
         }
     }
     var dotGuard: Duration? { self.rules.withLock { $0.dotGuard } }
+    func leaseTime(of delivery: LeasedDelivery) -> Duration { self.rules.withLock { $0.leaseTime } }
     var sessionTimeout: Duration { self.rules.withLock { $0.sessionTimeout } }
     func readBody(
         of message: Primitives.QueueID, on loop: any EventLoop,
