@@ -22,7 +22,7 @@ SIZES = {
     "domains": (int, "domains: of the tests with many"),
     "events": (int, "history, console: the length of a long history"),
     "examples": (int, "openapi: the requests for each endpoint"),
-    "kills": (int, "history, statistics: how often nodes are killed"),
+    "kills": (int, "crashes, history, statistics: how often nodes are killed"),
     "messages": (int, "feedback: of one burst; suppression: of one issue"),
     "minutes": (float, "crashes, history: how long nodes are killed"),
     "nodes": (int, "console: 1 or 3, for test_figures"),
