@@ -3,7 +3,8 @@
 //
 // Clients try every node and note each `250`, a sink notes each arrival. One fault after the other
 // meets the cluster while mail flows; after each it must take mail again and heal. At the end every
-// promise has arrived, and arrivals beyond a marker's first are at most what the cluster counted.
+// promise has arrived, and the cluster has counted all that it has repeated. Clients resend what
+// gets no `250`, so a reader may also see a message that was queued twice (the column "requeued").
 //
 // Limits    the short faults once, in a random order; all in a long run. All of them N times:
 //           POSTHOUSE_CLUSTER_ROUNDS=N. Drawn until the time is over: POSTHOUSE_CLUSTER_MINUTES=60.
@@ -113,8 +114,8 @@ extension ProcessTests {
         /// One line for each fault, of all times that it was met.
         private static func table(_ records: [FaultRecord], _ parts: [LedgerVerdict]) -> String {
             let heads = [
-                "times", "accepted", "lost", "repeated", "counted", "silence s", "refused",
-                "seconds",
+                "times", "accepted", "lost", "requeued", "repeated", "counted", "silence s",
+                "refused", "seconds",
             ]
             var text = Self.row("fault", heads)
             for fault in Fault.allCases {
@@ -130,7 +131,8 @@ extension ProcessTests {
                     fault.rawValue,
                     [
                         "\(places.count)", sum { parts[$0].accepted }, sum { parts[$0].lost.count },
-                        sum { parts[$0].repeated }, sum { records[$0].counted },
+                        sum { parts[$0].queuedTwice }, sum { parts[$0].repeated },
+                        sum { records[$0].counted },
                         longest { records[$0].silence }, sum { records[$0].refusals },
                         longest { records[$0].seconds },
                     ])

@@ -2,8 +2,8 @@
 //
 // Method    roaming clients try one node after the other until one takes their message, as a good
 //           client does; a resident stays with one node, and measures how long that one gives no
-//           `250`. A message that was cut off or refused is not sent again: the next one has
-//           another marker, so that what arrives twice was repeated by the cluster alone.
+//           `250`. Both kinds send the same bytes again after a 4xx or without a reply. The queue
+//           ids of two arrivals tell whether the message was queued twice or repeated.
 // Rate      a fault repeats the deliveries that are under way, and a faster program has more of
 //           those. To compare two programs, give both the same load with POSTHOUSE_CLUSTER_RATE.
 // Limits    a roaming client waits longer than a node holds a reply back (`commit_timeout`).
@@ -29,10 +29,12 @@ struct NodeWatch: Sendable {
 
 /// What the clients were promised.
 struct ClusterPromises: Sendable {
-    /// Markers, with the part of the story in which they were sent.
+    /// Markers, with the part of the story in which they were first sent.
     var accepted: [String: Int] = [:]
     /// Sent up to the dot, without an answer or with a 4xx: these may arrive or not.
     var unpromised: [String: Int] = [:]
+    /// How often each marker was sent again.
+    var resends: [String: Int] = [:]
     /// What is noted now belongs to this part.
     var part = 0
     /// When each part began.
@@ -52,6 +54,12 @@ struct ClusterPromises: Sendable {
 }
 
 final class LedgerClients: Sendable {
+    private struct Message {
+        let marker: String
+        let recipient: String
+        let content: String
+    }
+
     /// The pause of a resident between two messages.
     private static let restSeconds = 0.03
     private static let roamingSeconds = 15.0
@@ -80,8 +88,9 @@ final class LedgerClients: Sendable {
         var turn = start
         var count = 0
         var due = now()
+        var unanswered: Message?
         while self.mayBegin() {
-            let marker = "\(name)-\(count)"
+            let marker = unanswered?.marker ?? "\(name)-\(count)"
             count += 1
             do {
                 if client == nil || (home == nil && count % 20 == 0) {
@@ -100,10 +109,16 @@ final class LedgerClients: Sendable {
                         throw Failure("\(banner)")
                     }
                 }
-                self.promises.with { $0.unpromised[marker] = $0.part }
-                let bytes = home == nil && count % 50 == 0 ? 100_000 : 1500
-                let to = self.promises.with { "rcpt@\($0.domain)" }
-                let reply = try client?.send(to: [to], MailClient.message(marker, bytes: bytes))
+                let message: Message
+                if let unanswered {
+                    message = unanswered
+                    self.promises.with { $0.resends[marker, default: 0] += 1 }
+                } else {
+                    message = self.compose(marker, isLarge: home == nil && count % 50 == 0)
+                }
+                unanswered = message
+                let reply = try client?.send(to: [message.recipient], message.content)
+                if let reply, reply.code / 100 != 4 { unanswered = nil }
                 self.note(reply, marker, at: turn, isHome: home != nil)
                 if reply?.code != 250 { client = nil }
             } catch {
@@ -125,6 +140,17 @@ final class LedgerClients: Sendable {
             if rest > 0 { _ = self.promises.wait(seconds: rest) { $0.isOver ? true : nil } }
         }
         self.promises.with { $0.ended += 1 }
+    }
+
+    /// Only a message with a current `Date` can be recognized when it is sent again.
+    private func compose(_ marker: String, isLarge: Bool) -> Message {
+        let domain = self.promises.with { promises in
+            promises.unpromised[marker] = promises.part
+            return promises.domain
+        }
+        let content = MailClient.message(
+            marker, bytes: isLarge ? 100_000 : 1500, date: MailClient.currentDate)
+        return Message(marker: marker, recipient: "rcpt@\(domain)", content: content)
     }
 
     /// Waits while messages are held back; false: it is over.
@@ -218,14 +244,13 @@ final class LedgerClients: Sendable {
     }
 
     /// What became of the promises, for the whole and for each part: what was promised in it, and
-    /// what was repeated in it, whenever it had been promised.
+    /// what arrived again in it, whenever it had been promised.
     ///
     /// - Parameter parts: their number.
     func verdict(_ sink: Sink, possible: Int, parts: Int) -> (whole: LedgerVerdict, [LedgerVerdict])
     {
         let promises = self.promises.current
-        var arrivals: [String: [Double]] = [:]
-        for arrival in sink.accepted { arrivals[arrival.marker, default: []].append(arrival.at) }
+        let arrivals = Dictionary(grouping: sink.accepted, by: \.marker)
         var all = [LedgerVerdict](repeating: LedgerVerdict(), count: parts)
         var whole = LedgerVerdict()
         whole.possible = possible
@@ -233,16 +258,27 @@ final class LedgerClients: Sendable {
             all[part].accepted += 1
             if arrivals[marker] == nil { all[part].lost.append(marker) }
         }
-        for (marker, times) in arrivals.sorted(by: { $0.key < $1.key }) {
+        for (marker, copies) in arrivals.sorted(by: { $0.key < $1.key }) {
             if promises.accepted[marker] == nil, promises.unpromised[marker] == nil {
                 whole.strangers.append(marker)
                 continue
             }
-            for at in times.sorted().dropFirst() {
-                let part = promises.begins.lastIndex { $0 <= at } ?? 0
-                all[min(part, parts - 1)].repeated += 1
+            guard copies.count > 1 else { continue }
+            var ids: Set<Substring?> = []
+            for copy in copies.sorted(by: { $0.at < $1.at }) {
+                let part = min(promises.begins.lastIndex { $0 <= copy.at } ?? 0, parts - 1)
+                if !ids.insert(copy.queueID).inserted {
+                    all[part].repeated += 1
+                } else if ids.count > 1 {
+                    all[part].queuedTwice += 1
+                }
+            }
+            if ids.count > 1 + promises.resends[marker, default: 0] {
+                whole.strangers.append(marker)
             }
         }
+        whole.resent = promises.resends.count
+        whole.queuedTwice = all.reduce(0) { $0 + $1.queuedTwice }
         whole.accepted = promises.accepted.count
         whole.lost = all.flatMap(\.lost)
         whole.repeated = all.reduce(0) { $0 + $1.repeated }
@@ -253,14 +289,21 @@ final class LedgerClients: Sendable {
 struct LedgerVerdict: CustomStringConvertible {
     var accepted = 0
     var lost: [String] = []
+    /// Messages that clients have sent again.
+    var resent = 0
+    /// Further arrivals under a new queue id: a client's retry was not recognized.
+    var queuedTwice = 0
+    /// Further arrivals under the same queue id.
     var repeated = 0
     /// What the cluster says may have been repeated.
     var possible = 0
-    /// Arrived, and sent by no client of ours.
+    /// Arrived, and sent by no client of ours, or under more queue ids than it was sent.
     var strangers: [String] = []
 
     var description: String {
         "accepted \(self.accepted), lost \(self.lost.count) \(self.lost.prefix(5)), "
-            + "repeated \(self.repeated), counted \(self.possible)"
+            + "resent \(self.resent), duplicates \(self.queuedTwice + self.repeated): "
+            + "queued twice \(self.queuedTwice), repeated \(self.repeated), "
+            + "counted \(self.possible)"
     }
 }

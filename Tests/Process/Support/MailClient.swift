@@ -73,11 +73,23 @@ final class MailClient {
             .map { $0.hasPrefix(".") ? "." + $0 : String($0) }.joined(separator: "\r\n")
     }
 
-    static func message(_ marker: String, bytes: Int = 400) -> String {
+    /// The present time, as the field `Date` has it.
+    static var currentDate: String {
+        var seconds = time(nil)
+        var parts = tm()
+        gmtime_r(&seconds, &parts)
+        var text = [UInt8](repeating: 0, count: 40)
+        let count = strftime(&text, text.count, "%a, %d %b %Y %H:%M:%S +0000", &parts)
+        return String(decoding: text[..<count], as: UTF8.self)
+    }
+
+    static func message(
+        _ marker: String, bytes: Int = 400, date: String = "Mon, 23 Nov 2026 12:00:00 +0000"
+    ) -> String {
         let line = "The quick brown fox jumps over the lazy dog and comes back to it.\r\n"
         let body = String(repeating: line, count: max(1, bytes / line.utf8.count))
         return "From: sender@client.example\r\nTo: rcpt@dest.example\r\nSubject: \(marker)\r\n"
             + "Message-ID: <\(marker)@client.example>\r\n"
-            + "Date: Mon, 23 Nov 2026 12:00:00 +0000\r\nX-Marker: \(marker)\r\n\r\n" + body
+            + "Date: \(date)\r\nX-Marker: \(marker)\r\n\r\n" + body
     }
 }

@@ -22,6 +22,12 @@ struct Arrival: Sendable {
     }
 
     var marker: String { self.header("X-Marker") ?? "" }
+
+    /// The relay's `Received` field is the first one, and names the queue id.
+    var queueID: Substring? {
+        self.content.split(whereSeparator: { $0.isWhitespace || $0 == ";" })
+            .drop { $0 != "id" }.dropFirst().first
+    }
 }
 
 final class Sink: Sendable {
