@@ -7,6 +7,7 @@
 // Gives     the worst that a disk may do then: a write that fails has left the first half of its
 //           bytes; a sync that fails has lost all that was written to the file since its last
 //           sync, and the old bytes are back.
+// Spares    the history, whose failure must not end the process.
 // Use       cc -O2 -shared -fPIC -o fault.so fault.c; LD_PRELOAD=fault.so PROGRAM (64 bits only).
 // Never     undoes the growth of a file, nor sees mapped memory, write and ftruncate.
 
@@ -53,15 +54,14 @@ __attribute__((constructor)) static void read_settings(void) {
 // Under the lock, as all below.
 static int is_faulty(int is_sync, int file, int counts) {
     if (is_sync != fails_syncs) return 0;
-    if (fault_path != NULL) {
-        char link[64];
-        char path[4096];
-        snprintf(link, sizeof link, "/proc/self/fd/%d", file);
-        ssize_t count = readlink(link, path, sizeof path - 1);
-        if (count < 0) return 0;
-        path[count] = 0;
-        if (strstr(path, fault_path) == NULL) return 0;
-    }
+    char link[64];
+    char path[4096];
+    snprintf(link, sizeof link, "/proc/self/fd/%d", file);
+    ssize_t count = readlink(link, path, sizeof path - 1);
+    if (count < 0) return 0;
+    path[count] = 0;
+    if (strstr(path, "/history") != NULL) return 0;
+    if (fault_path != NULL && strstr(path, fault_path) == NULL) return 0;
     calls += counts;
     return fails_once ? counts && calls == fault_at : calls >= fault_at;
 }
