@@ -33,6 +33,14 @@ struct SimulatedClusterTests {
         #expect(lines.allSatisfy { $0.contains("overlapped") })
     }
 
+    @Test func `a retry is delivered once, and a deliberate repeat again`() throws {
+        let seeds = ["--seeds", "1..\(Campaign.size(short: 6, long: 100))", "--jobs", "1"]
+        let line = try #require(
+            try self.tool.lines(seeds + ["--seconds", "20", "--faults", "kill,ambush"]).last)
+        let parts = ["broken 0:", "deliberate ", "absorbed ", "retriesAfterLostReply "]
+        #expect(parts.allSatisfy(line.contains))
+    }
+
     @Test func `mail goes neither early nor late under faults`() throws {
         let lines = try self.tool.lines(["--seeds", "14..23", "--jobs", "1", "--seconds", "20"])
         #expect(lines.allSatisfy { $0.contains("broken 0:") && $0.contains("limitsReached") })
@@ -98,5 +106,6 @@ struct SimulatedClusterTests {
         let lines = try self.tool.lines(["--seeds", "3..3", "--seconds", "10", "--faults", "none"])
         #expect(lines.count == 1)
         #expect(lines.allSatisfy { $0.contains("sound") && $0.contains("repeats 0") })
+        #expect(lines.allSatisfy { !$0.contains("absorbed") })
     }
 }

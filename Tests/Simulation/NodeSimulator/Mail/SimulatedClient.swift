@@ -1,6 +1,8 @@
 // SimulatedClient.swift - sends one message after the other, each until it is taken or given up.
 //
 // Faults    it loses its patience, and knows then as little of its message as when the node ends.
+//           Some of its connections are reset before the 250. Each try has the same bytes.
+// Repeats   it also sends some messages again on purpose, after their 250.
 
 import MailQueue
 import Networking
@@ -11,13 +13,13 @@ import SMTP
 /// Touched by whoever has the timeline's turn.
 final class SimulatedClient {
     private static let triesMax = 8
-    private static let timeout = Duration.seconds(20)
+    static let timeout = Duration.seconds(20)
     private let world: World
     private let truth: Truth
     private let nodes: [SimulatedNode]
     private let servers: MailServers
     private let interval: Duration
-    /// Its mail has neither times nor an account.
+    /// Its mail has no times, account or fingerprint, and it repeats nothing on purpose.
     private let isPlain: Bool
     private var current: ClientMessage?
     /// How often the current message was tried.
@@ -60,7 +62,8 @@ final class SimulatedClient {
             guard !self.isQuiet else { return }
             let bytes = self.world.mail.next()
             self.current = ClientMessage(
-                bytes: bytes, content: MailLedger.key(of: bytes), envelope: self.envelope())
+                bytes: bytes, content: MailLedger.key(of: bytes), envelope: self.envelope(),
+                isRecognizable: !self.isPlain && self.world.chance(800))
             self.tries = 0
             self.send()
         }
@@ -108,7 +111,7 @@ final class SimulatedClient {
     }
 
     private func send() {
-        guard let message = self.current else { return }
+        guard var message = self.current else { return }
         guard self.tries < Self.triesMax else {
             self.current = nil
             return self.begin()
@@ -117,6 +120,8 @@ final class SimulatedClient {
         self.lastTry += 1
         let this = self.lastTry
         self.awaited = this
+        let hasFaults = !self.truth.scenario.means.isEmpty
+        message.losesReply = message.isRecognizable && hasFaults && self.world.chance(30)
         let isSent = self.world.pick(self.nodes).send(message) { self.answered($0, this) }
         if !isSent { return self.answered(.refused, this) }
         self.world.timeline.plan(in: Self.timeout) { self.answered(.cut, this) }
@@ -127,6 +132,10 @@ final class SimulatedClient {
         guard let message = self.current, self.awaited == number else { return }
         self.awaited = nil
         switch answer {
+        case .accepted where message.isRecognizable && !self.isQuiet && self.world.chance(100):
+            self.truth.repeats.deliberate[message.content, default: 0] += 1
+            self.truth.count(.deliberate)
+            self.tries = 0
         case .accepted:
             self.current = nil
             return self.begin()

@@ -10,12 +10,16 @@ import NodeAPI
 import Primitives
 import SMTP
 
-/// What a client sends; the same in each of its tries.
+/// What a client sends. Only `losesReply` differs between its tries.
 struct ClientMessage {
     var bytes: ByteBuffer
     /// See `MailLedger.key`.
     var content: UInt64
     var envelope: Envelope
+    /// It has its own `Message-ID` and a current `Date`, so the queue can recognize a retry.
+    var isRecognizable = false
+    /// The connection is reset before the 250 is written.
+    var losesReply = false
 }
 
 /// `@unchecked Sendable`: confined to the loop of the node's process.
@@ -23,11 +27,13 @@ final class SimulatedTransaction: @unchecked Sendable {
     enum Answer {
         case accepted(QueueID)
         case refused
-        /// The process has ended before it said anything.
+        /// The process has ended before it said anything, or the connection has.
         case cut
     }
     private static let pieceBytes = 16 << 10
     let message: ClientMessage
+    /// The client hangs up at this time.
+    private let deadline: Instant
     private let node: RunningNode
     private let truth: Truth
     private let loop: VirtualLoop
@@ -44,6 +50,7 @@ final class SimulatedTransaction: @unchecked Sendable {
         answer: @escaping (Answer) -> Void
     ) {
         self.message = message
+        self.deadline = truth.world.timeline.now + SimulatedClient.timeout
         self.node = node
         self.truth = truth
         self.loop = loop
@@ -70,6 +77,9 @@ final class SimulatedTransaction: @unchecked Sendable {
             guard body.append(piece) else { return }
         }
         self.isWhole = true
+        if self.message.isRecognizable {
+            body.recognize(by: Fingerprint(high: self.message.content, low: 0, isFresh: true))
+        }
         body.finish(
             envelope: self.message.envelope,
             destinations: self.message.envelope.recipients.map {
@@ -79,12 +89,21 @@ final class SimulatedTransaction: @unchecked Sendable {
         ) { verdict in
             guard !self.isOver else { return }
             switch verdict {
-            case .accepted(let queueID):
-                self.truth.accepted(queueID, self.message)
-                self.end(.accepted(queueID))
+            case .accepted(let queueID): self.accept(queueID)
+            case .repeated: self.truth.fail(1, "a message without a key is taken for another")
             case .refused: self.end(.refused)
             }
         }
+    }
+
+    private func accept(_ queueID: QueueID) {
+        self.truth.accepted(queueID, self.message)
+        guard !self.message.losesReply, self.truth.world.timeline.now < self.deadline else {
+            self.node.intake.noteUnanswered(queueID)
+            return self.end(.cut)
+        }
+        self.truth.repeats.heard.insert(queueID)
+        self.end(.accepted(queueID))
     }
 
     private func head(_ queueID: QueueID) -> ByteBuffer {
@@ -104,7 +123,11 @@ final class SimulatedTransaction: @unchecked Sendable {
         self.end(.refused)
     }
 
-    func cut() { self.end(.cut) }
+    /// The process has ended.
+    func cut() {
+        if !self.isOver, let queueID = self.queueID { self.truth.repeats.cut.insert(queueID) }
+        self.end(.cut)
+    }
 
     private func end(_ answer: Answer) {
         guard let told = self.answer else { return }

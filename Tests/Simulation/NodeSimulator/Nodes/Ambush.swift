@@ -15,6 +15,8 @@ final class Ambush {
     /// The next command of each of these kinds sets it off.
     private var armed: [Command.Kind] = []
     private var awaitsLeader = false
+    /// Kills the node with this name, and starts it again later.
+    var kill: (String) -> Void = { _ in }
 
     init(_ truth: Truth) {
         self.world = truth.world
@@ -47,12 +49,16 @@ final class Ambush {
         }
     }
 
-    /// Cuts off the node that the command concerns.
+    /// Cuts off the node that the command concerns, or kills it before its client has the 250.
     func committed(_ command: Command) {
         guard let place = self.armed.firstIndex(of: command.action.kind),
             let victim = self.node(of: command)
         else { return }
         self.armed.remove(at: place)
+        if command.action.kind == .enqueue, self.world.chance(300) {
+            self.world.timeline.plan(in: .zero) { self.kill(victim) }
+            return
+        }
         // Its session survives the short ones. After the long ones its leases have gone to others.
         let timeout = self.truth.scenario.sessionTime
         let time = self.world.draw(timeout / 2, self.world.pick([timeout, timeout + .seconds(8)]))

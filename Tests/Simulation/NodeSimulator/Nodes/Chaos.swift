@@ -64,6 +64,9 @@ final class Chaos {
         self.sessionTime = truth.scenario.sessionTime
         self.lowWaterBytes = truth.scenario.storage.lowWaterBytes
         for node in nodes { node.whenEnded = { [unowned node] in self.restart(node) } }
+        self.ambush.kill = { [unowned self] name in
+            for node in self.nodes where node.name == name { self.end(node) { node.kill() } }
+        }
     }
 
     func begin() { for (fault, mean) in self.means { self.plan(fault, mean) } }

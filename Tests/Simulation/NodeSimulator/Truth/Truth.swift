@@ -4,7 +4,7 @@
 //           of processes.
 // Gives     the first broken promise of Docs/Internals/Architecture.md#invariants, by its number.
 // See       TruthQueue (what each command may change), TruthBodies, TruthMail, TruthTables,
-//           TruthErasures, TruthTimes, TruthZones.
+//           TruthErasures, TruthRepeats, TruthTimes, TruthZones.
 
 import Cluster
 import MailPolicy
@@ -34,6 +34,10 @@ struct MailRecord {
         var isErased = false
         /// A report has told of its failure.
         var isReported = false
+        /// It has ended because its server has accepted the message.
+        var isDelivered = false
+        /// It has ended as a repeat of the message at this place in `mail`.
+        var absorber: Int?
     }
     var queueID: QueueID
     /// Equal for what a client sends again.
@@ -53,6 +57,10 @@ struct MailRecord {
     var isErased = false
     /// Recipients that were counted when the client had been told no.
     var late = 0
+    var hasFingerprint = false
+    var wasLeased = false
+
+    var isAbsorbed: Bool { self.recipients.contains { $0.absorber != nil } }
 }
 
 /// What is counted, for people and for tests.
@@ -61,6 +69,10 @@ package enum Count: String, CaseIterable, Sendable {
     case repeats, snapshots, leaders, rotten, wiped, realTLS
     /// Overlapped messages, the `copies` commands for them, and those that cancelled a message.
     case overlapped, copyNotices, disproved
+    /// Messages that were sent again on purpose, and messages that a first copy has absorbed.
+    case deliberate, absorbed
+    /// Retries that must not arrive.
+    case retriesAfterCrash, retriesAfterLostReply
     case spansChecked, zonesLost, zonesWiped
     case timesKept, limitsReached, withdrawn
     case pausedMail, overQuota
@@ -139,6 +151,7 @@ final class Truth: @unchecked Sendable {
     var counts: [Count: Int] = [:]
     var tables = TableTruth()
     var erasures = ErasureTruth()
+    var repeats = RepeatTruth()
     /// The zones that each new message must be in; nil while faults may excuse fewer.
     var zonesOwed: Int?
 
@@ -150,6 +163,7 @@ final class Truth: @unchecked Sendable {
         let settings = scenario.settings(0, nil)
         self.routes = RouteTable(settings)
         self.hops = 1 + (settings.routes.map(\.fallbacks.count).max() ?? 0)
+        self.queue.events.isOn = true
         guard scenario.hasErasures else { return }
         self.tables.counted.formUnion([
             KeptMessage.table.id, KeptCopy.table.id, HistoryErasure.table.id,

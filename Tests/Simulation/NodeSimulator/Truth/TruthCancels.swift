@@ -26,10 +26,13 @@ extension Truth {
                 position: isNoted ? node?.product?.journal.appended : nil))
     }
 
-    /// At the end: each recipient who got a refused message is counted as a possible duplicate.
+    /// At the end: each recipient who got a refused message is counted as a possible duplicate,
+    /// unless that message has taken the place of its retry.
     func checkRefusals() {
         for queueID in self.refusals where !self.lostCancels.contains(queueID) {
-            guard let record = self.places[queueID].map({ self.mail[$0] }) else { continue }
+            guard let record = self.places[queueID].map({ self.mail[$0] }),
+                self.repeats.absorbed[queueID] == nil
+            else { continue }
             let uncounted = record.recipients.count { $0.arrivals > $0.repeats }
             self.check(
                 6, uncounted <= record.late,

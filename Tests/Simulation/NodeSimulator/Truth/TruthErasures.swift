@@ -81,6 +81,7 @@ extension Truth {
         // The entry's time may have ended a lease, and with it a drop that had to wait.
         let mayEnd =
             self.mail[place].isMeddledWith || self.cancelled.contains(id)
+            || self.mail[place].isAbsorbed
             || self.effects.contains {
                 if case .recipientsFailed(id, _) = $0 { true } else { false }
             }
@@ -137,7 +138,7 @@ extension Truth {
     func checkOtherRecipients() {
         for record in self.promised.compactMap({ self.places[$0] }).map({ self.mail[$0] })
         where record.isErased && !record.hasNullSender && !record.mayBeDropped {
-            for other in record.recipients where !other.isErased {
+            for other in record.recipients where !other.isErased && other.absorber == nil {
                 self.check(
                     19, other.arrivals > 0 || other.isReported,
                     "\(record.queueID.text) is lost for \(other.address)")
@@ -151,7 +152,8 @@ extension Truth {
         guard let record = self.places[id].map({ self.mail[$0] }) else { return }
         let isWanted = record.keepsContent && !record.isErased
         guard self.queue.records.isKept(id) else {
-            let isTakenBack = self.cancelled.contains(id) || record.mayBeDropped
+            let isTakenBack =
+                self.cancelled.contains(id) || record.mayBeDropped || record.isAbsorbed
             return self.check(3, !isWanted || isTakenBack, "\(id.text) is not kept")
         }
         self.check(19, isWanted, "\(id.text) is kept")

@@ -21,14 +21,12 @@ extension Truth {
             1, self.mail[place].content == message.content,
             "250 for another message under \(queueID.text)")
         self.promised.append(queueID)
-        if self.unanswered.remove(queueID) != nil, self.queue.core.contains(queueID) {
-            self.checkSpan(of: queueID)
-        }
+        if self.unanswered.remove(queueID) != nil { self.checkSpan(of: queueID) }
         self.checkCopies(queueID, "at its 250")
     }
 
     /// At the end: each recipient has the message, or its sender a report, or an operator has
-    /// dropped it.
+    /// dropped it. The first copy must keep the promise of a repeat that it has absorbed.
     func checkPromises() {
         let reported = Set(self.cleared.map(\.message))
         for record in self.promised.compactMap({ self.places[$0] }).map({ self.mail[$0] }) {
@@ -37,12 +35,16 @@ extension Truth {
             self.check(
                 1, !self.cancelled.contains(record.queueID), "\(name) was promised and is cancelled"
             )
-            self.check(
-                1,
-                record.recipients.allSatisfy { $0.arrivals > 0 || $0.isErased }
-                    || record.hasNullSender
-                    || record.mayBeDropped || reported.contains(record.queueID),
-                "\(name) was promised, did not arrive, and nobody was told")
+            for index in record.recipients.indices {
+                let carrier = self.carrier(of: index, in: record)
+                let recipient = carrier.recipients[index]
+                self.check(
+                    1,
+                    recipient.arrivals > 0 || recipient.isErased || carrier.hasNullSender
+                        || carrier.mayBeDropped || reported.contains(carrier.queueID),
+                    "\(name) was promised, did not arrive as \(carrier.queueID.text), "
+                        + "and nobody was told")
+            }
         }
     }
 
@@ -116,9 +118,14 @@ extension Truth {
             byContent[record.content, default: []].append(place)
         }
         for (place, record) in self.mail.enumerated() {
-            guard let all = byContent[record.content], all.count > 1, all[0] == place,
-                !self.excused.contains(record.content)
+            guard let all = byContent[record.content], all.count > 1, all[0] == place
             else { continue }
+            self.checkRetry(self.mail[all[1]], of: record)
+            guard !self.excused.contains(record.content),
+                !all.contains(where: { self.hidesDuplicates(self.mail[$0]) })
+            else { continue }
+            let meant =
+                record.recipients.count * (1 + self.repeats.deliberate[record.content, default: 0])
             var (arrivals, counted) = (0, 0)
             for other in all {
                 counted += self.mail[other].late
@@ -128,9 +135,9 @@ extension Truth {
                 }
             }
             self.check(
-                6, arrivals <= record.recipients.count + counted,
+                6, arrivals <= meant + counted,
                 "a message, first \(record.queueID.text), came \(arrivals) times to "
-                    + "\(record.recipients.count), \(counted) counted")
+                    + "\(meant), \(counted) counted")
         }
     }
 

@@ -59,6 +59,11 @@ extension Truth {
         if case .grant(let grant) = command.action {
             for part in grant.parts { self.followSplits(of: part.delivery.message) }
         }
+        do {
+            try self.takeAbsorptions()
+        } catch {
+            self.fail(7, "the events of \(entry.index) cannot be read: \(error)")
+        }
         self.takeEffects(releasing: takeovers)
         if case .outcome(let outcome) = command.action { self.countUnanswered(outcome) }
         if let former { self.checkErasures(after: former, wasKnown == nil ? result : nil) }
@@ -92,6 +97,9 @@ extension Truth {
         case .openSession(let open): return "open \(open.node) boot \(open.boot)"
         case .expireSession(let session, let time): return "expire \(session.raw), keeping \(time)"
         case .cancel(let queueID): return origin + "cancel \(queueID.text)"
+        case .replies(let report):
+            return origin + "answered \(report.answered.map(\.text)), "
+                + "unanswered \(report.unanswered.map(\.text))"
         case .copies(let queueID, let notice): return origin + "copies \(queueID.text) \(notice)"
         case .admin(let admin): return origin + "admin \(admin.verb)"
         case .keepTime(_, let deliveries): return "keep the time of \(deliveries.count)"
@@ -126,7 +134,7 @@ extension Truth {
                 .removeNode, .admit, .setDesired, .raise, .announceKeys, .storePolicy, .moveWebhook,
                 .assignProvider,
                 .setThrottle, .announceSources, .lateEvent, .decideSpam, .refusals, .reroute,
-                .reach, .erase,
+                .reach, .erase, .replies,
                 .setRule,
                 .cancelRule:
                 []
@@ -215,7 +223,8 @@ extension Truth {
             let isDouble = self.places[of.message].map { self.mail[$0].isReport } ?? false
             self.arrive(queueID, message, isReport: true, isDoubleBounce: isDouble)
         case .cancel(let queueID):
-            self.cancelled.insert(queueID)
+            // A message that has absorbed its retry can no longer be cancelled.
+            if result != .done { self.cancelled.insert(queueID) }
             self.givenUp.removeAll { $0.queueID == queueID }
             guard let place = self.places[queueID] else { return }
             if case .late(let count) = result {
@@ -234,6 +243,7 @@ extension Truth {
             self.check(
                 2, result != .done || self.unanswered.contains(message),
                 "\(message.text) is given up")
+        case .replies(let report): if result == .done { self.take(report) }
         case .keepTime, .withdraw: self.takeTimes(command.action, result)
         case .admit where result == .done: self.count(.admissions)
         case .removeNode where result == .done: self.count(.removals)
@@ -276,7 +286,8 @@ extension Truth {
                 queueID: queueID, content: message.receipt.digest.a, recipients: recipients,
                 hasNullSender: message.envelope.sender.isEmpty, isReport: isReport,
                 isDoubleBounce: isDoubleBounce, times: MailTimes(message),
-                keepsContent: message.envelope.facts.has(.keepsContent)))
+                keepsContent: message.envelope.facts.has(.keepsContent),
+                hasFingerprint: message.fingerprint != nil))
         let holders = message.receipt.holders
         self.check(
             2, holders.count >= self.scenario.copies && Set(holders).count == holders.count,
@@ -297,6 +308,7 @@ extension Truth {
             case .possibleDuplicates(.takeover, _): isRepeat = true
             case .leased(let id, _):
                 self.checkTime(ofLease: id)
+                if let place = self.places[id.message] { self.mail[place].wasLeased = true }
                 if isRepeat { self.countRepeat(id) }
                 isRepeat = false
             case .messageFinished(let queueID):
@@ -377,6 +389,7 @@ extension Truth {
                 self.check(
                     1, record.recipients[recipient].arrivals > 0,
                     "\(record.queueID.text) is called delivered and came nowhere")
+                self.mail[place].recipients[recipient].isDelivered = true
                 return false
             }
         case .cancel, .withdraw, .copies: return false
@@ -431,7 +444,7 @@ extension Truth {
             .removeNode, .admit, .setDesired, .raise, .announceKeys, .storePolicy, .moveWebhook,
             .assignProvider,
             .setThrottle, .announceSources, .lateEvent, .decideSpam, .refusals, .reroute, .reach,
-            .erase,
+            .erase, .replies,
             .setRule,
             .cancelRule:
             return

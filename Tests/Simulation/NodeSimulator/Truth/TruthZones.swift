@@ -30,7 +30,8 @@ extension Truth {
     }
 
     func checkSpan(of queueID: QueueID) {
-        guard let owed = self.zonesOwed else { return }
+        // A repeat may be absorbed by the entry that queues it.
+        guard let owed = self.zonesOwed, self.queue.core.contains(queueID) else { return }
         let holders = self.holdingNodes(of: queueID)
         self.count(.spansChecked)
         self.check(
