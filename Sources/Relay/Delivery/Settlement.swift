@@ -67,7 +67,7 @@ extension DeliveryLoop {
         if result.isTaken {
             if !contact.isForeign {
                 contact.countResult(of: lease, isRefused: false)
-                contact.sendingIP.accepted(begunAt: contact.beginning, self.now)
+                contact.sendingIP.accepted(lease, begunAt: contact.beginning, self.now)
             }
             if let reply = batch.doubtedRefusal {
                 connection.reactions.shortenConnections(after: reply)

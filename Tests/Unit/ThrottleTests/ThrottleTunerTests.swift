@@ -31,7 +31,7 @@ struct TunedProvider {
     @discardableResult
     mutating func refuse(
         _ action: Judgement.Action, begunAt: QueueTime? = nil, perSecond: Double? = nil,
-        pauses: Bool = true
+        pauses: Bool = true, acceptedPerMinute: Double = 0
     ) -> Bool {
         let judgement = Judgement(
             replyClass: .rateLimited, scope: .source, rule: "test", action: action, alerts: false)
@@ -42,8 +42,22 @@ struct TunedProvider {
         if pauses {
             refusal.pause = Pause(
                 Charge(Finding(.limited, [:]), reason: nil, at: self.now), lowersLimits: true)
+            refusal.pause?.acceptedRate = acceptedPerMinute * 60
         }
         return self.set(self.tuner.reacting(to: refusal))
+    }
+
+    func stepping(lacksConnections: Bool, busyFor: Duration = .seconds(3600)) -> ThrottleRecord? {
+        self.tuner.stepping(lacksConnections: lacksConnections, busyFor: busyFor)
+    }
+
+    /// Uses the whole rate for 15 seconds, and returns the next rate in messages per hour.
+    mutating func step(busyFor: Duration = .seconds(3600)) -> UInt32? {
+        let sent = UInt64((self.perSecond ?? 0) * 15)
+        self.record?.sent += sent
+        self.wait(15)
+        self.set(self.stepping(lacksConnections: false, busyFor: busyFor))
+        return self.tuner.hourlyRate
     }
 
     mutating func wait(_ seconds: Int) { self.now = self.now + .seconds(seconds) }
@@ -82,12 +96,14 @@ struct ThrottleTunerTests {
             guard taken == offered else {
                 let pauses = offered - 2 * taken >= 5
                 if pauses { pausedUntil = second + 15 }
+                let minute = receiver.taken.suffix(60)
+                let accepted = minute.reduce(0, +) / Double(minute.count)
                 provider.refuse(
-                    .slower, perSecond: max(taken, provider.perSecond ?? 0), pauses: pauses)
+                    .slower, perSecond: accepted, pauses: pauses, acceptedPerMinute: accepted * 60)
                 return pauses ? 5 : offered - taken
             }
             if offered > 0, !provider.set(provider.tuner.afterSuccess(begunAt: provider.now)) {
-                provider.set(provider.tuner.stepping(lacksConnections: false))
+                provider.set(provider.stepping(lacksConnections: false))
             }
             return 0
         }
@@ -110,11 +126,53 @@ struct ThrottleTunerTests {
         #expect(receiver.punishments == 0)
     }
 
-    @Test func `a stated rate is halved, found again, and never exceeded`() {
+    @Test(arguments: [(30.0, 1710), (500, 28_500), (1, 240), (5000, 36_000)] as [(Double, UInt32)])
+    func `a confirmed refusal sets the rate just below the accepted one`(
+        perMinute: Double, hourly: UInt32
+    ) {
+        var provider = TunedProvider()
+        provider.refuse(.slower, acceptedPerMinute: perMinute)
+        #expect(provider.tuner.hourlyRate == hourly)
+        provider.wait(40)
+        #expect(provider.refuse(.slower, acceptedPerMinute: perMinute) == false)
+    }
+
+    @Test func `a provider that accepts nothing costs half of the start rate, and no more`() {
+        var provider = TunedProvider()
+        for _ in 0..<5 {
+            provider.refuse(.slower, perSecond: 0)
+            provider.wait(600)
+        }
+        #expect(provider.perSecond == 5 && provider.tuner.connections == 8)
+    }
+
+    @Test func `a single refusal returns to the accepted rate`() {
+        var provider = TunedProvider()
+        provider.refuse(.slower, perSecond: 8, pauses: false)
+        #expect(provider.tuner.hourlyRate == 27_360)
+    }
+
+    @Test func `a learnt rate rises slowly, and doubles once the limit has gone`() {
+        var provider = TunedProvider()
+        provider.refuse(.slower, acceptedPerMinute: 30)
+        let rates = (0..<17).compactMap { _ in provider.step() }
+        #expect(rates[..<5] == [1710, 1710, 1710, 1795, 1884])
+        #expect(rates[11...] == [2647, 5294, 10_588, 21_176, 36_000, 39_600])
+    }
+
+    @Test func `a learnt rate does not rise in the first minute after a break`() {
+        var provider = TunedProvider()
+        provider.refuse(.slower, acceptedPerMinute: 30)
+        provider.wait(600)
+        let rates = [0, 15, 59, 60].compactMap { provider.step(busyFor: .seconds($0)) }
+        #expect(rates == [1710, 1710, 1710, 1795])
+    }
+
+    @Test func `a stated rate is lowered, found again, and never exceeded`() {
         var provider = TunedProvider()
         let ceiling = provider.provider.rate?.start
         provider.provider.rate?.ceiling = ceiling
-        #expect(provider.tuner.stepping(lacksConnections: false) == nil)
+        #expect(provider.stepping(lacksConnections: false) == nil)
         provider.refuse(.slower)
         #expect(provider.perSecond == 5)
         var receiver = Receiver(window: 1)
@@ -122,7 +180,7 @@ struct ThrottleTunerTests {
         #expect(receiver.taken.max() == 10 && provider.perSecond == 10)
     }
 
-    @Test func `refusals of transactions that were under way halve once`() {
+    @Test func `refusals of transactions that were under way count once`() {
         var provider = TunedProvider()
         let begunAt = provider.now
         provider.wait(1)
@@ -165,7 +223,7 @@ struct ThrottleTunerTests {
         var provider = TunedProvider()
         for _ in 0..<600 {
             provider.record?.sent += 5
-            provider.set(provider.tuner.stepping(lacksConnections: false))
+            provider.set(provider.stepping(lacksConnections: false))
             provider.wait(1)
         }
         #expect(provider.perSecond == 10 && provider.tuner.connections == 8)
@@ -181,7 +239,7 @@ struct ThrottleTunerTests {
         }
         let limits = (0..<8).map { _ in
             provider.wait(15)
-            provider.set(provider.tuner.stepping(lacksConnections: true))
+            provider.set(provider.stepping(lacksConnections: true))
             return provider.tuner.connections
         }
         #expect(limits == [1, 1, 1, 2, 4, 8, 16, 20])
@@ -203,7 +261,7 @@ struct ThrottleTunerTests {
     @Test func `connections rise to their most, and halve down to one`() {
         var provider = TunedProvider()
         for _ in 0..<600 {
-            provider.set(provider.tuner.stepping(lacksConnections: true))
+            provider.set(provider.stepping(lacksConnections: true))
             provider.wait(1)
         }
         #expect(provider.tuner.connections == 100)
@@ -252,9 +310,9 @@ struct ThrottleTunerTests {
         provider.provider.connections.start = 2
         provider.refuse(.fewerConnections)
         provider.wait(14)
-        #expect(provider.tuner.stepping(lacksConnections: true) == nil)
+        #expect(provider.stepping(lacksConnections: true) == nil)
         provider.wait(46)
-        provider.set(provider.tuner.stepping(lacksConnections: true))
+        provider.set(provider.stepping(lacksConnections: true))
         #expect(provider.tuner.connections == 2)
     }
 
@@ -265,12 +323,13 @@ struct ThrottleTunerTests {
         #expect(provider.perSecond == 10 && provider.tuner.connections == 8)
     }
 
-    @Test func `the lowest rates can be halved`() {
+    @Test func `a refusal does not raise the lowest rates`() {
         for count in 1...100 {
             var provider = TunedProvider()
             provider.provider.rate = .init(
                 start: .init(count: count, per: .seconds(86_400)), isCeiling: true)
-            #expect(provider.refuse(.slower, perSecond: 0) == true)
+            #expect(provider.refuse(.slower, perSecond: 0, acceptedPerMinute: 1) == true)
+            #expect(provider.tuner.rate == provider.provider.rate?.start)
         }
     }
 

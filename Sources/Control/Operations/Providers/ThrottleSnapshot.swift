@@ -396,9 +396,10 @@ extension ThrottleTuner {
     /// Says whose mail the pause of an address covers, unless the pause covers all mail.
     fileprivate var extent: String {
         guard let mail = self.pause?.attributes, self.record.key.senderDomain == nil,
-            mail[.client] != nil || mail[.senderDomain] != nil
+            mail[.client] != nil || mail[.senderDomain] != nil || mail[.stream] != nil
         else { return "" }
-        let owner = mail[.client] == nil ? "mail" : "one client's mail"
+        let kind = mail[.stream].map { "\($0) mail" } ?? "mail"
+        let owner = mail[.client] == nil ? kind : "one client's \(kind)"
         return " (the pause covers \(owner)\(mail[.senderDomain].map { " from \($0)" } ?? ""))"
     }
 }

@@ -34,12 +34,15 @@ struct DomainLine: Sendable {
 
     /// Returns the next free turn. If that turn is far away, the message gets no turn, but a time
     /// to ask again, because the rate may have risen by then.
-    mutating func takeTurn(every interval: Duration, at now: QueueTime)
+    ///
+    /// - Parameter isUrgent: the message gets a turn twice as far ahead, so that it passes the mail
+    ///   that has no turn yet.
+    mutating func takeTurn(every interval: Duration, isUrgent: Bool, at now: QueueTime)
         -> (time: QueueTime, isFirm: Bool)
     {
         if self.next + Self.grain < now { self.busySince = now }
         let turn = max(self.next, now)
-        guard turn > now + Limit.turnHorizon else {
+        guard turn > now + Limit.turnHorizon * (isUrgent ? 2 : 1) else {
             self.next = turn + interval
             return (turn, true)
         }

@@ -32,8 +32,6 @@ package struct DomainContext: Sendable {
     package var signingDomains: [String]?
     /// The message has already had its turn, so only a new pause can hold it back.
     package var hasTurn = false
-    /// The provider has lately accepted this many messages per hour from all senders.
-    package var providerRate: UInt32 = 0
 
     package init(records: [ThrottleRecord] = [], nodes: Int = 1) {
         self.records = records
@@ -81,7 +79,8 @@ extension NodeJudge {
         self.domains.lines[key] = line
         if attempt.time - line.busySince >= ThrottleTuner.Limit.cleanPeriod,
             line.next > attempt.time,
-            let record = limit.stepping(lacksConnections: false)
+            let record = limit.stepping(
+                lacksConnections: false, busyFor: attempt.time - line.busySince)
         {
             self.propose(record)
         }
@@ -106,7 +105,8 @@ extension NodeJudge {
         // A turn from before a pause would let the backlog leave at once.
         let given = QueueTime(milliseconds: attempt.earlier[number: .domainTurn] ?? 0)
         if now < given + Limit.probeTurn, given > limit.state.reactedAt { return (given, true) }
-        return line.takeTurn(every: interval, at: now)
+        return line.takeTurn(
+            every: interval, isUrgent: attempt.mail[.stream] == "transactional", at: now)
     }
 
     /// Lowers the rate of the paused domain, or else the rates that the refused mail has.
@@ -115,7 +115,7 @@ extension NodeJudge {
     ) {
         var refusal = ThrottleTuner.Refusal(reply, judgement, begunAt: attempt.beginning)
         refusal.pause = pause
-        if pause != nil { refusal.rate = attempt.domains.providerRate }
+        refusal.pause?.acceptedRate *= Double(attempt.domains.nodes)
         for tuner in pause.map({ [attempt.tuner(of: $0.charge.subject)] }) ?? attempt.domainLimits {
             if let record = tuner.reacting(to: refusal) { self.propose(record) }
         }

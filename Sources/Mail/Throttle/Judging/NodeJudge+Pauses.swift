@@ -12,6 +12,11 @@
 // Their later probes prolong only that charge. So the next probe of the wide charge goes to another
 // domain, and a few bad domains cannot keep the mail for a whole provider waiting.
 //
+// A provider may publish a long wait, such as Google's ten minutes. The mail that has used up the
+// limit serves that wait: all bulk mail, and a client whose transactional mail was most of the last
+// minute's mail. Other transactional mail goes on. If that mail is refused too, it waits until the
+// provider's minute is over, and for the published time only if the provider accepts nothing.
+//
 // See       Charge.swift (the schedule); NodeJudge.swift (the probes); ThrottleTuner (the rates).
 
 package import Charges
@@ -23,6 +28,9 @@ package struct Pause: Sendable {
     package var charge: Charge
     /// Most recent attempts of the address or the sender's domain were refused.
     package var lowersLimits: Bool
+    /// The messages per hour that the provider has accepted before the pause. Zero means that the
+    /// refusals say nothing about the provider's rate.
+    package var acceptedRate = 0.0
 
     package init(_ charge: Charge, lowersLimits: Bool = false) {
         self.charge = charge
@@ -67,13 +75,53 @@ extension NodeJudge {
         let findings = self.judge.failed(failure, at: attempt.now)
         var pause: Pause?
         for finding in findings.sorted(by: { $0.attributes.count > $1.attributes.count }) {
-            let charge = Self.charge(finding.attributes, reply, judgement, attempt)
-            guard self.add(charge, isAtKnownProvider: attempt.isAtKnownProvider) else { continue }
+            let accepted = attempt.accepted(before: finding.attributes, judgement)
+            var widest: Charge?
+            for (mail, time) in Self.waits(of: finding.attributes, accepted, judgement, attempt) {
+                let charge = Self.charge(mail, for: time, reply, judgement, attempt)
+                guard self.add(charge, isAtKnownProvider: attempt.isAtKnownProvider) else {
+                    continue
+                }
+                widest = widest ?? charge
+            }
+            guard let widest else { continue }
             let isGeneral = findings.contains { $0.rule != .clientThrottled }
-            pause = Pause(charge, lowersLimits: isGeneral)
+            pause = Pause(widest, lowersLimits: isGeneral)
+            // Only a client that has sent most of the mail can lower the rate for all clients.
+            guard isGeneral, accepted.isMostly(finding.attributes, at: attempt.now) else {
+                continue
+            }
+            // After a long pause, no probe could show that the provider counts by the minute.
+            pause?.acceptedRate = accepted.hourly(
+                isMinutesQuota: judgement.fixedPause != nil, at: attempt.now)
         }
         if judgement.limitsSenderDomain { self.slowDomain(after: reply, judgement, pause, attempt) }
         return pause
+    }
+
+    /// Returns which of the refused mail waits, and how long. The widest pause is first. A pause
+    /// without a time follows the schedule.
+    private static func waits(
+        of refused: Attributes, _ accepted: AcceptedMail, _ judgement: Judgement, _ attempt: Attempt
+    ) -> [(mail: Attributes, time: Duration?)] {
+        guard judgement.statedPause == nil, let published = judgement.publishedWait,
+            !refused.isIncoming
+        else { return [(refused, judgement.fixedPause)] }
+        var bulk = refused
+        bulk[.stream] = "bulk"
+        var causes = [bulk]
+        if let client = accepted.mainTransactionalClient(at: attempt.now).map({ String($0) }),
+            [nil, client].contains(refused[.client])
+        {
+            var flood = refused
+            flood[.client] = client
+            flood[.stream] = "transactional"
+            causes.append(flood)
+        }
+        let waits: [(mail: Attributes, time: Duration?)] = causes.map { ($0, published) }
+        if causes.contains(where: { $0.covers(attempt.mail) }) { return waits }
+        if accepted.isEmpty(at: attempt.now) { return [(refused, published)] }
+        return [(refused, AcceptedMail.period)] + waits
     }
 
     /// Keeps the rest of a warm-up's allowance from bulk mail and from incoming mail.
@@ -103,9 +151,11 @@ extension NodeJudge {
         }
         self.judge.forgetRefusals(of: attempt.mail)
         // Mail that was refused is accepted again, so the other refused mail is worth a try too.
+        // Mail that was spared a published wait does not end that wait for the other mail.
         for other in self.charges.pauses(of: widest.subject.provider, at: attempt.time)
         where pauses.count > 1 && other.rule == widest.rule
             && widest.attributes.covers(other.attributes)
+            && other.attributes[.stream] == widest.attributes[.stream]
         {
             self.end(other, at: attempt.time)
         }
@@ -121,14 +171,23 @@ extension NodeJudge {
         for attribute in parties where exact[attribute] == nil {
             exact[attribute] = failure.mail[attribute]
         }
-        var narrow = Self.charge(exact, reply, judgement, attempt)
+        var narrow = Self.charge(exact, for: nil, reply, judgement, attempt)
         narrow.strikes = charge.strikes
         narrow.refuseProbe(reply, stated: judgement.fixedPause, at: attempt.time)
         self.add(narrow, isAtKnownProvider: attempt.isAtKnownProvider)
         var charge = charge
         charge.refuseProbe(reply, stated: judgement.fixedPause, at: attempt.time)
         self.store(charge)
-        return Pause(charge)
+        var pause = Pause(charge)
+        // The first probe shows that a short burst has used up the quota of a longer time.
+        let accepted = attempt.accepted(before: charge.attributes, judgement)
+        if charge.strikes == 1, accepted.isMostly(charge.attributes, at: attempt.now) {
+            pause.acceptedRate = accepted.hourly(isMinutesQuota: true, at: attempt.now)
+        }
+        if judgement.limitsSenderDomain, pause.acceptedRate > 0 {
+            self.slowDomain(after: reply, judgement, pause, attempt)
+        }
+        return pause
     }
 
     private static func failure(
@@ -159,7 +218,8 @@ extension NodeJudge {
     }
 
     private static func charge(
-        _ attributes: Attributes, _ reply: Reply, _ judgement: Judgement, _ attempt: Attempt
+        _ attributes: Attributes, for time: Duration?, _ reply: Reply, _ judgement: Judgement,
+        _ attempt: Attempt
     ) -> Charge {
         var finding = Finding(
             judgement.pauseRule, attributes, providers: [attempt.sourceKey.provider])
@@ -170,7 +230,15 @@ extension NodeJudge {
         if judgement.scope == .provider || isShared && !attributes.isIncoming {
             finding.attributes[.source] = nil
         }
-        return Charge(finding, reason: reply, pause: judgement.fixedPause, at: attempt.time)
+        return Charge(finding, reason: reply, pause: time, at: attempt.time)
+    }
+}
+
+extension Attempt {
+    /// Returns the accepted mail that counts against the limit which has stopped the refused mail.
+    fileprivate func accepted(before refused: Attributes, _ judgement: Judgement) -> AcceptedMail {
+        AcceptedMail(
+            self.accepted, coveredBy: judgement.limitsSenderDomain ? refused : [:], at: self.now)
     }
 }
 

@@ -44,6 +44,9 @@ package struct Attempt: Sendable {
     /// A smart host judges our login, and its refusals have rules of their own.
     package var isAtSmartHost = false
     package var domains = DomainContext()
+    /// What the provider has lately accepted from this node: from the attempt's address or, if a
+    /// refusal concerns a sender's domain, from each address.
+    package var accepted: [AcceptedMail] = []
     package var begunAt: Instant
     package var now: Instant
     /// The queue time at `now`.

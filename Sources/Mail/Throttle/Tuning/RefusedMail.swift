@@ -3,6 +3,8 @@
 // The limits of an address hold for all its mail. If one company at a shared provider defers our
 // mail while the other companies accept theirs, that company's replies must not lower the limits.
 
+package import Charges
+
 package struct RefusedMail: Sendable {
     /// What all refused mail has had in common. The whole value is nil before the first refusal.
     private var shared: (client: UInt32?, route: String?)?
@@ -10,6 +12,14 @@ package struct RefusedMail: Sendable {
     package private(set) var isException: Bool = false
 
     package init() {}
+
+    /// The attributes that all refused mail has had.
+    package var attributes: Attributes {
+        var attributes: Attributes = [:]
+        attributes[.client] = self.shared?.client.map { String($0) }
+        attributes[.route] = self.shared?.route
+        return attributes
+    }
 
     package mutating func count(client: UInt32, route: String, isRefused: Bool) {
         guard let shared else {

@@ -19,14 +19,14 @@ package struct ThrottleTuner: Sendable {
         static let cleanPeriod = Duration.seconds(15)
         /// Providers count by the minute, so no limit rises in the first minute or after a refusal.
         static let calm = Duration.seconds(60)
-        /// The shortest time between two steps down, and between two halvings of a rate.
+        /// The shortest time between two steps down, and between two reactions to a block.
         static let stepTime = Duration.seconds(1)
-        static let halvingTime = Duration.seconds(30)
+        static let blockTime = Duration.seconds(30)
         /// Until all nodes have given up connections, more refusals are no news.
         static let settling = Duration.seconds(3)
         /// Between two notes of an alert.
         static let alertPause = Duration.seconds(60)
-        /// Messages per hour: the lowest rate, and the least that a first refusal halves.
+        /// Messages per hour: the lowest rate, and the start value of a provider that has none.
         static let leastRate: UInt32 = 240
         static let assumedRate: UInt32 = 36_000
         /// After this time without a refusal, messages per connection are as configured again.
@@ -45,7 +45,7 @@ package struct ThrottleTuner: Sendable {
         package var judgement: Judgement
         /// When its transaction or connection began.
         package var begunAt: QueueTime
-        /// Estimates for the whole cluster: open connections, and messages per hour.
+        /// Estimates for the whole cluster: open connections, and accepted messages per hour.
         package var connections = 0
         package var rate: UInt32 = 0
         /// Messages that its connection had carried.
@@ -186,6 +186,10 @@ package struct ThrottleTuner: Sendable {
 
     package var hourlyRate: UInt32? { self.rate.map(Self.hourly) }
 
+    private var startRate: UInt32 {
+        self.provider.rate.map { Self.hourly($0.start) } ?? Limit.assumedRate
+    }
+
     private var rateCeiling: UInt32 { self.statedRate.map(Self.hourly) ?? .max }
 
     private static func hourly(_ rate: Settings.Rate) -> UInt32 {
@@ -234,7 +238,7 @@ package struct ThrottleTuner: Sendable {
             self.isNews(refusal, after: self.state.steppedAt, Limit.stepTime)
         else { return }
         let before = self.state.rate
-        self.state.rate.stepDown(from: self.hourlyRate ?? refusal.rate)
+        self.state.rate.stepDown(from: self.hourlyRate ?? refusal.rate, accepted: refusal.rate)
         if self.state.rate != before { self.beginStep() }
     }
 
@@ -248,23 +252,36 @@ package struct ThrottleTuner: Sendable {
             self.state.isProbing = isOfAddress
             self.state.alerts = refusal.judgement.alerts
         }
+        let isAboutRate = refusal.judgement.action == .slower || !isOfAddress
+        if isAboutRate, pause.acceptedRate > 0 { return self.learn(accepted: pause.acceptedRate) }
         guard pause.lowersLimits,
-            self.isNews(refusal, after: self.state.reactedAt, Limit.halvingTime)
+            self.isNews(refusal, after: self.state.reactedAt, Limit.blockTime)
         else { return }
         self.state.reactedAt = self.now
         self.beginStep()
-        if refusal.judgement.action == .slower || !isOfAddress {
-            let current = self.hourlyRate ?? max(refusal.rate, Limit.assumedRate)
-            return self.state.rate.halve(from: current, least: Limit.leastRate)
+        // A block says nothing about the speed, and neither does a limit that lets nothing pass.
+        // But the backlog must not arrive at full speed.
+        let least = max(Limit.leastRate, self.startRate / 2)
+        let current = self.hourlyRate ?? max(refusal.rate, Limit.assumedRate)
+        if isAboutRate || self.provider.rate != nil, current > least {
+            self.state.rate.halve(from: current, least: least)
         }
-        // A block says nothing about the speed, but its backlog must not arrive at full speed.
+        guard !isAboutRate else { return }
         self.state.warmUp.wasBlocked = true
         self.state.connections.halve(
             from: self.connectionLimit, least: UInt32(clamping: self.provider.connections.start / 2)
         )
-        if let current = self.hourlyRate, let start = self.provider.rate?.start {
-            self.state.rate.halve(from: current, least: Self.hourly(start) / 2)
-        }
+    }
+
+    /// The same measurement gives the same rate, so several nodes may report one event.
+    private mutating func learn(accepted: Double) {
+        let before = self.state.rate
+        self.state.rate.learn(
+            accepted: UInt32(min(4e9, accepted)), from: self.hourlyRate ?? .max,
+            least: Limit.leastRate)
+        guard self.state.rate != before else { return }
+        self.state.reactedAt = self.now
+        self.beginStep()
     }
 
     private mutating func halveConnections(used: UInt32) {
@@ -305,8 +322,10 @@ package struct ThrottleTuner: Sendable {
 
     /// Call while mail waits. Nil if no step is due.
     ///
-    /// - Parameter lacksConnections: mail has waited for a connection, not only for its time.
-    package func stepping(lacksConnections: Bool) -> ThrottleRecord? {
+    /// - Parameters:
+    ///   - lacksConnections: mail has waited for a connection, not only for its time.
+    ///   - busyFor: mail has been waiting without a break for this long.
+    package func stepping(lacksConnections: Bool, busyFor: Duration) -> ThrottleRecord? {
         let most = UInt32(clamping: self.provider.connections.most)
         let mayAddConnections = lacksConnections && self.connectionLimit < most
         let passed = self.now - self.state.steppedAt
@@ -327,7 +346,13 @@ package struct ThrottleTuner: Sendable {
         if let rate = self.hourlyRate,
             used >= 0.8 * Double(rate) || self.record.key.senderDomain != nil
         {
-            next.state.rate.stepUp(from: rate, most: max(rate, self.rateCeiling))
+            if self.state.rate.hasOutgrownRefusal, rate < self.startRate {
+                next.state.rate.double(from: rate, most: self.startRate)
+            } else if busyFor >= Limit.calm || !self.state.rate.isNearRefusal {
+                // After a break, a provider accepts any rate until its minute is full. It then
+                // refuses several messages in a row, so an earlier rise would end in a pause.
+                next.state.rate.stepUp(from: rate, most: max(rate, self.rateCeiling))
+            }
         } else if mayAddConnections {
             let start = UInt32(clamping: self.provider.connections.start)
             // One clean step has shown that the refusals were not about a lasting limit.

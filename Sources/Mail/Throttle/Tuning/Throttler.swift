@@ -13,8 +13,6 @@
 // For example, three nodes with a limit of 600 messages a minute send 598 messages in 61 seconds. A
 // node with 500 parts begins a message every 204 ms.
 //
-// The throttler also measures the rate that the node has actually reached.
-//
 // See       Docs/Internals/Delivery.md, "Why a stated limit holds".
 
 package import Primitives
@@ -39,7 +37,6 @@ package struct Throttler: Sendable {
     private var debt = 0.0
     /// After `at` plus `window`, the last message is in no window any more.
     private var last: (at: Instant, window: Duration) = (.zero, .zero)
-    private var acceptances = RecentRate()
 
     package init() {}
 
@@ -89,37 +86,5 @@ package struct Throttler: Sendable {
     /// Returns whether a new throttler would obey the rate as well as this one.
     package func mayForget(at now: Instant) -> Bool {
         now >= self.last.at + self.last.window || self.due.map { $0 <= now } ?? (self.debt == 0)
-    }
-
-    package mutating func countAccepted(at now: Instant) { self.acceptances.count(at: now) }
-
-    /// Returns the messages per hour that the provider has lately accepted from this node.
-    package func reached(at now: Instant) -> Double { self.acceptances.hourly(at: now) }
-}
-
-/// Counts the events of this half minute and of the one before.
-private struct RecentRate: Sendable {
-    /// The rate is measured over the current sample of this length and the sample before it.
-    private static let sampleTime: Duration = .seconds(30)
-    /// When a sample begins, the previous sample is dropped if it began this long ago.
-    private static let sampleAgeMax: Duration = .seconds(60)
-
-    private var recent: (start: Instant, count: Int)?
-    private var before: (start: Instant, count: Int)?
-
-    init() {}
-
-    mutating func count(at now: Instant) {
-        if self.recent.map({ now - $0.start >= Self.sampleTime }) ?? true {
-            self.before = self.recent.flatMap { now - $0.start < Self.sampleAgeMax ? $0 : nil }
-            self.recent = (now, 0)
-        }
-        self.recent?.count += 1
-    }
-
-    func hourly(at now: Instant) -> Double {
-        guard let recent else { return 0 }
-        let count = Double(recent.count + (self.before?.count ?? 0))
-        return count * 3600 / max(1, (now - (self.before ?? recent).start).inSeconds)
     }
 }

@@ -30,7 +30,7 @@ final class ProviderQueue {
     /// As of the last `refresh`.
     private(set) var records: [ThrottleRecord] = []
     private(set) var stoppedRecords: [ThrottleRecord] = []
-    /// Whether one of the records has a pause or a rate of a sender's domain.
+    /// Whether one of the records belongs to a sender's domain, and so may have a rate for it.
     private(set) var limitsDomains = false
     private var timer: (task: Scheduled<Void>, at: NIODeadline)?
     private var isPumping = false
@@ -46,7 +46,7 @@ final class ProviderQueue {
         let now = self.owner.judge.time
         self.stoppedRecords = self.records.filter { $0.pausedUntil > now }
         self.limitsDomains = self.records.contains {
-            $0.pausedUntil != .zero && $0.forgetAt > now && $0.key.senderDomain != nil
+            $0.forgetAt > now && $0.key.senderDomain != nil
         }
     }
 
@@ -225,7 +225,7 @@ final class ProviderQueue {
                 hasWaitingMail: waiting.contains { $0.uses(sendingIP) },
                 mayStepUp: paused.allSatisfy {
                     $0.key == sendingIP.key || $0.key.senderDomain != nil
-                })
+                }, now)
         }
     }
 }

@@ -11,7 +11,8 @@
 //    prefer the other hosts. If no host takes the message, the node's judge decides about a pause.
 //
 // For example, "550 no such user" only gets a class. Several replies that our address sends too
-// fast pause the refused mail, and halve the rate of that address on all nodes.
+// fast pause the refused mail, and lower the rate of that address on all nodes to what the provider
+// has just accepted.
 //
 // An LMTP server's reply causes no reaction. A smart host with a fallback is not paused by a
 // built-in rule for a 4xx reply to a message, because the pause would also keep the mail from the
@@ -195,10 +196,9 @@ struct Reactions {
         attempt.recipient = lease.delivery.recipients[batch.positions[0]].recipient.address
         self.contact.describeSource(&attempt, of: lease)
         attempt.isAtSecondHost = !batch.tried.isEmpty
-        let reached = self.destination.provider.sendingIPs.reduce(0) {
-            $0 + Int($1.reachedRate)
-        }
-        attempt.domains.providerRate = UInt32(clamping: reached * attempt.domains.nodes)
+        let counted =
+            judgement.limitsSenderDomain ? self.destination.provider.sendingIPs : [self.sendingIP]
+        attempt.accepted = counted.map(\.acceptedMail)
         let pause = self.owner.judge.with {
             $0.pause(after: reply, judgement, at: stage, attempt)
         }
@@ -233,9 +233,13 @@ struct Reactions {
     /// - Returns: whether the record of this connection's address must change.
     @discardableResult
     private func lowerLimits(after heard: ThrottleTuner.Refusal) -> Bool {
-        guard !self.sendingIP.refusedMail.isException || !heard.judgement.isThrottling else {
-            return false
-        }
+        // If most accepted mail is like the refused mail, the limit is the address's after all.
+        let refused = self.sendingIP.refusedMail
+        guard
+            !refused.isException || !heard.judgement.isThrottling
+                || self.sendingIP.acceptedMail.isMostly(
+                    refused.attributes, at: Instant(self.owner.now))
+        else { return false }
         var refusal = heard
         refusal.messages = self.contact.transactions
         let nodes = self.owner.throttle?.nodes(sharing: self.sendingIP.key.source) ?? 1

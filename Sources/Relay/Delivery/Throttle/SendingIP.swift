@@ -67,6 +67,9 @@ final class SendingIP {
     /// Nil while it is looked up.
     private(set) var helo: String?
     private var throttler = Throttler()
+    /// This node's parts of the rate.
+    private var parts = 0
+    private(set) var acceptedMail = AcceptedMail()
     private var stoppedUntil = NIODeadline.uptimeNanoseconds(0)
     var opensFrom = NIODeadline.uptimeNanoseconds(0)
     private var requestsFrom = NIODeadline.uptimeNanoseconds(0)
@@ -79,6 +82,8 @@ final class SendingIP {
     private var sent: (count: UInt64, at: NIODeadline) = (0, .uptimeNanoseconds(0))
     private var allowanceShare: AllowanceShare = AllowanceShare()
     private var ticks = (waiting: 0, lacking: 0)
+    /// Since this time, mail has been waiting at every tick.
+    private var busySince = NIODeadline.uptimeNanoseconds(0)
     private var lacksConnection = false
 
     init(_ source: Source, at provider: Provider, owner: DeliveryLoop) {
@@ -106,10 +111,10 @@ final class SendingIP {
                 ?? min(self.stoppedUntil, now)
             if self.tuner.usesOwnShares { self.quota = ThrottleShare.connections(self.key) }
             let rate = self.tuner.rate
-            let parts =
+            self.parts =
                 rate == nil ? 0 : self.owner.leaseSource.share(of: ThrottleShare.rate(self.key))
             self.throttler.use(
-                rate, stated: self.tuner.statedRate, parts: parts,
+                rate, stated: self.tuner.statedRate, parts: self.parts,
                 nodes: throttle.nodes(sharing: self.key.source),
                 at: Instant(now))
             let counted = self.tuner.record.sent
@@ -161,7 +166,7 @@ final class SendingIP {
 
     /// Messages per hour that the provider has lately accepted.
     var reachedRate: UInt32 {
-        UInt32(min(4e9, self.throttler.reached(at: Instant(self.owner.now))))
+        UInt32(min(4e9, self.acceptedMail.hourly(at: Instant(self.owner.now))))
     }
 
     func reaches(_ host: IPAddress) -> Bool { self.carries(AddressFamily(of: host)) }
@@ -181,11 +186,13 @@ final class SendingIP {
         return self.connections.count > share && self.connections.count { !$0.isLeaving } > share
     }
 
-    /// Nothing would be lost with this object.
+    /// Nothing would be lost with this object. The accepted mail is worth keeping only at a
+    /// provider that has a rate, because a mailing may reach very many others.
     func isUnused(_ now: NIODeadline) -> Bool {
         self.connections.isEmpty && self.refusal == nil && self.acceptedAt == nil
             && self.throttler.mayForget(at: Instant(now))
             && !self.allowanceShare.hasRecentMessages
+            && (self.tuner.rate == nil || self.acceptedMail.isEmpty(at: Instant(now)))
     }
 
     // MARK: Beginning.
@@ -298,7 +305,8 @@ final class SendingIP {
     /// Call after `refresh`.
     ///
     /// - Parameter mayStepUp: the provider has not just paused one of our addresses.
-    func tick(hasWaitingMail: Bool, mayStepUp: Bool) {
+    func tick(hasWaitingMail: Bool, mayStepUp: Bool, _ now: NIODeadline) {
+        if self.ticks.waiting == 0 { self.busySince = now }
         self.ticks.waiting = hasWaitingMail ? self.ticks.waiting + 1 : 0
         self.ticks.lacking = hasWaitingMail && self.lacksConnection ? self.ticks.lacking + 1 : 0
         self.lacksConnection = false
@@ -307,7 +315,8 @@ final class SendingIP {
         else { return }
         self.requestOwnShares()
         let lacks = self.ticks.lacking >= Limit.lackingTicks
-        if mayStepUp, let record = self.tuner.stepping(lacksConnections: lacks) {
+        let busy = Instant(now) - Instant(self.busySince)
+        if mayStepUp, let record = self.tuner.stepping(lacksConnections: lacks, busyFor: busy) {
             self.owner.throttle?.propose(record)
             // Old refusals of several clients must not make one client's refusals count for ever.
             if !self.refusedMail.isException { self.refusedMail = RefusedMail() }
@@ -316,8 +325,16 @@ final class SendingIP {
 
     // MARK: Replies.
 
-    func accepted(begunAt: @autoclosure () -> QueueTime, _ now: NIODeadline) {
-        self.throttler.countAccepted(at: Instant(now))
+    func accepted(_ lease: Lease, begunAt: @autoclosure () -> QueueTime, _ now: NIODeadline) {
+        var message = AcceptedMail.Message(
+            at: Instant(now), client: lease.delivery.work.throttling.sender)
+        message.isBulk = lease.delivery.work.throttling.isBulk
+        message.route = lease.nextHost
+        message.sender = lease.delivery.sender
+        if lease.signedWith != nil {
+            message.signingDomains = self.owner.signingDomains(of: lease) ?? []
+        }
+        self.acceptedMail.add(message)
         self.sent = (self.sent.count + 1, now)
         if self.tuner.record.allowanceUntil != .zero {
             self.allowanceShare.countAcceptedMessage(at: Instant(now))
@@ -332,7 +349,10 @@ final class SendingIP {
     func react(to heard: ThrottleTuner.Refusal, nodes: Int, _ now: NIODeadline) -> Bool {
         var refusal = heard
         refusal.connections = max(1, self.connections.count) * nodes
-        refusal.rate = UInt32(min(4e9, self.throttler.reached(at: Instant(now)) * Double(nodes)))
+        // The nodes that share this address have sent in proportion to their parts of the rate.
+        let scale = self.parts > 0 ? Double(Throttler.parts) / Double(self.parts) : Double(nodes)
+        refusal.rate = UInt32(min(4e9, self.acceptedMail.hourly(at: Instant(now)) * scale))
+        refusal.pause?.acceptedRate *= scale
         let isFirst = self.refusal == nil
         if refusal.pause != nil { self.refusal = nil }
         self.refusal = self.refusal ?? refusal

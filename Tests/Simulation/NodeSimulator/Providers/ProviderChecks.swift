@@ -29,6 +29,9 @@ struct ProviderChecks {
     private static let publishedWait = Duration.seconds(600)
     /// After a pause, the backlog leaves at a reduced rate.
     private static let backlogTime = Duration.seconds(60)
+    /// A rate that was learnt from a few accepted messages needs five minutes to rise to its start
+    /// value. The turns of a domain's mail are given up to two minutes ahead.
+    static let learntRateTime = Duration.seconds(420)
 
     private let plan: ProviderPlan
     private let mail: [ProviderMail]
@@ -113,12 +116,13 @@ struct ProviderChecks {
         if trouble.reply(to: "").reply.enhanced == EnhancedCode(4, 7, 28),
             trouble.kind != .provocation
         {
-            return Self.publishedWait + Self.backlogTime
+            return Self.publishedWait + Self.learntRateTime
         }
         switch trouble.kind {
         case .spf, .provocation: return Self.prompt
         case .greylisting: return retry + Self.prompt
-        case .rateLimit, .domainLimit, .lostDKIM: return max(retry, doubled) + Self.backlogTime
+        case .rateLimit, .domainLimit: return max(retry, doubled) + Self.learntRateTime
+        case .lostDKIM: return max(retry, doubled) + Self.backlogTime
         // Bulk mail that was refused also waits for the probe of its own client.
         case .block: return max(retry, doubled) + Self.backlogTime
         // The first probe of a listed address comes after five minutes.

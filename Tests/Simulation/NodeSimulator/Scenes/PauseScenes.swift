@@ -72,6 +72,6 @@ extension Stage {
             let silence = self.now - refusedAt
             self.expect(silence > Self.publishedWait - .seconds(20), "a probe follows \(silence)")
         }
-        self.waitForArrival(of: recipients, within: .seconds(60))
+        self.waitForArrival(of: recipients, within: ProviderChecks.learntRateTime)
     }
 }

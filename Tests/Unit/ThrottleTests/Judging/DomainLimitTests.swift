@@ -15,6 +15,7 @@ private final class Scene {
         var sender = "bounces@service.example"
         var signer = "loud.example"
         var earlier = Facts<VerdictFact>()
+        var stream = "bulk"
     }
 
     static let limit = Judgement(
@@ -24,6 +25,7 @@ private final class Scene {
 
     var judge = NodeJudge()
     var records: [ThrottleRecord] = []
+    var accepted = AcceptedMail()
     var probes: [UInt64: ThrottleKey] = [:]
     var seconds = 1000
     var time: QueueTime { .zero + .seconds(self.seconds) }
@@ -32,11 +34,13 @@ private final class Scene {
         var attributes: Attributes = [
             .provider: "big", .client: mail.client, .signingDomain: mail.signer + " relay.example",
         ]
+        attributes[.stream] = mail.stream
         attributes.setSender(mail.sender)
         var attempt = Attempt(
             attributes, message: QueueID(session: SessionID(raw: 1), sequence: mail.number),
             now: .zero + .seconds(self.seconds), time: self.time)
         attempt.earlier = mail.earlier
+        attempt.accepted = [self.accepted]
         attempt.recipient = "r\(mail.number)"
         attempt.probed = self.probes[mail.number]
         attempt.domains = DomainContext(records: self.records, nodes: 5)
@@ -154,6 +158,13 @@ struct DomainLimitTests {
         #expect([2, 3].map { self.scene.wait(mails[$0]) } == [0, 1])
     }
 
+    @Test func `transactional mail passes the backlog that has no turn yet`() {
+        self.scene.learnRate()
+        for number in UInt64(10)..<1000 { _ = self.scene.admit(Mail(number: number)) }
+        #expect(self.scene.wait(Mail(number: 5, stream: "transactional")) == 61)
+        #expect(self.scene.wait(Mail(number: 6)) > 400)
+    }
+
     @Test func `no turn is given out twice around a short pause`() {
         self.scene.learnRate()
         for number in UInt64(10)..<40 { _ = self.scene.admit(Mail(number: number)) }
@@ -172,7 +183,7 @@ struct DomainLimitTests {
         #expect(self.scene.wait(Mail(number: 1)) == 99)
     }
 
-    @Test func `the rate rises only while mail waits, and a refusal halves it`() {
+    @Test func `the rate rises only while mail waits, and falls to what was accepted`() {
         self.scene.learnRate()
         self.scene.seconds += 600
         for number in UInt64(10)..<80 { _ = self.scene.admit(Mail(number: number)) }
@@ -180,8 +191,14 @@ struct DomainLimitTests {
         self.scene.seconds += 60
         _ = self.scene.admit(Mail(number: 80))
         #expect(self.scene.rate == 19_800)
+        for signer in ["loud.example", "quiet.example", "quiet.example"] {
+            var message = AcceptedMail.Message(at: .zero + .seconds(self.scene.seconds), client: 1)
+            message.signingDomains = [signer]
+            for _ in 0..<6 { self.scene.accepted.add(message) }
+        }
         self.scene.refuse(Mail(number: 81))
-        #expect(self.scene.rate == 9900)
+        // Each of five nodes has had six messages of the domain accepted.
+        #expect(self.scene.rate == 1710)
         self.scene.seconds += 600 + 86_400
         #expect((UInt64(90)..<99).allSatisfy { self.scene.wait(Mail(number: $0)) == 0 })
     }
