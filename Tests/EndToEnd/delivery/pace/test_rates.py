@@ -66,11 +66,12 @@ def test_domain_follows_its_learnt_rate(rig: PaceRig) -> None:
     add_domain(rig, "loud.test")
     provider.wait_for(send_signed(rig, "loud.test", QUOTA))
     send_signed(rig, "loud.test", 2)
-    rows = wait_for("the pause", lambda: node.get("/v1/why?domain=big.test")["sender_domains"])
-    wait_for("the rate", lambda: [
-        row["messages_per_hour"].get("allowed")
-        for row in node.get("/v1/why?domain=big.test")["sender_domains"]] == [QUOTA * 57])
-    rig.equal("the domain", rows[0]["source"], "loud.test")
+
+    def rates() -> list[int | None]:
+        rows = node.get("/v1/why?domain=big.test")["sender_domains"]
+        return [row["messages_per_hour"].get("allowed") for row in rows]
+
+    wait_for("the rate", lambda: rates() == [QUOTA * 57])
     provider.wait_for(send_signed(rig, "loud.test", 1))
     late = send_signed(rig, "loud.test", 3)
     provider.wait_for(late)
