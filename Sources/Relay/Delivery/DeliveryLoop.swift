@@ -73,7 +73,7 @@ final class DeliveryLoop: @unchecked Sendable {
     var posts: [String: PostQueue] = [:]
     var feedbackCache = FeedbackCache()
     private var slots = ConnectionSlots()
-    private var reserve = ConnectionReserve()
+    private let budget: ConnectionBudget
     private(set) var surge = ConnectionSurge()
     /// Hosts at which opportunistic TLS failed.
     var plaintextFallback = PlaintextFallback<IPAddress>()
@@ -85,17 +85,19 @@ final class DeliveryLoop: @unchecked Sendable {
     private var stopDeadlines = (
         dots: NIODeadline.distantFuture, verdicts: NIODeadline.distantFuture
     )
-    private let loops: Int
+    /// This loop's index in the service's `loops`.
+    private let place: Int
 
     init(
-        on loop: any EventLoop, of loops: Int, leaseSource: any LeaseSource,
+        on loop: any EventLoop, place: Int, budget: ConnectionBudget, leaseSource: any LeaseSource,
         throttle: (any ThrottleSource)?, routing: Routing,
         names: NameService, trust: ClientTrust, signer: (any MessageSigner)?,
         policies: TLSPolicies?,
         seed: UInt64, log: Logger, meters: DeliveryMeters, proxies: ProxyWatch
     ) {
         self.loop = loop
-        self.loops = loops
+        self.place = place
+        self.budget = budget
         self.leaseSource = leaseSource
         self.transcripts = leaseSource.transcripts
         self.throttle = throttle
@@ -304,30 +306,27 @@ final class DeliveryLoop: @unchecked Sendable {
 
     // MARK: - Connections
 
-    private var connectionsMax: Int { max(1, self.routing.connections / self.loops) }
-    private var slotShare: FairShare {
-        ConnectionReserve.share(
-            of: self.connectionsMax, used: self.slots.taken + self.slots.reserved)
-    }
-    /// Whether a slot outside the reserve is free. Every owner may take such a slot.
-    private var hasFreeSlot: Bool { !self.slotShare.isShort(adding: 1) }
     private var waitingBatches: Int { self.list.reduce(0) { $0 + $1.waiting } }
 
-    /// Reserves a connection from this loop's limit and from the node's share. If the loop is at
-    /// its limit, queues the destination and closes an idle connection.
+    /// Takes a connection from the node's budget and from its share of `quota`. If the budget has
+    /// no slot, queues the destination and closes an idle connection.
     ///
     /// - Returns: the party to which the connection is charged, or nil if none may be opened.
     func takeSlot(for destination: Destination, quota: String) -> UInt64? {
-        let party =
-            self.hasFreeSlot
-            ? ConnectionReserve.nextParty(at: destination) : self.smallParty(at: destination)
-        guard let party else {
-            if self.slots.wait(destination) { self.slots.nextIdle()?.quit() }
+        let isReserved = exchange(&self.slots.hasReservation, with: false)
+        guard let party = self.budget.take(for: destination.waitingParties, isReserved: isReserved)
+        else {
+            let isNew = self.slots.wait(destination)
+            self.offerSlot()
+            if isNew { self.closeIdleConnection(for: self.place) }
             return nil
         }
-        guard self.leaseSource.takeConnection(to: quota) else { return nil }
+        guard self.leaseSource.takeConnection(to: quota) else {
+            self.budget.giveBack(of: party)
+            self.offerSlot()
+            return nil
+        }
         self.slots.taken += 1
-        self.reserve.add(1, to: party)
         self.surge.dial(waiting: self.waitingBatches)
         return party
     }
@@ -337,43 +336,56 @@ final class DeliveryLoop: @unchecked Sendable {
     /// Returns a party with mail for the destination that may take another slot, even one of the
     /// reserve.
     func smallParty(at destination: Destination) -> UInt64? {
-        let share = self.slotShare
-        guard share.free > 0 else { return nil }
-        self.reserve.startCounting(self.list)
-        return self.reserve.admittedParty(at: destination, of: share)
+        self.budget.firstAdmitted(of: destination.waitingParties)
     }
 
     func giveSlotBack(of connection: ClientConnection) {
         self.leaseSource.returnConnection(to: connection.quota)
-        self.reserve.add(-1, to: connection.party)
+        self.budget.giveBack(of: connection.party)
         self.slots.taken -= 1
         self.endIfDone()
         self.offerSlot()
     }
 
-    /// A starved provider's slot is reserved, or the provider that has freed it would take it
-    /// again.
+    /// Reports this loop's demand, and wakes the loop that may use a free slot. That loop calls
+    /// this again, so the turns go on until no slot is free or no destination waits.
     private func offerSlot() {
-        if !self.hasFreeSlot {
-            guard let first = self.slots.firstStarved(), self.smallParty(at: first) != nil
-            else { return }
+        guard !self.isStopping else { return }
+        switch self.budget.nextTurn(after: self.slots.demand(), of: self.place) {
+        case .starved(let place): self.onLoop(at: place) { $0.serveStarved() }
+        case .waiting(let place): self.onLoop(at: place) { $0.serveWaiting() }
+        case nil: break
         }
-        guard let key = self.slots.nextStarved()?.key else {
-            if let next = self.slots.nextWaiting() { self.pumpSoon(next) }
-            return
-        }
-        self.slots.reserved += 1
-        self.loop.execute { [self] in
-            self.slots.reserved -= 1
-            self.destination(key)?.pump()
-            if !self.isStopping { self.offerSlot() }
-        }
+    }
+
+    private func serveStarved() {
+        self.slots.hasReservation = true
+        self.slots.nextStarved()?.pump()
+        if exchange(&self.slots.hasReservation, with: false) { self.budget.cancelReservation() }
+        self.offerSlot()
+    }
+
+    private func serveWaiting() {
+        self.slots.nextWaiting()?.pump()
+        self.offerSlot()
+    }
+
+    /// Asks each loop in turn, beginning with `first`, until one has an idle connection.
+    private func closeIdleConnection(for first: Int) {
+        if let idle = self.slots.nextIdle() { return idle.quit() }
+        let next = (self.place + 1) % (self.service?.loops.count ?? 1)
+        if next != first { self.onLoop(at: next) { $0.closeIdleConnection(for: first) } }
+    }
+
+    private func onLoop(at place: Int, _ body: @escaping @Sendable (DeliveryLoop) -> Void) {
+        guard let other = place == self.place ? self : self.service?.loops[place] else { return }
+        other.loop.execute { body(other) }
     }
 
     /// Whether a connection without a transaction must close for a provider that has none: if it
     /// has no more work, or is one of several at a slow provider.
     func needsSlot(of connection: ClientConnection, _ now: NIODeadline) -> Bool {
-        guard !self.hasFreeSlot, self.slots.hasStarved() else { return false }
+        guard self.budget.isStarving else { return false }
         let provider = connection.destination.provider
         let isSlow = connection.contact.transactions > 0 && now - connection.takenAt >= .seconds(1)
         return provider.waiting == 0 || isSlow && provider.connectionCount > 1
@@ -432,13 +444,8 @@ final class DeliveryLoop: @unchecked Sendable {
         self.pumpMaildirs()
         self.tickPosts(now)
         self.slots.dropBusy()
-        self.reserve.stopCounting()
-        // A destination may have left its turn unused, so offer the free slots again.
-        var free = self.connectionsMax - self.slotShare.reserve - self.slots.taken
-        while free > 0, let next = self.slots.nextWaiting() {
-            self.pumpSoon(next)
-            free -= 1
-        }
+        // The limit may have risen, or this loop's demand may have ended.
+        self.offerSlot()
         if !(self.leaseSource is NoLeases) {
             let sum = self.meters.connections(self.slots, on: self.loop)
             self.leaseSource.note(connections: sum.open, idle: sum.idle)

@@ -31,6 +31,7 @@ package final class DeliveryService: LeaseConsumer {
     private let addresses: Mutex<(pools: Pools, handover: AddressHandover)>
     private let proxies: ProxyWatch
     private let judge: SharedJudge
+    private let budget: ConnectionBudget
     private let retryGroups = Mutex<(@Sendable ([String]) -> Void)?>(nil)
     /// How often the machine's addresses are read, and proxies that are down are checked.
     private static let addressCheck = Duration.seconds(5)
@@ -59,9 +60,12 @@ package final class DeliveryService: LeaseConsumer {
         self.names = names
         self.log = log
         self.nextHosts = Mutex(NextHosts(routing))
-        self.loops = loops.map { loop in
+        let budget = ConnectionBudget(limit: routing.connections, loops: loops.count)
+        self.budget = budget
+        self.loops = loops.enumerated().map { place, loop in
             DeliveryLoop(
-                on: loop, of: loops.count, leaseSource: leaseSource, throttle: throttle,
+                on: loop, place: place, budget: budget, leaseSource: leaseSource,
+                throttle: throttle,
                 routing: routing,
                 names: names,
                 trust: trust, signer: signer, policies: policies, seed: generator.next(), log: log,
@@ -255,6 +259,7 @@ package final class DeliveryService: LeaseConsumer {
         self.names.forget()
         self.providers.forget()
         self.leaseSource.forgetFaults()
+        self.budget.use(limit: routing.connections)
         self.addresses.withLock { addresses in
             self.advance(&addresses.handover, &routing.pools, isRound: false)
             addresses.pools = routing.pools

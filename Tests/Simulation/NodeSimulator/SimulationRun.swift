@@ -109,6 +109,7 @@ package struct SimulationRun {
             let faults = self.options.faults.filter { self.certificates != nil || !$0.isOfNetwork }
             scenario = Scenario(&world.generator, faults: faults.filter { !$0.isOfZones })
             scenario.hasTimes = self.seed % 3 == 2
+            if self.seed % 7 < 3 { scenario.deliveryLoops = 3 }
             if self.certificates != nil, self.options.hasZones || self.seed.isMultiple(of: 5) {
                 scenario.addZones(&world.generator, faults: faults.filter(\.isOfZones))
             }

@@ -1,4 +1,4 @@
-// ConnectionReserveTests.swift - who gets a loop's last connections.
+// ConnectionReserveTests.swift - who gets a node's last connections.
 
 import Primitives
 import Testing
@@ -8,7 +8,6 @@ import Testing
 @Suite("The reserve of connections") struct ConnectionReserveTests {
     @Test func `stalled bulk mail leaves connections for its own sender and for others`() {
         var reserve = ConnectionReserve()
-        reserve.startCounting([])
         let (shop, bank): (UInt64, UInt64) = (2, 4)
         var used = 0
         var taken: [Int] = []
@@ -29,7 +28,6 @@ import Testing
 
     @Test func `the accounts of a platform leave connections for another account`() {
         var reserve = ConnectionReserve()
-        reserve.startCounting([])
         var used = 0
         func fill(_ party: UInt64) -> Int {
             let before = used

@@ -1,4 +1,4 @@
-// ConnectionReserve.swift - stops one sender from using all connections of an event loop.
+// ConnectionReserve.swift - stops one sender from using all connections of a node.
 //
 // A host that stalls holds a connection for minutes, and a sender can name any number of such
 // hosts. Connections are therefore counted by owner, which is a sender or its platform. No owner
@@ -8,9 +8,9 @@
 // For example, a shop writes to 2,000 domains whose hosts never answer RCPT. The shop gets
 // 91 % of the connections. A bank's message then takes a connection from the remaining 9 %.
 //
-// Cost      the owners' connections are counted only while the loop is short of connections.
-// See       FairShare (the rule), ConnectionSlots (the waiters), MailQueue's LeaseShares.swift.
+// See       FairShare (the rule), ConnectionBudget (its user), MailQueue's LeaseShares.swift.
 
+import DequeModule
 import NodeAPI
 import Primitives
 import QueueModel
@@ -21,8 +21,8 @@ struct ConnectionReserve {
     /// The bits of a party's number above this many hold `Throttling.platform`.
     static let platformShift: UInt64 = 32
 
-    /// The connections of each party and stream, or nil while they are not counted.
-    private var holdings: [UInt64: Int]?
+    /// The connections of each party and stream.
+    private var holdings: [UInt64: Int] = [:]
     /// The sums of `holdings` by platform.
     private var platforms: [UInt64: Int] = [:]
 
@@ -33,53 +33,35 @@ struct ConnectionReserve {
         return FairShare(capacity: capacity + padding, used: used + padding)
     }
 
-    mutating func startCounting(_ destinations: [Destination]) {
-        guard self.holdings == nil else { return }
-        self.holdings = [:]
-        self.platforms = [:]
-        for destination in destinations {
-            for connection in destination.connections {
-                self.add(1, to: connection.party)
-            }
-        }
-    }
-
-    mutating func stopCounting() { self.holdings = nil }
-
     mutating func add(_ change: Int, to party: UInt64) {
-        guard self.holdings != nil else { return }
-        self.holdings?[party, default: 0] += change
+        func add(to counts: inout [UInt64: Int], _ key: UInt64) {
+            let sum = counts[key, default: 0] + change
+            counts[key] = sum == 0 ? nil : sum
+        }
+        add(to: &self.holdings, party)
         let platform = party >> Self.platformShift
-        if platform != 0 { self.platforms[platform, default: 0] += change }
+        if platform != 0 { add(to: &self.platforms, platform) }
     }
 
     /// A party's transactional mail is like a small member of that party. It may therefore use half
     /// of the reserve while the party's bulk mail stalls, and other parties keep the other half.
     /// The accounts of a platform are the members of one party in the same way.
     func holding(of party: UInt64) -> FairShare.Holding {
-        let transactional = self.holdings?[party & ~Self.bulkBit] ?? 0
-        let all = transactional + (self.holdings?[party | Self.bulkBit] ?? 0)
+        let transactional = self.holdings[party & ~Self.bulkBit] ?? 0
+        let all = transactional + (self.holdings[party | Self.bulkBit] ?? 0)
         let isBulk = party & Self.bulkBit != 0
         let whole = self.platforms[party >> Self.platformShift] ?? all
         return FairShare.Holding(party: whole, member: isBulk ? all : transactional)
     }
+}
 
-    static func nextParty(at destination: Destination) -> UInt64 {
-        (destination.moved.first ?? destination.fresh.first)?.party ?? 0
-    }
-
-    /// Looks at all waiting mail, because a large owner's message may be first in the line.
-    func admittedParty(at destination: Destination, of share: FairShare) -> UInt64? {
-        var refused: UInt64?
-        func admits(_ batch: RecipientBatch) -> Bool {
-            let party = batch.party
-            guard party != refused else { return false }
-            if share.admits(1, to: self.holding(of: party)) { return true }
-            refused = party
-            return false
+extension Destination {
+    /// The parties of all waiting mail, because a large owner's message may be first in the line.
+    var waitingParties: some Collection<UInt64> {
+        let (moved, fresh) = (self.moved, self.fresh)
+        return (0..<self.waiting).lazy.map {
+            $0 < moved.count ? moved[$0].party : fresh[$0 - moved.count].party
         }
-        if let batch = destination.moved.first(where: admits) { return batch.party }
-        return destination.fresh.first(where: admits)?.party
     }
 }
 

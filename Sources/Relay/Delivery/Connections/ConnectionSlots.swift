@@ -1,11 +1,11 @@
 // ConnectionSlots.swift - counts one loop's connections and queues destinations for a free slot.
 //
-// `delivery.connections` limits a node's outgoing connections, and each event loop has a number of
-// these slots. When all slots are taken, a few busy providers could keep them for ever. A
-// destination that gets no slot therefore joins a waiting line. A destination is "starved" if its
-// provider has no connection at all, and starved destinations get the next free slots.
+// `delivery.connections` limits a node's outgoing connections; `ConnectionBudget` has these slots.
+// When all slots are taken, a few busy providers could keep them for ever. A destination that gets
+// no slot therefore joins a waiting line. A destination is "starved" if its provider has no
+// connection at all, and starved destinations get the next free slots.
 //
-// The loop also frees a slot for a starved destination. A connection closes between transactions if
+// The loops also free a slot for a starved destination. A connection closes between transactions if
 // its provider has no more work, or if its provider has several connections and its last message
 // took at least a second.
 //
@@ -19,8 +19,8 @@ import DequeModule
 
 struct ConnectionSlots {
     var taken = 0
-    /// This many free slots are kept for starved destinations until their turn on the loop.
-    var reserved = 0
+    /// The loop is serving a starved destination, for which the budget has reserved a slot.
+    var hasReservation = false
     /// The providers of these waiting destinations had no connection, so these destinations go
     /// first.
     private var starved = Deque<Destination>()
@@ -51,16 +51,21 @@ struct ConnectionSlots {
         self.waitingIDs.contains(ObjectIdentifier(destination))
     }
 
+    mutating func demand() -> ConnectionBudget.Demand {
+        let starved = self.hasStarved() ? self.starved.first : nil
+        return ConnectionBudget.Demand(
+            starvedParty: starved?.waitingParties.first,
+            isWaiting: !self.waiting.isEmpty)
+    }
+
     /// Returns whether a provider with work has no connection, and waits for a slot.
-    mutating func hasStarved() -> Bool {
+    private mutating func hasStarved() -> Bool {
         while let first = self.starved.first {
             if first.waiting > 0, first.provider.connectionCount == 0 { return true }
             self.starvedIDs.remove(ObjectIdentifier(self.starved.removeFirst()))
         }
         return false
     }
-
-    mutating func firstStarved() -> Destination? { self.hasStarved() ? self.starved.first : nil }
 
     mutating func nextStarved() -> Destination? {
         guard self.hasStarved() else { return nil }

@@ -17,7 +17,7 @@
 // For example, mx1 refuses the connection (5), so a connection opens to mx2 (3). That host answers
 // 451 (4, 5). No third host exists, so the batch is deferred with that reply (6).
 //
-// Never     opens more connections than the node's share, or than the loop has left.
+// Never     opens more connections than the node's share, or than its budget has left.
 // Standard  RFC 5321 §5.1 (hosts in order), §4.5.4.1 (no attempt is spent on a dead destination).
 
 import DequeModule
@@ -401,7 +401,7 @@ final class Destination {
             now)
     }
 
-    /// - Returns: false if none of the addresses may connect, or if the loop has no slot.
+    /// - Returns: false if none of the addresses may connect, or if the node has no slot.
     private func connect(
         to host: PlannedHost, from ready: [SendingIP], for lead: RecipientBatch?,
         beside slow: ClientConnection? = nil

@@ -95,7 +95,9 @@ package struct RouteTrials: Sendable {
         // The caller reports the result. The log is for what happens to queued mail.
         let log = Logger(label: "trial") { _ in SwiftLogNoOpLogHandler() }
         let owner = DeliveryLoop(
-            on: self.loop, of: 1, leaseSource: leases, throttle: nil, routing: self.routing,
+            on: self.loop, place: 0,
+            budget: ConnectionBudget(limit: self.routing.connections, loops: 1),
+            leaseSource: leases, throttle: nil, routing: self.routing,
             names: self.names, trust: self.trust, signer: signer, policies: self.policies,
             seed: Secrets.randomWord(), log: log, meters: DeliveryMeters(),
             proxies: ProxyWatch(leaseSource: NoLeases(), on: self.loop, log: log))

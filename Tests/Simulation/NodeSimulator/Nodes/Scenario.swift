@@ -26,6 +26,8 @@ package struct Scenario {
     package var connections = 20
     package var connectionsPerDestination = 10
     var limitsPerDestination = 1
+    /// The event loops over which a node spreads its providers.
+    var deliveryLoops = 1
     /// Leases of a session.
     var credit: Int { 2 * self.connections }
     /// R.

@@ -136,11 +136,13 @@ package final class SimulatedNode: @unchecked Sendable {
         self.world.note("\(self.name) is open")
         (self.node, self.product) = (node, product)
         self.truth.started(product, promised: self.promised)
+        let others = (1..<self.truth.scenario.deliveryLoops).map { _ in VirtualLoop(process) }
         let delivery = DeliveryService(
             leaseSource: node.deliveryLeases, throttle: node.throttle,
             routing: Routing(self.settings, relayIdentity: self.relayIdentity),
             names: SimulatedNames(servers: self.servers, node: self.name).service,
-            trust: Self.trust, loops: [loop], seed: self.world.generator.next(), log: self.logger)
+            trust: Self.trust, loops: [loop] + others, seed: self.world.generator.next(),
+            log: self.logger)
         self.leases = WatchedLeases(node.deliveryLeases, for: delivery)
         self.whenOpened(delivery)
         node.start { result in

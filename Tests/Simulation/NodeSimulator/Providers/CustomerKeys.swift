@@ -21,7 +21,9 @@ struct CustomerKeys: MessageSigner, @unchecked Sendable {
 
     var checksDNS: Bool { true }
 
-    func attach(to delivery: DeliveryService) { delivery.loops[0].signer = self }
+    func attach(to delivery: DeliveryService) {
+        for loop in delivery.loops { loop.signer = self }
+    }
 
     func obstacle(for origin: MailOrigin, _ signing: Settings.Signing) -> UnsignedReason? { nil }
 

@@ -1,9 +1,10 @@
-// VirtualLoop.swift - the event loop of one simulated process.
+// VirtualLoop.swift - an event loop of a simulated process.
 //
 // Takes     tasks and timers of the node.
 // Gives     each to the timeline, at its time by the process's own clock.
 // Why       NIO's own loops for tests either run what another node asks for at once, or stand on
 //           threads of their own.
+// Limits    the loops of a process share one thread, so they show no data race.
 
 package import Dispatch
 package import NIOCore
