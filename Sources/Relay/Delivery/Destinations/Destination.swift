@@ -496,6 +496,10 @@ final class Destination {
                 self.putBack(batch)
                 continue
             }
+            if self.awaitsProbedWay(batch, insteadOf: connection) {
+                self.putBack(batch)
+                continue
+            }
             if let lease = batch.lease,
                 let verdict = self.gate.ruleVerdict(for: lease)
                     ?? self.owner.holdBack(lease, firstAt: batch.positions[0])
@@ -542,6 +546,20 @@ final class Destination {
         self.hosts.may(batch, goTo: connection.host, self.owner.now)
             && (batch.restarts == 0 || connection.contact.transactions == 0)
             && !self.gate.isPaused(batch, connection.sendingIP, connection.host)
+            && !self.awaitsProbedWay(batch, insteadOf: connection)
+    }
+
+    /// Whether the batch is the probe of a paused address, whose connection is about to open. If
+    /// another address took the batch, the pause would go on without a test.
+    private func awaitsProbedWay(_ batch: RecipientBatch, insteadOf other: ClientConnection) -> Bool
+    {
+        guard let lease = batch.lease, lease.probedCharge != nil,
+            !self.gate.isProbed(by: lease, on: other)
+        else { return false }
+        return self.connections.contains {
+            $0.isOpening && !self.isSlow($0, self.owner.now)
+                && self.gate.isProbed(by: lease, on: $0)
+        }
     }
 
     func hasWork(for connection: ClientConnection) -> Bool {

@@ -61,6 +61,13 @@ struct PauseGate {
         return true
     }
 
+    /// Whether the charge that the lease probes covers this connection's way.
+    func isProbed(by lease: Lease, on connection: ClientConnection) -> Bool {
+        guard let key = lease.probedCharge else { return false }
+        let mail = self.attempt(of: lease, connection.sendingIP, connection.host).mail
+        return self.owner.judge.with { $0.charges[key] }?.attributes.covers(mail) == true
+    }
+
     /// If all ways of the batch are paused, returns one of them.
     func closedWay(of batch: RecipientBatch, _ now: NIODeadline) -> (SendingIP, PlannedHost)? {
         var closed: (SendingIP, PlannedHost)?

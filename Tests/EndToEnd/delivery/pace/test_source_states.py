@@ -4,6 +4,7 @@ Retries are an hour apart, so mail that arrives has not waited for one. Throttle
 """
 
 import threading
+import time
 
 from delivery.pace.pace_rig import PaceRig
 from kit.messages import SENDER
@@ -134,7 +135,13 @@ def test_listed_address_of_a_pool(rig: PaceRig) -> None:
 
 
 def test_probes_strand_nothing(rig: PaceRig) -> None:
-    provider = rig.provider("mx.big.test", "big.test", script=refuse_listed)
+    def script(stage: str, session: Session) -> str | None:
+        # Meanwhile, connections from GOOD become ready. They must not take the probe.
+        if stage == "connect" and session.source == BAD:
+            time.sleep(1.5)
+        return refuse_listed(stage, session)
+
+    provider = rig.provider("mx.big.test", "big.test", script=script)
     # Only a new connection chooses an address. An open one from GOOD could carry all the mail.
     rig.add("provider", name="big", domains=["big.test"], messages_per_connection=1)
     rig.rule("spamhaus", "pause 2s")
