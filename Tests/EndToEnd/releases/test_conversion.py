@@ -125,6 +125,8 @@ def test_copies_of_join(rig: FilesRig, order: str) -> None:
     a.settings["route"][1:] = route(rig.other)["route"]
     a.settings["delivery"] |= {"delay_notice": "1h", "expire": "3d"}
     a.reload()
+    # The edits are stored once a has heard what the other nodes' files contain.
+    wait_for("the edits on a", lambda: effective(a)["delivery.expire"] == '"3d"')
     rig.catch_up()
     rig.goes_to(rig.other, a, b, c)
     rig.equal("the edits", [effective(c)[f"delivery.{key}"] for key in ("delay_notice", "expire")],

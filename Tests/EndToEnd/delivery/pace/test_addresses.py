@@ -62,11 +62,13 @@ def test_each_address_has_its_limit(rig: PaceRig) -> None:
     gate.opened.clear()
     recipients = rig.send("large.test", 240)
     wait_for("the advice", lambda: "add a node" in rig.relay.call("why large.test").stdout)
+    wait_for("the sources of why", lambda: list(sources(rig.relay, "large.test")) == PUBLIC)
     rig.equal("connections", gate.settled(3 * CONNECTIONS), dict.fromkeys(LOCAL, CONNECTIONS))
     provider.wait_for(recipients)
     rig.wait_until_empty()
     rig.equal("the EHLO names", {session.helo for session in provider.sessions}, {"relay.test"})
-    rig.equal("the sources of why", list(sources(rig.relay, "large.test")), PUBLIC)
+    # The history is written after the queue has let the mail go.
+    wait_for("all events", lambda: len(rig.relay.events(event="delivered")) > len(recipients))
     rig.contains("the statistics", rig.relay.command("stats", "--by", "source"), *PUBLIC)
     seen = {(event["source"]["ip"], event["source"]["local_ip"])
             for event in rig.relay.events(event="delivered")}

@@ -33,16 +33,32 @@ def test_all_nodes_sign_without_the_node_that_has_the_file(rig: DomainRig) -> No
         rig.all_sign(rig.relays, DOMAIN, None)
 
 
+def wait_for_note(relay: Node, *parts: str) -> None:
+    """The note depends on what the node has heard about the files of the others."""
+    def has_note() -> bool:
+        note = relay.notes("files_ignored")
+        return all(part in note for part in parts)
+
+    wait_for(f"a note with {parts}", has_note)
+
+
+def stored_selectors(relay: Node) -> set[str]:
+    return {record["name"].partition("._domainkey.")[0]
+            for domain in relay.ask("domain list")["domains"] for record in domain["records"]
+            if "._domainkey." in record["name"]}
+
+
 def test_most_voters_decide(rig: DomainRig) -> None:
     rig.cluster()
     a, b, c = rig.relays
     old, new = Key(), Key()
     paths = {relay: rig.add_file(relay, DOMAIN, "old", old) for relay in rig.relays}
     rig.start()
+    wait_for("the first key", lambda: stored_selectors(a) == {"old"})
     with rig.case("one node's new key waits, and holds up no mail"):
         rig.add_file(a, DOMAIN, "new", new)
         a.reload()
-        rig.contains("the note", a.notes("files_ignored"), f"{DOMAIN}/new", "1 more voter")
+        wait_for_note(a, f"{DOMAIN}/new", "1 more voter")
         for _ in range(3):
             rig.all_sign(rig.relays, DOMAIN, "old")
     with rig.case("a rotation on most voters"):
@@ -50,6 +66,8 @@ def test_most_voters_decide(rig: DomainRig) -> None:
         for relay in a, b:
             os.remove(paths[relay])
             relay.reload()
+        wait_for("the rotation", lambda: stored_selectors(b) == {"new"})
+        rig.settle()
         rig.all_sign(rig.relays, DOMAIN, "new")
     with rig.case("an old image neither deletes the new key nor brings the old one back"):
         os.utime(paths[c])
@@ -63,7 +81,7 @@ def test_most_voters_decide(rig: DomainRig) -> None:
     with rig.case("keys alone remove no settings"):
         c.drop_shared_settings()
         c.restart()
-        rig.contains("the note", c.notes("files_ignored"), "never apply by themselves")
+        wait_for_note(c, "never apply by themselves")
         rig.all_sign(rig.relays, DOMAIN, "old")
 
 
