@@ -39,9 +39,10 @@ def test_idle_worker(rig: Rig) -> None:
 
 def test_own_loop(rig: Rig) -> None:
     rig.cluster()
-    rig.relay.settings["node"]["loops"] = 3
+    for node, loops in zip(rig.relays, (3, 2, 1), strict=True):
+        node.settings["node"]["loops"] = loops
     rig.start()
-    rig.equal("loops", [len(sleeps_of_loops(node)) for node in rig.relays], [4, 1, 1])
+    rig.equal("loops", [len(sleeps_of_loops(node)) for node in rig.relays], [4, 2, 1])
     rig.relay.send(by_smtp := rig.recipient(), body="A long line of text.\r\n" * 50_000)
     by_http, refused, sender = (rig.recipient() for _ in range(3))
     wait_for("mail over HTTP", lambda: rig.relay.inject(by_http, key="once").status < 300)

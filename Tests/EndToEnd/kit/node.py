@@ -69,7 +69,8 @@ class Node:
         # A command that executes the program.
         self.launcher: list[str] = []
         self.settings: Table = {
-            "node": {"name": name, "hostname": "relay.test", "data": str(self.data), "loops": 1},
+            # As on a server with four cores: the queue has a thread of its own, beside these loops.
+            "node": {"name": name, "hostname": "relay.test", "data": str(self.data), "loops": 3},
             "relay": {"allow": [LOOPBACK], "domains": [DOMAIN], "max_errors": 1_000},
             "delivery": {"postmaster": "postmaster@client.test"},
             "admin": {"listen": self.admin}, "listener": [], "filter": []}

@@ -91,7 +91,10 @@ class Rig(contextlib.ExitStack):
 
     def add_relay(self, name: str) -> Node:
         relay = Node(self.program, self.folder, name, self.host.port, self.dns.port)
-        if not self.reads_ca_bundle and not getattr(self.options, "measure", True):
+        if getattr(self.options, "measure", True):
+            # Threads that outnumber the cores would distort the figures.
+            relay.settings["node"]["loops"] = 1
+        elif not self.reads_ca_bundle:
             relay.environment["SSL_CERT_FILE"] = os.devnull
         self.configure(relay)
         self.relays.append(relay)

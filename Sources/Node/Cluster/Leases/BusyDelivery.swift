@@ -20,7 +20,7 @@ extension Node {
         let open = self.shared.connectionsOut.load(ordering: .relaxed)
         // Connections beyond the number of leases are idle, and give way to any waiting mail.
         let busy = min(open, self.context.machine.queue.roster.leaseCount(of: self.identity.node))
-        // Each loop rounds its part of the limit down, so a lone sender may stop at 90 %.
+        // The last connections are a reserve, so a lone sender may stop at 90 %.
         let lacksConnections = capacity >= 10 && busy * 10 >= capacity * 9
         let owners = self.context.machine.queue.largestLeaseOwners(
             of: self.context.machine.session, lacksConnections: lacksConnections)

@@ -94,6 +94,7 @@ class World(contextlib.ExitStack):
         folder = self.folder / name
         folder.mkdir()
         node = Node(program, folder, name, self.next_port)
+        node.settings["node"]["loops"] = 1
         node.environment = self._disk(name).environment
         node.add_submission()
         keys = self.folder / "keys"

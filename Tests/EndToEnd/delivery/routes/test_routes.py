@@ -199,7 +199,6 @@ def test_fallbacks(rig: Rig) -> None:
               {"domains": ["limited.test"], **via(limited.port), **second},
               {"domains": ["strict.test"], **via(strict.port), **second},
               *({"domains": [domain], **via(one.port), **second} for domain, one in first.items())]
-    rig.relay.settings["node"]["loops"] = 3
     use(rig, *routes)
     for domain in ("down.test", "unknown.test", "busy.test", "third.test"):
         with rig.case(domain):
@@ -261,7 +260,6 @@ def test_exchangers(rig: Rig) -> None:
               {"from": [SHOP], "via": "mx", "fallback": [via(spare.port)]},
               {"from": [NEWS], **via(free_port()), "fallback": [{"via": "mx"}]},
               {"domains": ["two.test"], "via": "mx"}]
-    rig.relay.settings["node"]["loops"] = 3
     use(rig, *routes, {"domains": ["lost.test"], "via": "mx://null.test"})
     second.mail_for(send(rig, to="a@office.test"))
     one.mail_for(send(rig, to="a@plain.test"))

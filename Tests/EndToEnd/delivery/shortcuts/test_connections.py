@@ -179,7 +179,6 @@ def test_crossed_hosts(rig: ShortcutRig) -> None:
 
 def test_slots(rig: ShortcutRig) -> None:
     """A backlog that has all of a node's connections lets another host have its turn."""
-    rig.relay.settings["node"]["loops"] = 1
     rig.relay.settings["delivery"] |= {"connections_per_destination": 1,
                                        "messages_per_connection": 1}
     busy, other = rig.add_host(), rig.add_host()

@@ -45,7 +45,6 @@ class PolicyRig(Rig):
                              "SSL_CERT_FILE": str(self.folder / "trusted.pem")}
         del relay.settings["route"], relay.settings["dns"]["dnssec"]
         relay.settings |= {"relay": {"allow": ["127.0.0.0/8"]}, "tls_override": []}
-        relay.settings["node"]["loops"] = 2
         relay.settings["delivery"]["port"] = self.smtp_port
         relay.settings["dns"]["trust_anchor"] = str(self.zones.trust_anchor)
 

@@ -101,7 +101,7 @@ class Posthouse:
         if text != self.settings or any("user add" in note["text"] for note in self.notes):
             auth = f'auth = "dovecot:inet:{LOOPBACK}:{AUTH_PORT}"'
             text = text.replace("[relay]\n", f"[relay]\n{auth}\n")
-        text = text.replace("[node]\n", "[node]\nloops = 1\n")
+        text = text.replace("[node]\n", "[node]\nloops = 3\n")
         text += f'\n[dns]\ndnssec = false\n[admin]\nlisten = "{ADMIN}"\n'
         # The probes need not keep to any rate.
         text = re.sub(r'(?m)^rate = .*', 'rate = "1000/s"', text)

@@ -91,7 +91,7 @@ def test_root(rig: Rig) -> None:
     rig.equal("the socket's mode", (node.data / "admin.sock").stat().st_mode & 0o777, 0o600)
     good = node.path.read_text()
     faults = {"none": good, "no TOML": good.replace("[admin]", "[admin\nlisten = \""),
-              "a wrong value": good.replace("loops = 1", 'loops = "x"'),
+              "a wrong value": good.replace("loops = 3", 'loops = "x"'),
               "another port": good.replace(node.admin, f"{LOOPBACK}:1")}
     for fault, text in faults.items():
         with rig.case(f"fault: {fault}"):

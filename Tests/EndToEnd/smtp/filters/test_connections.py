@@ -50,6 +50,8 @@ def test_settings(rig: Rig) -> None:
 
 
 def test_connections(rig: Rig) -> None:
+    # Each loop keeps its own idle connections to a filter.
+    rig.relay.settings["node"]["loops"] = 1
     kinds = ((6, 0, "auto", True), (6, EXACT_SPACES, "auto", False), (6, EXACT_SPACES, True, True),
              (6, 0, False, False), (2, 0, "auto", False), (2, 0, True, False))
     cases = []

@@ -60,7 +60,6 @@ class SignInRig(Rig):
 
     def configure(self, relay: Node) -> None:
         relay.environment["SSL_CERT_FILE"] = str(self.folder / "system.pem")
-        relay.settings["node"]["loops"] = 2
         relay.settings["route"] = [{"domains": ["*"], "via": f"maildir:{self.inbox}"}]
         self.settings = relay.settings["relay"] = {"allow": [], "domains": [OWN_DOMAIN]}
         self.port = relay.add_listener(**self.tls)
