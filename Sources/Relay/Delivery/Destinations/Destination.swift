@@ -17,7 +17,7 @@
 // For example, mx1 refuses the connection (5), so a connection opens to mx2 (3). That host answers
 // 451 (4, 5). No third host exists, so the batch is deferred with that reply (6).
 //
-// Never     opens more connections than the node's share, or than the loop has left.
+// Never     opens more connections than the node's share, or than its budget has left.
 // Standard  RFC 5321 §5.1 (hosts in order), §4.5.4.1 (no attempt is spent on a dead destination).
 
 import DequeModule
@@ -401,7 +401,7 @@ final class Destination {
             now)
     }
 
-    /// - Returns: false if none of the addresses may connect, or if the loop has no slot.
+    /// - Returns: false if none of the addresses may connect, or if the node has no slot.
     private func connect(
         to host: PlannedHost, from ready: [SendingIP], for lead: RecipientBatch?,
         beside slow: ClientConnection? = nil
@@ -496,6 +496,10 @@ final class Destination {
                 self.putBack(batch)
                 continue
             }
+            if self.awaitsProbedWay(batch, insteadOf: connection) {
+                self.putBack(batch)
+                continue
+            }
             if let lease = batch.lease,
                 let verdict = self.gate.ruleVerdict(for: lease)
                     ?? self.owner.holdBack(lease, firstAt: batch.positions[0])
@@ -542,6 +546,20 @@ final class Destination {
         self.hosts.may(batch, goTo: connection.host, self.owner.now)
             && (batch.restarts == 0 || connection.contact.transactions == 0)
             && !self.gate.isPaused(batch, connection.sendingIP, connection.host)
+            && !self.awaitsProbedWay(batch, insteadOf: connection)
+    }
+
+    /// Whether the batch is the probe of a paused address, whose connection is about to open. If
+    /// another address took the batch, the pause would go on without a test.
+    private func awaitsProbedWay(_ batch: RecipientBatch, insteadOf other: ClientConnection) -> Bool
+    {
+        guard let lease = batch.lease, lease.probedCharge != nil,
+            !self.gate.isProbed(by: lease, on: other)
+        else { return false }
+        return self.connections.contains {
+            $0.isOpening && !self.isSlow($0, self.owner.now)
+                && self.gate.isProbed(by: lease, on: $0)
+        }
     }
 
     func hasWork(for connection: ClientConnection) -> Bool {
