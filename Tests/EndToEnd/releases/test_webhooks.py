@@ -59,7 +59,7 @@ def test_waiting_events(rig: HistoryRig) -> None:
 
 @pytest.mark.release("0.7.0")
 def test_either_release_leads(rig: HistoryRig) -> None:
-    """A leader of 0.7.0 that cannot reach the endpoint asks the other nodes to post for it."""
+    """After a 403, a new leader asks another node to post, which 0.7.0 cannot do."""
     rig.cluster()
     endpoint = rig.add_webhook(events=["delivered"])
     for relay in rig.relays:
@@ -76,9 +76,9 @@ def test_either_release_leads(rig: HistoryRig) -> None:
                  or relay.run("cluster", "transfer-leader", relay.name) is None)
 
     lead(old)
-    endpoint.answers = [status(403)] * 3
     for relay in (old, upgraded[0], old):
         lead(relay)
+        endpoint.answers = [status(403)] * 3
         deliver(rig)
         last = relay.events(event="delivered")[-1]["event_id"]
         wait_for(f"the event from {relay.name}", lambda last=last: last in endpoint.events)

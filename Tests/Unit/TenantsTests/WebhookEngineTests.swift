@@ -96,7 +96,8 @@ private struct Scene {
             return
         }
         if status == 200 { self.confirmed[job.hook.id, default: []] += page.events.map(\.index) }
-        let attempt = WebhookAttempt(time: WallTime(milliseconds: 1), status: status)
+        let time = WallTime(milliseconds: 1 + self.now.nanoseconds / 1_000_000)
+        let attempt = WebhookAttempt(time: time, status: status)
         self.engine.end(job, .attempted(page, attempt, random: 100), now: self.now)
     }
 
@@ -124,7 +125,7 @@ private struct Scene {
             open += scene.pass()
             while !open.isEmpty, dice.chance(permille: 800) {
                 let job = open.remove(at: dice.below(open.count))
-                scene.answer(job, status: [200, 200, 200, 413, 500][dice.below(5)])
+                scene.answer(job, status: [200, 200, 200, 200, 413, 500, 504][dice.below(7)])
             }
             if dice.chance(permille: 200) {
                 // The batch is lost for now, and may arrive under a later leader.
@@ -213,6 +214,29 @@ private struct Scene {
         scene.elect(bytesMax: 10_000)
         for number in 0..<100 { scene.happen(to: number % 5) }
         #expect(scene.pass().count == 5 && scene.engine.bytes == 10_000)
+    }
+
+    @Test(arguments: [(408, 125), (502, 125), (504, 125), (524, 125), (503, 250), (0, 250)])
+    func `a time-out halves the batch, and its retry waits`(status: Int, wanted: Int) {
+        var scene = Scene(accounts: 1)
+        for _ in 0..<250 { scene.happen(to: 0) }
+        for job in scene.pass() { scene.answer(job, status: status) }
+        #expect(scene.engine.nextJob() == nil)
+        for job in scene.pass() + scene.pass() { scene.answer(job, status: 200) }
+        #expect(scene.confirmed["0"]?.count == wanted)
+    }
+
+    @Test func `an unanswered request moves to the next node, which posts for ten minutes`() {
+        var scene = Scene(accounts: 1)
+        var detours: [Int] = []
+        for status in [503, 0, 403, 200, 200, 200] {
+            scene.happen(to: 0)
+            for job in (0..<400).flatMap({ _ in scene.pass() }) {
+                detours.append(job.detour)
+                scene.answer(job, status: status)
+            }
+        }
+        #expect(detours == [0, 0, 1, 2, 2, 0])
     }
 
     @Test func `batches grow again after a 413, up to their limit`() {

@@ -1,6 +1,6 @@
 // OperatorWebhookStatus.swift - the metrics, log lines and problems of the operator's webhooks.
 //
-// Why       the webhooks of accounts have none of their own, since there may be many thousands.
+// Why       the webhooks of accounts share theirs, since there may be many thousands.
 
 import Cluster
 import Logging

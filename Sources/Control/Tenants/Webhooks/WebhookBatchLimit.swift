@@ -1,6 +1,7 @@
 // WebhookBatchLimit.swift - how many events one request to a webhook may have.
 //
-// Rule      a 413 or a lasting refusal halves the limit; a run of confirmed requests doubles it.
+// Rule      a 413, a time-out or a lasting refusal halves the limit. A run of confirmed requests
+//           doubles it.
 
 struct WebhookBatchLimit {
     /// An endpoint whose limit lasts refuses one request after each such run.

@@ -18,7 +18,7 @@ struct WebhookClient: Sendable {
         let basicAuth: [UInt8]?
     }
 
-    let addressPolicy: WebhookAddressPolicy
+    var addressPolicy: WebhookAddressPolicy
     private let seal: SealService
     private let resolver: Resolver
     private let loop: any EventLoop  // existential: any group's loop, once per request
@@ -33,6 +33,10 @@ struct WebhookClient: Sendable {
         self.seal = seal
         self.resolver = resolver
         self.loop = loop
+    }
+
+    func timeout(of declared: Settings.Webhook?) -> Duration {
+        declared?.timeout ?? self.addressPolicy.settings.timeout
     }
 
     /// Returns nil while this node waits for the seal key.
@@ -65,7 +69,7 @@ struct WebhookClient: Sendable {
         do {
             attempt.record(try await self.send(request, to: hook, declared, credentials))
         } catch {
-            attempt.failure = error.reason.utf8.prefix(WebhookProgress.failureBytesMax).utf8Text
+            attempt.record(error)
         }
         attempt.duration = SystemClock.bootTime() - began
         return attempt
@@ -91,7 +95,7 @@ struct WebhookClient: Sendable {
         let paths = try await self.paths(to: url, isOperators: hook.isOperators)
         let client = HTTPClient(
             host: url.server.host, port: url.server.port,
-            time: declared?.timeout ?? self.addressPolicy.settings.timeout,
+            time: self.timeout(of: declared),
             tls: url.isSecure ? try await self.trust.context(ca: declared?.ca ?? "") : nil)
         var post = request.post(
             to: url, signedWith: credentials.secrets, basicAuth: credentials.basicAuth,

@@ -128,6 +128,6 @@ actor WebhookDriver {
         }
         guard self.isLeading, !Task.isCancelled, case .post(let page) = self.engine?.step(of: job)
         else { return .nothing }
-        return await self.transport.post(page, of: cluster, to: job.hook)
+        return await self.transport.post(page, of: cluster, for: job)
     }
 }

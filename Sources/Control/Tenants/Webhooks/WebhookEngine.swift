@@ -34,6 +34,8 @@ struct WebhookEngine {
     struct Job: Sendable {
         let turn: WebhookScheduler.Turn
         let hook: AccountWebhook
+        /// This chooses the node that posts; see `WebhookDetours`.
+        let detour: Int
     }
 
     enum Step: Sendable {
@@ -110,6 +112,7 @@ struct WebhookEngine {
             }
             if old.hook.url != hook.url {
                 stream.lane = .untried
+                stream.detour = nil
                 stream.limit = fresh.limit
             }
             if old.hook.batchEventsMax != hook.batchEventsMax {
@@ -208,7 +211,7 @@ struct WebhookEngine {
         while let turn = self.scheduler.next() {
             if let stream = self.streams[turn.key], stream.phase == .queued {
                 self.streams[turn.key]?.phase = .busy
-                return Job(turn: turn, hook: stream.hook)
+                return Job(turn: turn, hook: stream.hook, detour: stream.detour?.count ?? 0)
             }
             self.scheduler.end(turn)
         }
@@ -258,6 +261,12 @@ struct WebhookEngine {
     func stream(_ key: RowKey) -> WebhookStream? { self.streams[key] }
 
     var operatorsStreams: [WebhookStream] { (self.keys[""] ?? []).compactMap { self.streams[$0] } }
+
+    /// Returns the owners of those webhooks that are enabled and have events to send.
+    func owners(ofWaiting keys: Set<RowKey>) -> Set<String> {
+        let streams = keys.lazy.compactMap { self.streams[$0] }
+        return Set(streams.filter { $0.hook.isEnabled && $0.hasWork }.map(\.hook.account))
+    }
 
     /// The rows as they must be with `watermark`, for the webhooks that may need a change.
     /// An empty row is to be deleted. If they are not stored, give their keys to `noteUnsaved`.

@@ -51,6 +51,28 @@ struct WebhookRequest: Sendable {
         self.formatHeaders = headers
     }
 
+    func encode(into writer: inout ByteWriter) {
+        writer.string(self.id)
+        writer.blob(self.body)
+        writer.list(self.eventIDs)
+        writer.list(self.formatHeaders.map(\.0))
+        writer.list(self.formatHeaders.map(\.1))
+    }
+
+    init(from reader: inout ByteReader) throws(CodecError) {
+        func texts() throws(CodecError) -> [String] {
+            var texts: [String] = []
+            for _ in 0..<(try reader.count(atMost: reader.remaining)) {
+                texts.append(try reader.string())
+            }
+            return texts
+        }
+        self.id = try reader.string()
+        self.body = try reader.blob()
+        self.eventIDs = try texts()
+        self.formatHeaders = Array(zip(try texts(), try texts()))
+    }
+
     /// The record of an attempt to post this request, without its result yet.
     func attempt(at time: WallTime) -> WebhookAttempt {
         WebhookAttempt(

@@ -9,7 +9,11 @@
 // from the third refusal on if the response may concern the content. For example, an endpoint
 // rejects every batch that contains one particular event. The batches shrink, the events before
 // that event are delivered, and finally the event is retried alone, so that its owner can identify
-// it.
+// it. A time-out halves the batch too, because a slow handler could never finish it otherwise. That
+// retry waits as usual, since the endpoint may also be down or still busy.
+//
+// The leader's network may be the cause as well. So a request that gets no answer, or the status
+// 403, is retried from the next node. A node that succeeds keeps posting for `detourTime`.
 //
 // Standard  RFC 9110 §10.2.3 (Retry-After).
 
@@ -30,6 +34,8 @@ extension WebhookStream {
     /// An endpoint that takes this long to confirm counts as unhealthy.
     private static var slowAnswer: Duration { .seconds(5) }
     private static var refusalsToHalve: Int { 3 }
+    /// After this time, the leader tries again to post the requests itself.
+    private static var detourTime: Duration { .seconds(600) }
     /// The wait while this node cannot read events or sign them.
     private static var postponedWait: Duration { .seconds(1) }
 
@@ -45,6 +51,7 @@ extension WebhookStream {
             self.lane = attempt.duration < Self.slowAnswer ? .healthy : .unhealthy
             self.confirm(upTo: page.next)
             self.limit.noteConfirmed()
+            if let detour, attempt.time - detour.since >= Self.detourTime { self.detour = nil }
             return .atOnce
         case .attempted(let page, let attempt, let random):
             // A changed webhook is tried again at once.
@@ -58,6 +65,7 @@ extension WebhookStream {
     )
         -> WebhookNextJob
     {
+        if attempt.mayBlameNode { self.detour = ((self.detour?.count ?? 0) + 1, attempt.time) }
         if attempt.status == 413, self.halve(page) { return .atOnce }
         if attempt.mayBlameContent {
             let count = (self.refusals?.count ?? 0) + 1
@@ -65,7 +73,10 @@ extension WebhookStream {
             if count >= Self.refusalsToHalve, self.halve(page) { return .atOnce }
         }
         self.lane = .unhealthy
-        self.failedBatch = (page.next, page.isAtEnd, page.events.count + page.gaps.count)
+        let isHalved = attempt.mayBlameSize && self.halve(page)
+        if !isHalved {
+            self.failedBatch = (page.next, page.isAtEnd, page.events.count + page.gaps.count)
+        }
         self.progress.failingSince = self.progress.failingSince ?? attempt.time
         self.progress.failure = attempt.failure
         if attempt.status == 410, self.hook.isOperators {

@@ -91,6 +91,9 @@ package final class WebhookService: Sendable {
 
     var declared: DeclaredWebhooks { self.declarations.withLock { $0 } }
 
+    /// The client is nil until the node has loaded its settings.
+    var currentClient: WebhookClient? { self.client.withLock { $0 } }
+
     func use(_ settings: Settings, _ client: WebhookClient) {
         let declared = DeclaredWebhooks(settings, after: self.declared)
         self.client.withLock { $0 = client }
@@ -109,7 +112,7 @@ package final class WebhookService: Sendable {
     /// Why the webhook may not have this URL.
     func objection(to text: String, for hook: AccountWebhook) -> String? {
         guard let url = WebURL(text, allowsUser: true) else { return Self.fault(ofURL: text) }
-        let policy = self.client.withLock { $0?.addressPolicy } ?? WebhookAddressPolicy()
+        let policy = self.currentClient?.addressPolicy ?? WebhookAddressPolicy()
         return hook.isOperators ? nil : policy.objection(to: url)
     }
 
@@ -125,12 +128,16 @@ package final class WebhookService: Sendable {
     // MARK: Requests.
 
     /// Nil if this node cannot sign yet.
-    func post(_ request: WebhookRequest, to hook: AccountWebhook, isTest: Bool = false) async
-        -> WebhookAttempt?
-    {
+    ///
+    /// - Parameter addresses: count as this machine's own.
+    func post(
+        _ request: WebhookRequest, to hook: AccountWebhook, isTest: Bool = false,
+        avoiding addresses: [IPAddress] = []
+    ) async -> WebhookAttempt? {
         let declared = self.declared.entry(of: hook)?.settings
-        guard let client = self.client.withLock({ $0 }),
-            hook.declaration == nil || declared != nil,
+        var client = self.currentClient
+        client?.addressPolicy.own += addresses
+        guard let client, hook.declaration == nil || declared != nil,
             var attempt = await client.post(request, to: hook, declared: declared)
         else { return nil }
         attempt.isTest = isTest

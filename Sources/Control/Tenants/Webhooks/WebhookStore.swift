@@ -66,6 +66,7 @@ struct WebhookStore {
     private var lastView: View?
     private var readAt = SystemClock.bootTime()
     private var writer = WebhookWatermarkWriter()
+    private var shownFailure: String?
     private let failing = Gauge(label: "posthouse_account_webhooks_failing")
     private let stalled = Gauge(label: "posthouse_account_webhooks_stalled_seconds")
 
@@ -150,7 +151,19 @@ struct WebhookStore {
             isLast: isLast)
         self.failing.record(self.writer.failing.count)
         self.service.status.show(engine.operatorsStreams)
+        self.show(failing: engine.owners(ofWaiting: self.writer.failing))
         return batches.nilIfEmpty
+    }
+
+    /// Keeps one note for all accounts and platforms, since there may be many thousands.
+    private mutating func show(failing owners: Set<String>) {
+        let problem = owners.min().map { first in
+            let others = owners.count > 1 ? ", as do webhooks of others (\(owners.count - 1))" : ""
+            return StatusReason(.accountWebhooksFailing, "a webhook of \(first) fails\(others)")
+        }
+        guard problem?.sentence != self.shownFailure else { return }
+        self.shownFailure = problem?.sentence
+        self.node.raise(problem, from: "accounts' webhooks")
     }
 
     /// If this fails, later changes make up for it.
@@ -169,6 +182,7 @@ struct WebhookStore {
     /// This node does not send now, so it reports no lag and no failure.
     mutating func noteIdle() {
         self.service.status.show([])
+        self.show(failing: [])
         self.lastView = nil
         self.failing.record(0)
         self.stalled.record(0)

@@ -102,6 +102,8 @@ struct WebhookStream {
     var failedBatch: (next: EventPosition, isAtEnd: Bool, count: Int)?
     /// How often the endpoint has refused batches, and where the last of them ends.
     var refusals: (count: Int, upTo: EventPosition)?
+    /// How often a request has moved on to the next node, and when it has last done so.
+    var detour: (count: Int, since: WallTime)?
     private(set) var items: [WebhookItem] = []
     private(set) var bytes = 0
     private(set) var isLive: Bool

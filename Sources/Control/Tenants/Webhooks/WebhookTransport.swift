@@ -69,10 +69,11 @@ actor WebhookTransport {
         return await read.value
     }
 
-    /// Makes at most one request.
-    nonisolated func post(_ page: EventPage, of cluster: ClusterID, to hook: AccountWebhook) async
-        -> WebhookOutcome
+    /// Makes at most one request, unless a peer fails to report its own.
+    nonisolated func post(_ page: EventPage, of cluster: ClusterID, for job: WebhookEngine.Job)
+        async -> WebhookOutcome
     {
+        let hook = job.hook
         // The pass may not have seen yet that the account is deleted, or the declaration changed.
         guard let scope = self.service.scope(of: hook), hook.belongs(to: scope),
             self.service.declared.resolved(hook) == hook
@@ -91,8 +92,8 @@ actor WebhookTransport {
             let request = WebhookRequest(
                 body, of: page.events, as: hook.format, skipping: hook.skipped)
         else { return .hidden(upTo: page.next) }
-        guard let attempt = await self.service.post(request, to: hook), !Task.isCancelled
-        else { return .postponed }
+        let attempt = await WebhookDetours(self.service).post(request, to: hook, detour: job.detour)
+        guard let attempt, !Task.isCancelled else { return .postponed }
         if attempt.status == 410, !hook.isOperators { await self.service.noteGone(hook) }
         return .attempted(page, attempt, random: Secrets.randomWord())
     }

@@ -66,7 +66,7 @@ struct WebhookWatermarkWriter {
         }
     }
 
-    /// These webhooks of accounts and platforms are failing. The set is never iterated.
+    /// These webhooks of accounts and platforms are failing. Their order is never used.
     private(set) var failing: Set<RowKey> = []
     /// This writer has last seen or stored this stamp. If it is nil, all rows must be compared.
     private var stamp: UInt64?

@@ -19,6 +19,7 @@ package actor Webhooks {
         self.service = service
         self.resolver = resolver
         self.loop = loop
+        WebhookDetours(service).serve()
         let transport = WebhookTransport(service)
         self.driver = WebhookDriver(
             store: WebhookStore(service, transport: transport), transport: transport,

@@ -151,11 +151,17 @@ extension NodeAccess {
         }
     }
 
-    /// - Parameter peer: may be this node.
+    /// Returns the names of the other members, in order.
+    package func peerNames() async -> [NodeName] { await self.onLoop { $0.otherNames.sorted() } }
+
+    /// - Parameters:
+    ///   - peer: may be this node.
+    ///   - isSecret: see `askMembers`.
     package func ask(
-        _ peer: NodeName, _ topic: PeerTopic, _ bytes: [UInt8], timeout: Duration = .seconds(5)
+        _ peer: NodeName, _ topic: PeerTopic, _ bytes: [UInt8], timeout: Duration = .seconds(5),
+        isSecret: Bool = false
     ) async throws(PeerRequestError) -> [UInt8] {
-        try await self.answer(of: peer, topic, bytes, timeout).get()
+        try await self.answer(of: peer, topic, bytes, timeout, isSecret: isSecret).get()
     }
 
     /// Asks all members at once, this node too.

@@ -13,6 +13,7 @@ extension ProblemKind {
         .authFailing,
         .recipientCheckFailing,
         .webhookFailing,
+        .accountWebhooksFailing,
         .notifyFailing,
         .sealKeyUnsaved,
     ]
@@ -103,9 +104,17 @@ extension ProblemKind {
             events.
             """,
         remedy: """
-            repair the endpoint, correct the webhook's URL, or check the leader's firewall; a \
+            repair the endpoint, correct the webhook's URL, or check the nodes' firewall; a \
             reload retries the endpoint at once
             """)
+
+    package static let accountWebhooksFailing = ProblemKind(
+        "account_webhooks_failing", .note, about: .cluster,
+        meaning: """
+            The [webhook](../Guides/Webhooks.md#retries) of an account or a platform fails, so \
+            its events wait.
+            """,
+        remedy: "see the reasons with `posthouse webhook list`, and tell the endpoint's owner")
 
     package static let notifyFailing = ProblemKind(
         "notify_failing", .warning, about: .node, traits: [.dependsOnSettings],
