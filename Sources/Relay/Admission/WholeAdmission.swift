@@ -81,7 +81,7 @@ final class WholeAdmission {
         guard self.message.contentBytes <= self.message.content.readableBytes else {
             return self.end(.failure(.queue(.unavailable)))
         }
-        self.reader = rules.policy.reader(for: self.principal)
+        self.reader = rules.policy.reader(for: self.principal, sender: self.message.envelope.sender)
         if self.message.envelope.hasTiming {
             self.reader.replacesDate =
                 Timing(self.message.envelope.facts, acceptedAt: SystemClock.wallTime()).isScheduled

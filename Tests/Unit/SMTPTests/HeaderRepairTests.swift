@@ -68,6 +68,64 @@ struct HeaderRepairTests {
         #expect(self.accept(given + "\n\n").text == (expected ?? given) + "\n\n")
     }
 
+    @Test(arguments: [
+        (
+            "To: a@x.example\nX: y\nTO : B <b@x.example>\n",
+            "To: a@x.example,\n B <b@x.example>\nX: y\n"
+        ),
+        ("Cc: a@x.example,\nCc:\nCc: root\nCc: root\n", "Cc: a@x.example,\n root@ours.example\n"),
+        (
+            "To: a@x.example\nTo: Lee, Jo <b@x.example>\n",
+            "To: a@x.example,\n \"Lee, Jo\" <b@x.example>\n"
+        ),
+        ("To:\nTo: a@x.example\n", "To: a@x.example\n"), ("To:\nTo:\n", "To:\n"),
+        ("Subject: one\n two\nSubject: three\n four\n", "Subject: one\n two\n"),
+        ("Message-ID: <>\nMessage-Id: <1@x>\nMessage-ID: <2@x>\n", "Message-Id: <1@x>\n"),
+        (
+            "MIME-Version: 1.0\nDate: a\nMIME-Version: 1.0\nDate: b\n",
+            "MIME-Version: 1.0\nDate: a\n"
+        ),
+        ("From: A <a@x.example>\nFrom:  A <a@x.example>\n", "From: A <a@x.example>\n"),
+    ]) func `a field that may occur once is joined or dropped`(given: String, expected: String) {
+        let result = self.accept(given + "\nTo: text\n")
+        #expect(result.text == expected + "\nTo: text\n")
+        #expect(result.repairs.done.contains(.repeatedField) && result.repairs.left.isEmpty)
+    }
+
+    @Test func `repeated fields are found above a missing empty line, and at the very end`() {
+        #expect(
+            self.accept("Subject: a\nSubject: b\nSome text\n").text == "Subject: a\n\nSome text\n")
+        #expect(
+            self.accept("To: a@x.example\nTo: b@x.example").text
+                == "To: a@x.example,\n b@x.example\n")
+    }
+
+    @Test(arguments: [
+        "From: a@x.example\nFrom: b@x.example\n", "Sender: a@x.example\nSender: b@x.example\n",
+        "To: a@x.example (Ann\nTo: b@x.example\n",
+    ]) func `different authors stay, and so do lists that cannot be joined`(header: String) {
+        let result = self.accept(header + "\n")
+        #expect(result.text == header + "\n")
+        #expect(result.repairs.leftText == "repeated field: a repair would change its meaning")
+    }
+
+    @Test(
+        arguments: [
+            ("\"Scanner\" <>", "Scanner <s@x.example>"), ("Copier 3", "Copier 3 <s@x.example>"),
+            ("Tea,\r\n Ltd.", "\"Tea, Ltd.\" <s@x.example>"),
+            ("=?utf-8?Q?J=C3=B6?=", "=?utf-8?Q?J=C3=B6?= <s@x.example>"),
+            ("root", nil), ("Cron <root>", nil), ("<>", nil), ("", nil), ("Ann <a@y.example", nil),
+        ] as [(String, String?)])
+    func `a From with only a name gets the sender's address`(given: String, expected: String?) {
+        for signature in ["", "DKIM-Signature: v=1\r\n"] {
+            var repair = HeaderRepair(sender: "s@x.example")
+            let out = repair.take(
+                ByteBuffer(string: "From: \(given)\r\n\(signature)"), isLast: true)
+            let value = signature.isEmpty ? expected ?? given : given
+            #expect(out.map(String.init(buffer:)) == "From: \(value)\r\n\(signature)")
+        }
+    }
+
     @Test func `an address that needs SMTPUTF8 anyway keeps its domain`() {
         let bytes = Array("To: ä@büro.example\r\n\r\n".utf8)
         #expect(Repairing.accept(bytes).bytes == bytes)
@@ -76,6 +134,7 @@ struct HeaderRepairTests {
     @Test(arguments: [
         "DKIM-Signature: v=1\nSubject: s\ntext\n", "Subject: s\nt\nDKIM-Signature: v=1\n\n",
         "From: Tea, Ltd. <a@büro.example>\nTo: Lee, Jo <b@x.example>\nDKIM-Signature: v=1\n\n",
+        "To: a@x.example\nTo: b@x.example\nDKIM-Signature: v=1\n\n",
     ]) func `a header that the client has signed stays, wherever the signature is`(text: String) {
         let result = self.accept(text)
         #expect(result.text == text && result.repairs.doneText == nil)

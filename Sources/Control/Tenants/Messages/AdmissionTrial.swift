@@ -77,7 +77,7 @@ package final class AdmissionTrial {
         if case .failure(let refusal) = self.client.takeAnswer() { return refusal }
         let from = self.givenSender.isEmpty ? "" : "From: <\(self.givenSender)>\r\n"
         var content = ByteBuffer(string: from + "Subject: Trial\r\n\r\n")
-        var reader = self.policy.reader(for: self.principal)
+        var reader = self.policy.reader(for: self.principal, sender: self.givenSender)
         let count = content.readableBytes
         if let piece = reader.readChunk(&content, count: count) { self.session.append(piece) }
         if let rest = reader.finishChunks() { self.session.append(rest) }

@@ -156,7 +156,7 @@ struct TemplateExpansion: Sendable {
                 entry.headers.map { "\($0.name): \($0.value)\r\n" }.joined() + "\r\n")
         }
         var envelope = mail.message(with: nil).envelope
-        var reader = self.policy.reader(for: self.identified)
+        var reader = self.policy.reader(for: self.identified, sender: envelope.sender)
         _ = reader.readChunk(&header, count: Self.headerBytesMax)
         do { try self.policy.read(reader.ownFields, into: &envelope) } catch {
             throw APIError(error, of: [])

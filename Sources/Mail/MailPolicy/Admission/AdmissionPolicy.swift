@@ -323,11 +323,12 @@ extension AdmissionPolicy {
     package var rewritings: [AddressRewriting] { self.rewrites.all }
 
     /// Treats content as an SMTP session does for a client that may relay.
-    package func reader(for principal: Principal) -> ContentReader {
-        ContentReader(
+    package func reader(for principal: Principal, sender: String) -> ContentReader {
+        let rewriting = self.rewriting(for: principal)
+        return ContentReader(
             maxBytes: principal.isRelay ? .max : self.limits.messageBytes,
-            maxReceived: self.limits.received, rewriting: self.rewriting(for: principal),
-            repair: HeaderRepair())
+            maxReceived: self.limits.received, rewriting: rewriting,
+            repair: HeaderRepair(sender: sender, before: rewriting))
     }
 
     /// Whether a refusal may be reported to this sender. One that the principal may not use is

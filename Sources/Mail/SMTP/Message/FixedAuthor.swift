@@ -41,7 +41,7 @@ struct FixedAuthor {
     }
 
     /// The text as a display name. Plain words get no quotes, which would hide an encoded word.
-    private static func name(_ text: Slice<UnsafeRawBufferPointer>) -> [UInt8] {
+    static func name(_ text: Slice<UnsafeRawBufferPointer>) -> [UInt8] {
         let words = text.filter { !"\"\\<>".utf8.contains($0) }.split { $0 <= 0x20 }
         let name = Array(words.joined(separator: [0x20]))
         let quote = [UInt8(ascii: "\"")]

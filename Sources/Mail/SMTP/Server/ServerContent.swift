@@ -19,10 +19,11 @@ extension ServerSession {
 
     private mutating func open(_ rewriting: AddressRewriting?, _ ownHosts: [String]) {
         let rewriting = self.mayRelay ? rewriting : nil
+        let sender = self.transaction?.envelope.sender ?? ""
         let reader = ContentReader(
             maxBytes: self.options.limits.messageBytes, maxReceived: self.options.limits.received,
             rewriting: rewriting,
-            repair: rewriting == nil ? nil : HeaderRepair(),
+            repair: rewriting.map { HeaderRepair(sender: sender, before: $0) },
             ownHosts: ownHosts)
         self.transaction?.content = Content(reader)
         self.transaction?.isOpen = true

@@ -127,7 +127,7 @@ def test_sending(rig: DomainRig) -> None:
         for header in ("From: a@relay.example", f"From: a@my{DOMAIN}",
                        f"From: {AUTHOR}\r\nSender: a@bank.example",
                        f"From: {AUTHOR}, b@xn--bcher-kva.example",
-                       f"From: {AUTHOR}\r\nFrom: {AUTHOR}"):
+                       f"From: {AUTHOR}\r\nFrom: other@{DOMAIN}"):
             rig.begins(shop.submit(port, AUTHOR, header), ".: 550 5.7.1")
     with rig.case("a mistyped recipient does not reach the operator"):
         for to in ("undefined", "jo@localhost", "jo@[127.0.0.1]"):

@@ -88,6 +88,30 @@ package enum AddressField {
         return flaws
     }
 
+    /// Adds the sender's address to a From that has only a name, and returns whether it has.
+    ///
+    /// An `@` may belong to a mistyped address, whose owner must not be replaced. A word such as
+    /// `root` is a local address. `HeaderEditor` qualifies that, and replaces an empty From.
+    static func complete(
+        author range: Range<Int>, of bytes: UnsafeRawBufferPointer, with sender: String,
+        _ edits: inout ByteEdits
+    ) -> Bool {
+        let value = UnsafeRawBufferPointer(rebasing: bytes[range])
+        guard !value.contains(Self.at), let last = value.lastIndex(where: { $0 > 0x20 })
+        else { return false }
+        var mailboxes = Mailboxes(value, isAuthor: true)
+        while let address = mailboxes.next()?.address {
+            guard address.isEmpty || value[address].starts(with: "=?".utf8) else { return false }
+        }
+        let name = FixedAuthor.name(value[...last])
+        guard !name.isEmpty else { return false }
+        let address = sender.isEmpty ? "MAILER-DAEMON" : sender
+        edits.replace(
+            range.lowerBound..<range.lowerBound + last + 1, by: [0x20] + name + " <\(address)>".utf8
+        )
+        return true
+    }
+
     /// Whether a name has, outside quotes and comments, a sign at which readers would split it.
     private static func hasSpecial(_ bytes: UnsafeRawBufferPointer, _ name: Range<Int>) -> Bool {
         var (at, depth, isQuoted) = (name.lowerBound, 0, false)

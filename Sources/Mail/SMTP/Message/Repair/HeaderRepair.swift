@@ -4,6 +4,7 @@
 // then see another author, or fix the header and break our DKIM signature. So the header is
 // repaired before anything here reads its fields. `StrayLines` fixes broken folding and a missing
 // empty line. `AddressField` quotes display names, and converts domains to their ASCII form.
+// It also completes a From that has only a name. `RepeatedFields` merges or drops repeated fields.
 //
 // For example, a script writes `Subject: Backup` and then its text, with no empty line between
 // them. The repair inserts the empty line. A well-formed header passes unchanged.
@@ -29,7 +30,15 @@ package struct HeaderRepair: Sendable {
     package private(set) var isDone = false
     package private(set) var repairs = RepairNotes()
 
-    package init() {}
+    private let sender: String?
+
+    /// - Parameter sender: the envelope's sender, which completes a From without an address.
+    package init(sender: String? = nil) { self.sender = sender }
+
+    /// A rule that gives every From one address completes that field later; see `FixedAuthor`.
+    package init(sender: String, before rewriting: AddressRewriting) {
+        self.init(sender: rewriting.fixedAuthor == nil ? sender : nil)
+    }
 
     /// - Parameter isLast: nothing follows, so that nothing is kept back.
     package mutating func take(_ piece: consuming ByteBuffer, isLast: Bool) -> ByteBuffer? {
@@ -62,18 +71,18 @@ package struct HeaderRepair: Sendable {
         let end = emptyLine ?? window.count
         guard start < end else { return nil }
         let first = self.repairFields(start..<end, of: bytes, isCut: isCut)
-        guard first.hasStrayLine else { return self.conclude(first) }
+        guard first.hasStrayLine else { return self.conclude(first, of: bytes, from: start) }
         var edits = ByteEdits(bytes)
         let lines = StrayLines(bytes, start..<end, hasEmptyLine: emptyLine != nil)
         let mended = lines.repair(&edits)
         edits.finish(bytes.count)
-        guard let whole = edits.out else { return self.conclude(first) }
+        guard let whole = edits.out else { return self.conclude(first, of: bytes, from: start) }
         var second = whole.withUnsafeReadableBytes {
             self.repairFields(start..<mended.end, of: $0, isCut: isCut && mended.flaws == .fold)
         }
         second.flaws.formUnion(mended.flaws)
         second.out = second.out ?? whole
-        return self.conclude(second)
+        return self.conclude(second, of: bytes, from: start)
     }
 
     private mutating func findEmptyLine(_ bytes: UnsafeRawBufferPointer) -> Int? {
@@ -90,6 +99,7 @@ package struct HeaderRepair: Sendable {
     private struct Pass {
         var out: ByteBuffer?
         var flaws = RepairNotes.Flaws()
+        var repeated = RepeatedFields()
         var isSigned = false
         /// The pass ended at a line that is not a field.
         var hasStrayLine = false
@@ -110,12 +120,20 @@ package struct HeaderRepair: Sendable {
             }
             var sought = at
             guard let end = HeaderEditor.fieldEnd(bytes, &sought, !isCut) else { break }
+            pass.repeated.note(bytes, fieldAt: at)
             switch name.kind {
             case .signature: pass.isSigned = true
             case .from, .replyTo, .addresses:
-                let flaws = AddressField.repair(
-                    name.valueStart..<end, of: bytes, isAuthor: name.kind == .from, &edits)
-                pass.flaws.formUnion(flaws)
+                let value = name.valueStart..<end
+                let isAuthor = name.kind == .from
+                if isAuthor, let sender,
+                    AddressField.complete(author: value, of: bytes, with: sender, &edits)
+                {
+                    pass.flaws.insert(.authorWithoutAddress)
+                } else {
+                    let flaws = AddressField.repair(value, of: bytes, isAuthor: isAuthor, &edits)
+                    pass.flaws.formUnion(flaws)
+                }
             case .identity, .hidden, .own, .other: break
             }
             at = end
@@ -125,9 +143,22 @@ package struct HeaderRepair: Sendable {
         return pass
     }
 
-    private mutating func conclude(_ pass: Pass) -> ByteBuffer? {
+    /// - Parameter input: the content, in case the pass has not changed it.
+    private mutating func conclude(_ pass: Pass, of input: UnsafeRawBufferPointer, from start: Int)
+        -> ByteBuffer?
+    {
         self.repairs.done = pass.flaws
-        guard pass.isSigned else { return pass.out }
+        var out = pass.out
+        if pass.repeated.hasRepeat {
+            let whole = out ?? ByteBuffer(bytes: input)
+            out = whole.withUnsafeReadableBytes { bytes in
+                var edits = ByteEdits(bytes)
+                self.repairs.add(pass.repeated.repair(bytes, from: start, &edits))
+                edits.finish(bytes.count)
+                return edits.out ?? whole
+            }
+        }
+        guard pass.isSigned else { return out }
         self.repairs.withdraw()
         return nil
     }

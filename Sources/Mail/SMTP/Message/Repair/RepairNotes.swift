@@ -13,6 +13,8 @@ package struct RepairNotes: Equatable, Sendable {
         package static let longLine = Flaws(rawValue: 16)
         /// NUL, or a byte above 127 where `RepairGoal` allows none.
         package static let bytes = Flaws(rawValue: 32)
+        package static let repeatedField = Flaws(rawValue: 64)
+        package static let authorWithoutAddress = Flaws(rawValue: 128)
 
         fileprivate var text: String? {
             guard !self.isEmpty else { return nil }
@@ -20,6 +22,8 @@ package struct RepairNotes: Equatable, Sendable {
                 (.emptyLine, "missing empty line"), (.fold, "broken fold"),
                 (.name, "unquoted name"), (.domain, "domain in Unicode"),
                 (.longLine, "line longer than 998 bytes"), (.bytes, "8-bit text"),
+                (.repeatedField, "repeated field"),
+                (.authorWithoutAddress, "From without an address"),
             ]
             return names.filter { self.contains($0.flaw) }.map(\.text).joined(separator: ", ")
         }
