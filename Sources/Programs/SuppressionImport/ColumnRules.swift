@@ -51,6 +51,29 @@ package struct ColumnRules {
             && !["bounce", "spam", "complain"].contains { name.contains($0) }
     }
 
+    /// Whether the column may say that an address gets no more mail.
+    ///
+    /// - Parameter name: a normalized title.
+    static func isAboutStopping(_ name: String) -> Bool {
+        let words = [
+            "suppress", "bounce", "complain", "spam", "block", "blacklist", "unsub", "optout",
+            "optedout", "donot",
+        ]
+        return words.contains { name.contains($0) }
+    }
+
+    /// Whether the column may say why an address is listed, or for which mail.
+    ///
+    /// - Parameter name: a normalized title.
+    static func mayStateCause(_ name: String) -> Bool {
+        let words = [
+            "type", "kind", "category", "scope", "source", "reason", "cause", "status",
+            "transactional",
+        ]
+        return words.contains { name.contains($0) } || Self.isAboutStopping(name)
+            || Self.isAboutConsent(name)
+    }
+
     /// The same for values that mean the same.
     static func kind(of value: String) -> String {
         let lower = value.lowercased()

@@ -2,7 +2,8 @@
 //
 // Takes     all rows before any is sent, since a file may be sorted by just such a column.
 // Rule      a column divides the rows if it has a few different values. If known columns give each
-//           row a cause, only a column of yes and no is asked about.
+//           row a cause, only a column of yes and no is asked about. `CauseColumns` finds
+//           further columns to ask about, by their titles.
 // Limits    `Limit`.
 
 import CommandIO
@@ -14,27 +15,11 @@ struct ColumnSurvey {
         static let columns = 1000
     }
 
-    private struct Column {
-        let title: String
-        /// Rows, by `ColumnRules.kind`; nil once there are too many kinds.
-        var counts: [String: Int]? = [:]
+    /// The groups are nil if the column has too many values to choose from.
+    private typealias Question = (title: String, finding: String, groups: ColumnValues.Groups?)
 
-        /// Nil unless they divide the rows.
-        ///
-        /// - Parameter rows: those that lack the column count as empty.
-        func groups(of rows: Int) -> [(key: String, value: Int)]? {
-            guard var counts = self.counts else { return nil }
-            let missing = rows - counts.values.reduce(0, +)
-            if missing > 0 { counts["", default: 0] += missing }
-            let isFlag = counts.keys.allSatisfy { $0.isEmpty || ExportRow.isFlag($0) }
-            let hasWords = counts.keys.allSatisfy { !$0.contains(where: \.isNumber) }
-            // In a short file, even a column of ids has few values.
-            guard counts.count > 1, isFlag || hasWords || counts.count < rows else { return nil }
-            return counts.sorted { $0.key < $1.key }
-        }
-    }
-
-    private var columns: [Column] = []
+    private var columns: [ColumnValues] = []
+    private var causes = CauseColumns()
     private var places: [String: Int] = [:]
     private var rows = 0
     private var hasUnexplainedRow = false
@@ -50,25 +35,35 @@ struct ColumnSurvey {
         self.metConditions.formUnion(row.metConditions)
         self.otherAddresses.add(taken: row.addressCells, others: row.otherCells, line: row.line)
         if row.unsubscribeScope != nil { self.hasUnsubscribes = true }
-        guard row.fault == nil, !row.isDecided, row.verdict == .suppress,
-            row.addressCells.contains(where: { TableLayout.hasAt($0.text) })
+        guard row.fault == nil, row.addressCells.contains(where: { TableLayout.hasAt($0.text) })
         else { return }
+        self.causes.add(row)
+        guard !row.isDecided, row.verdict == .suppress else { return }
         self.rows += 1
         if row.cause == nil { self.hasUnexplainedRow = true }
         for (title, value) in row.unknownCells {
             if self.places[title] == nil, self.columns.count < Limit.columns {
                 self.places[title] = self.columns.count
-                self.columns.append(Column(title: title))
+                self.columns.append(ColumnValues(title: title))
             }
-            guard let place = self.places[title], self.columns[place].counts != nil else {
-                continue
-            }
-            self.columns[place].counts?[ColumnRules.kind(of: value), default: 0] += 1
-            let isText = value.utf8.count > ColumnRules.wordBytesMax || TableLayout.hasAt(value)
-            if self.columns[place].counts?.count ?? 0 > Limit.values || isText {
-                self.columns[place].counts = nil
-            }
+            if let place = self.places[title] { self.columns[place].add(value) }
         }
+    }
+
+    private var questions: [Question] {
+        var questions: [Question] = []
+        for column in self.columns {
+            guard let groups = column.dividingGroups(of: self.rows),
+                self.hasUnexplainedRow || groups.allSatisfy({ ExportRow.isFlag($0.key) })
+            else { continue }
+            questions.append((column.title, "divides the rows", groups))
+        }
+        for column in self.causes.unclear
+        where !questions.contains(where: { $0.title == column.title }) {
+            let groups = column.groups(of: self.causes.rows)
+            questions.append((column.title, "may say why an address is listed", groups))
+        }
+        return questions
     }
 
     /// Adds the operator's answers to the rules. Where nobody can be asked, it fails instead.
@@ -83,21 +78,19 @@ struct ColumnSurvey {
             terminal.tell("no row has \(Human.safe(unmet)); check the value of --stop-if")
         }
         var hasOpenQuestion = false
-        for column in self.columns {
-            guard let groups = column.groups(of: self.rows) else { continue }
-            guard self.hasUnexplainedRow || groups.allSatisfy({ ExportRow.isFlag($0.key) }) else {
-                continue
-            }
-            let shown = groups.map { "\"\(Human.safe($0.key))\" in \(Human.count($0.value))" }
-            let start = "the column \"\(Human.safe(column.title))\" divides the rows:"
-            guard mayAsk else {
+        for (title, finding, groups) in self.questions {
+            let shown =
+                groups?.map { "\"\(Human.safe($0.key))\" in \(Human.count($0.value))" }
+                ?? ["it has many values, or texts"]
+            let start = "the column \"\(Human.safe(title))\" \(finding):"
+            guard mayAsk, let groups else {
                 terminal.tell("\(start) \(shown.joined(separator: ", "))")
                 hasOpenQuestion = true
                 continue
             }
             terminal.tell(start)
             for (letter, text) in zip(Self.letters, shown) { terminal.tell("  \(letter)) \(text)") }
-            rules.add(column.title, stopping: try Self.ask(terminal, groups.map(\.key)))
+            rules.add(title, stopping: try Self.ask(terminal, groups.map(\.key)))
         }
         guard hasOpenQuestion else { return }
         throw CommandFailure(

@@ -6,6 +6,7 @@
 // Never     suppresses a row whose state it does not understand.
 // See       Docs/Guides/MoveSuppressions.md, which lists the exports.
 
+import Primitives
 import SMTP
 
 /// What a column of a table, or a member of a JSON object, means.
@@ -17,6 +18,8 @@ enum ExportField: Equatable {
     case status
     /// Has a value only if the address gets no more mail. The value may be the time.
     case stopped(String)
+    /// Lists the causes for which the address gets no more mail, as Klaviyo does.
+    case causes
     /// False if the address gets no more mail.
     case active
     /// False if the person has unsubscribed.
@@ -60,7 +63,8 @@ enum ExportField: Equatable {
             "unsubtime": .stopped("unsubscribed"), "unsubscribedat": .stopped("unsubscribed"),
             "unsubscribed": .stopped("unsubscribed"), "optedout": .stopped("unsubscribed"),
             "cleantime": .stopped("cleaned"), "inactive": .stopped(""),
-            "bounced": .stopped("bounced"),
+            "bounced": .stopped("bounced"), "emailsuppressions": .causes,
+            "emailmarketingconsent": .status,
             "suppressed": .stopped(""), "suppresssending": .stopped(""),
             "active": .active, "isactive": .active, "subscribed": .subscribed,
             "subscribedtoemails": .subscribed,
@@ -80,7 +84,7 @@ enum ExportField: Equatable {
         ]
         let times = [
             "suppressedat", "bouncedat", "lastupdatetime", "changedat", "lastchanged", "createdat",
-            "created", "since", "timestamp", "date", "time",
+            "created", "since", "timestamp", "date", "time", "emailsuppressionstimestamp",
         ]
         for (rank, title) in reasons.enumerated() { fields[title] = .reason(rank: 2 * rank) }
         for (rank, title) in times.enumerated() { fields[title] = .time(rank: rank) }
@@ -133,6 +137,8 @@ struct ExportRow {
     private var seemsStopped = false, seemsActive = false
     private var isOfMailchimp = false
     private var unknown: String?
+    /// The unknown value is in a column such as "Bounced", so it outweighs an active status.
+    private var mayBeStopped = false
 
     init(line: Int, addressCells: [TitledCell] = [], fault: String? = nil) {
         (self.line, self.addressCells, self.fault) = (line, addressCells, fault)
@@ -170,7 +176,7 @@ struct ExportRow {
             guard self.isOfMailchimp, !self.seemsStopped else { return .suppress }
             return .unclear("the row is inactive, yet has neither unsubscribed nor bounced")
         }
-        if self.isActive {
+        if self.isActive, !self.mayBeStopped || self.seemsStopped {
             // The status may be the sender's own field, or the person may have subscribed again.
             guard self.seemsStopped else { return .active }
             return .unclear("the row is active, yet has unsubscribed or bounced")
@@ -185,6 +191,17 @@ struct ExportRow {
         return Self.stoppedWords.contains(word) || Self.activeWords.contains(word)
     }
 
+    /// Whether the value of a column of types gives a cause, or says that a failure passes.
+    static func isType(_ text: String) -> Bool {
+        let word = ExportField.normalized(text)
+        return Self.causes[word] != nil || Self.passingWords.contains(word)
+    }
+
+    /// Whether the value is empty or a no.
+    static func isNothing(_ text: String) -> Bool {
+        text.isEmpty || text == "[]" || Self.flags[text] == false
+    }
+
     static func isFlag(_ text: String) -> Bool { Self.flags[text] != nil }
 
     /// - Parameter value: trimmed.
@@ -197,7 +214,7 @@ struct ExportRow {
             self.decide(by: name, ColumnRules.kind(of: value), stopping)
             switch field {
             case .status?: self.imply(value)
-            case .stopped?, .active?, .subscribed?, nil: break
+            case .stopped?, .causes?, .active?, .subscribed?, nil: break
             case let field?: self.set(field, to: value)
             }
             return
@@ -206,7 +223,11 @@ struct ExportRow {
         if field == nil, title.lowercased() == "origin" {
             self.isByRecipient = value.lowercased() == "recipient"
         }
+        let earlier = self.unknown
         if let field { self.set(field, to: value) }
+        if self.unknown != earlier, ColumnRules.isAboutStopping(ExportField.normalized(title)) {
+            self.mayBeStopped = true
+        }
     }
 
     /// The export as a whole is a list of unsubscribes.
@@ -245,8 +266,8 @@ struct ExportRow {
         if Self.passingWords.contains(word) { self.isPassing = true }
         guard let cause = Self.causes[word] else { return }
         if cause == .bounce || cause == .complaint { self.stopsAllMail = true }
-        // The global opt-out of Mailchimp Transactional.
-        if word == "unsub" { self.scope = .unmarked }
+        // The global opt-outs of Mailchimp Transactional and SparkPost.
+        if word == "unsub" || word == "nontransactional" { self.scope = .unmarked }
         // A reader's wish weighs more than a bounce, which support staff may lift.
         if self.impliedCause == nil || self.impliedCause == .bounce { self.impliedCause = cause }
     }
@@ -271,6 +292,11 @@ struct ExportRow {
             if !value.isEmpty, rank < self.date.rank { self.date = (rank, value) }
         case .status: self.setStatus(value)
         case .stopped(let label): self.setStopped(value, label)
+        case .causes:
+            self.seemsActive = true
+            for word in value.split(whereSeparator: { "[]\"',;".contains($0) }) {
+                self.setStatus(SavedText.trimmed(word))
+            }
         case .active, .subscribed:
             guard let flag = Self.flags[value.lowercased()] else { return self.doubt(value) }
             if flag { self.isActive = true } else { self.isStopped = true }
@@ -329,6 +355,7 @@ struct ExportRow {
         "hard": .bounce, "permanent": .bounce, "hardbounce": .bounce, "hardbounced": .bounce,
         "invalid": .bounce, "complaint": .complaint, "complained": .complaint, "spam": .complaint,
         "spamcomplaint": .complaint, "spamreport": .complaint, "manualsuppression": .manual,
+        "nontransactional": .unsubscribe, "usersuppressed": .unsubscribe, "invalidemail": .bounce,
     ]
     private static let stoppedWords = Set(Self.causes.keys).union([
         "inactive", "suppressed", "blocked", "blocklisted", "blacklisted",
@@ -340,6 +367,6 @@ struct ExportRow {
     private static let activeWords = Self.passingWords.union([
         "subscribed", "active", "reactivated", "pending", "transactional", "nonsubscribed",
         "archived", "accepted", "processed", "sent", "delivered", "open", "opened", "click",
-        "clicked", "enabled", "regular", "premium",
+        "clicked", "enabled", "regular", "premium", "neversubscribed",
     ])
 }
