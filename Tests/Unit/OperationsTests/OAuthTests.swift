@@ -41,7 +41,7 @@ import Throttle
 
     private func exchange() throws -> TokenExchange {
         let client = try #require(try self.settings().routes[0].oauthClient)
-        return TokenExchange(client: client, refreshToken: "old")
+        return try TokenExchange(client: client, refreshToken: "old", at: WallTime(milliseconds: 0))
     }
 
     private func answer(_ body: String, status: Int = 200) throws -> TokenAnswer {
@@ -65,6 +65,7 @@ import Throttle
         ("user", "", "without user"), ("oauth_client_id", "", "without oauth_client_id"),
         ("oauth_client_secret_file", "", "without a secret"), ("password", "x", "both given"),
         ("oauth_refresh_token_file", "/json", "is no refresh token"),
+        ("oauth_certificate", "/json", "only one of"), ("oauth_key", "/json", "only one of"),
     ])
     func `settings that cannot work are refused`(key: String, value: String, words: String) {
         let error = #expect(throws: SettingsFaults.self) { try self.settings([key: value]) }

@@ -178,6 +178,8 @@ struct Warnings {
             }
             secrets.append(("\(table).oauth_client_secret_file", route.oauth.clientSecretFile))
             secrets.append(("\(table).oauth_refresh_token_file", route.oauth.refreshTokenFile))
+            secrets.append(("\(table).oauth_key", route.oauth.keyFile))
+            others.append(("\(table).oauth_certificate", route.oauth.certificateFile))
             others.append(("\(table).certificate", route.certificate))
         }
         for (table, route) in settings.nextHosts

@@ -18,6 +18,11 @@ extension Settings {
         /// The first lines of these files.
         package var clientSecret = ""
         package var refreshToken = ""
+        package var certificateFile = ""
+        package var keyFile = ""
+        /// The PEM texts of these files.
+        package var certificate = ""
+        package var key = ""
         package init() {}
 
         /// Printable ASCII (RFC 6749 §A.12, §A.17). A space would end it in an AUTH command.
@@ -33,7 +38,8 @@ extension Settings.Route {
         self.oauth.tokenURL.map {
             OAuthClient(
                 user: self.user, url: $0, id: self.oauth.clientID, secret: self.oauth.clientSecret,
-                scope: self.oauth.scope, refreshToken: self.oauth.refreshToken)
+                scope: self.oauth.scope, refreshToken: self.oauth.refreshToken,
+                certificate: self.oauth.certificate, key: self.oauth.key)
         }
     }
 }
@@ -55,6 +61,15 @@ extension Catalogue {
             Key(
                 "oauth_client_secret_file", .file, \.oauth.clientSecretFile,
                 "File whose first line is the application's secret."),
+            Key(
+                "oauth_certificate", .file, \.oauth.certificateFile,
+                "A PEM file with a certificate that is registered for the application. It replaces "
+                    + "the application's secret (RFC 7523)."
+            ).since(.v8),
+            Key(
+                "oauth_key", .file, \.oauth.keyFile,
+                "A PEM file with the private RSA key of `oauth_certificate`."
+            ).since(.v8),
             Key(
                 "oauth_scope", .plain("text", like: "\"https://mail.google.com/\""), \.oauth.scope,
                 "The scopes to request, separated by spaces. If empty, the provider's default "
@@ -88,11 +103,13 @@ extension Check {
         if !route.password.isEmpty || !route.passwordFile.isEmpty {
             self.fault(key, "a password and OAuth both given", "remove one of them")
         }
-        if oauth.clientSecretFile.isEmpty, oauth.refreshTokenFile.isEmpty {
+        if oauth.clientSecretFile.isEmpty, oauth.refreshTokenFile.isEmpty, oauth.keyFile.isEmpty {
             self.fault(
                 key, "OAuth without a secret",
-                "add oauth_client_secret_file, oauth_refresh_token_file, or both")
+                "add oauth_client_secret_file, oauth_certificate with oauth_key, or "
+                    + "oauth_refresh_token_file")
         }
+        self.clientCertificate(&route.oauth, path)
         if !oauth.clientSecretFile.isEmpty {
             route.oauth.clientSecret =
                 self.secret(oauth.clientSecretFile, "\(path).oauth_client_secret_file") ?? ""
@@ -102,6 +119,28 @@ extension Check {
                 oauth.refreshTokenFile, "\(path).oauth_refresh_token_file")
         }
         return true
+    }
+
+    private mutating func clientCertificate(_ oauth: inout Settings.OAuth, _ path: String) {
+        let (certificate, key) = ("\(path).oauth_certificate", "\(path).oauth_key")
+        guard oauth.certificateFile.isEmpty == oauth.keyFile.isEmpty else {
+            return self.fault(
+                oauth.keyFile.isEmpty ? certificate : key,
+                "only one of oauth_certificate and oauth_key is given", "add the other")
+        }
+        guard !oauth.keyFile.isEmpty else { return }
+        if !oauth.clientSecretFile.isEmpty {
+            self.fault(
+                certificate, "a client secret and a certificate both given", "remove one of them")
+        }
+        oauth.certificate = self.pemText(oauth.certificateFile, certificate, holds: "CERTIFICATE")
+        oauth.key = self.pemText(oauth.keyFile, key, holds: "PRIVATE KEY")
+    }
+
+    private mutating func pemText(_ file: String, _ path: String, holds label: String) -> String {
+        guard let bytes = self.file(file, path) else { return "" }
+        self.pem(file, path, holds: label)
+        return String(decoding: bytes, as: UTF8.self)
     }
 
     private mutating func refreshToken(_ file: String, _ path: String) -> String {

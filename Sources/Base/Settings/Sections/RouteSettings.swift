@@ -195,6 +195,7 @@ extension Settings.Route {
         (route.verify, route.messagesPerConnection, route.place) = (nil, nil, "")
         (route.passwordFile, route.certificate, route.key) = ("", self.certificatePath, "")
         (route.oauth.clientSecretFile, route.oauth.refreshTokenFile) = ("", "")
+        (route.oauth.certificateFile, route.oauth.keyFile) = ("", "")
         route.selection = .init()
         route.toTable = nil
         route.name = ""

@@ -168,7 +168,8 @@ package actor AccessTokens: OAuthTokenSource {
         -> AccessToken
     {
         guard !client.refreshToken.isEmpty else {
-            let exchange = TokenExchange(client: client, refreshToken: nil)
+            let exchange = try TokenExchange(
+                client: client, refreshToken: nil, at: SystemClock.wallTime())
             let paths = try await self.endpoint.paths(for: client)
             return try await self.endpoint.ask(exchange, by: paths).access.get()
         }

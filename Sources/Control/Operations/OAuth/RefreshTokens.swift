@@ -79,8 +79,9 @@ actor RefreshTokens {
             let isFree = seen.map { $0.claim.node == name || now - $0.since >= Limit.claim } ?? true
             if isFree, self.busy.insert(row.given).inserted {
                 defer { self.busy.remove(row.given) }
-                let exchange = TokenExchange(
-                    client: client, refreshToken: try Self.refreshToken(in: row, client, keyring))
+                let exchange = try TokenExchange(
+                    client: client, refreshToken: try Self.refreshToken(in: row, client, keyring),
+                    at: SystemClock.wallTime())
                 if let claimed = try await self.claim(row, if: condition, by: name) {
                     let answer = await self.endpoint.ask(exchange, by: paths)
                     try await self.store(answer, of: exchange, claimed, keyring)
@@ -211,7 +212,8 @@ actor RefreshTokens {
 
     /// Settings with another scope or secret get their own access token, which tests those values.
     private static func purpose(_ client: OAuthClient) -> String {
-        Self.digest([client.url.description, client.id, client.secret, client.scope])
+        let credential = client.secret + client.certificate
+        return Self.digest([client.url.description, client.id, credential, client.scope])
     }
 
     private static func encoded(_ token: AccessToken, for client: OAuthClient) -> [UInt8] {

@@ -1,10 +1,12 @@
 // TokenExchange.swift - a request to a token endpoint, and what its answer means.
 //
 // Gives     tokens, or a failure whose texts hold no secret, whatever the endpoint repeats.
-// Standard  RFC 6749 §2.3.1, §4.4 (client credentials), §5, §6 (refresh tokens).
+// Standard  RFC 6749 §2.3.1, §4.4 (client credentials), §5, §6 (refresh tokens); RFC 7523 §2.2,
+//           §3 (a signed assertion instead of the client's secret).
 
 import Networking
 import NodeAPI
+import OpenSSL
 import Primitives
 import SMTP
 import Settings
@@ -39,6 +41,8 @@ struct TokenExchange {
         /// Also taken if the endpoint names none. A refusal corrects a wrong guess.
         static let usualLifetime: Int64 = 3600
         static let lifetime: Int64 = 86_400
+        /// Microsoft asks for at most ten minutes.
+        static let assertionLifetime: Int64 = 600
         /// A failure quotes at most this much of the endpoint's own text.
         static let quotedCharacters = 300
     }
@@ -46,11 +50,38 @@ struct TokenExchange {
     let client: OAuthClient
     /// Nil: client credentials.
     let refreshToken: String?
+    /// Empty unless the client has a certificate.
+    private var assertion = ""
+
+    init(client: OAuthClient, refreshToken: String?, at now: WallTime) throws(TokenFailure) {
+        self.client = client
+        self.refreshToken = refreshToken
+        guard !client.key.isEmpty else { return }
+        let seconds = now.milliseconds / 1000
+        let claims: JSON = [
+            "aud": .text(client.url.description), "iss": .text(client.id),
+            "sub": .text(client.id), "jti": .text(Base64.urlText(Secrets.randomBytes(16))),
+            "iat": .integer(seconds), "nbf": .integer(seconds),
+            "exp": .integer(seconds + Limit.assertionLifetime),
+        ]
+        do {
+            self.assertion = try AssertionKey(certificates: client.certificate, key: client.key)
+                .token(claims: claims)
+        } catch {
+            throw TokenFailure(
+                "oauth_key cannot be used: \(error.detail)",
+                remedy: "put the certificate's RSA key, without a passphrase, into oauth_key"
+                    + Self.refreshAdvice)
+        }
+    }
 
     var request: HTTPClient.Request {
+        let assertionType = "urn:ietf:params:oauth:client-assertion-type:jwt-bearer"
         let fields = [
             ("grant_type", self.refreshToken == nil ? "client_credentials" : "refresh_token"),
             ("client_id", self.client.id), ("client_secret", self.client.secret),
+            ("client_assertion_type", self.assertion.isEmpty ? "" : assertionType),
+            ("client_assertion", self.assertion),
             ("refresh_token", self.refreshToken ?? ""), ("scope", self.client.scope),
         ]
         var request = HTTPClient.Request("POST", self.client.url.path, bytesMax: Limit.answerBytes)
@@ -117,9 +148,12 @@ struct TokenExchange {
 
     private func remedy(for code: String) -> String {
         switch code {
+        case "invalid_client" where !self.assertion.isEmpty:
+            "check this node's clock, and upload oauth_certificate to the application; if it has "
+                + "expired, make a new certificate and key" + Self.refreshAdvice
         case "invalid_client":
             "the client secret is wrong or has expired: put a new one into oauth_client_secret_file"
-                + "; if a command has stored the route, then run posthouse config refresh FILE"
+                + Self.refreshAdvice
         case "invalid_grant" where self.refreshToken != nil,
             "interaction_required" where self.refreshToken != nil:
             Self.newTokenRemedy
@@ -128,9 +162,12 @@ struct TokenExchange {
         }
     }
 
+    private static let refreshAdvice =
+        "; if a command has stored the route, then run posthouse config refresh FILE"
+
     static let newTokenRemedy =
         "sign in at the provider again, and put the new refresh token into oauth_refresh_token_file"
-        + "; if a command has stored the route, then run posthouse config refresh FILE"
+        + Self.refreshAdvice
 
     private func failure(_ what: String) -> TokenFailure {
         TokenFailure("\(self.client.url.server.host) \(what)", remedy: "check oauth_token_url")
@@ -138,7 +175,9 @@ struct TokenExchange {
 
     /// Its first line: Microsoft adds ids and a time, which would make every failure a new one.
     private func quoted(_ text: String) -> String {
-        let secrets = [self.client.secret, self.client.refreshToken, self.refreshToken ?? ""]
+        let secrets = [
+            self.client.secret, self.client.refreshToken, self.refreshToken ?? "", self.assertion,
+        ]
         let redaction = Redaction((secrets + secrets.map(Self.encoded)).map { Array($0.utf8) })
         let line = redaction.apply(to: text).prefix { !$0.isNewline }
         let shown = (line.firstRange(of: " Trace ID:").map { line[..<$0.lowerBound] } ?? line)

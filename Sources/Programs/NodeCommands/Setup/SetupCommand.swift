@@ -58,6 +58,10 @@ struct SetupCommand: CLICommand, CommandWithExamples {
     var clientID: String?
     @Option(help: "A file with the application's OAuth client secret.")
     var clientSecretFile: String?
+    @Option(help: "A PEM file with the application's OAuth certificate, instead of a secret.")
+    var clientCertificate: String?
+    @Option(help: "A PEM file with that certificate's private key. The default is the same file.")
+    var clientKey: String?
     @Flag(help: "Store the smart host without testing it.") var force = false
     @Option(
         help: ArgumentHelp(
@@ -92,7 +96,10 @@ struct SetupCommand: CLICommand, CommandWithExamples {
     @Flag(help: "Do not ask for confirmation.") var yes = false
     @OptionGroup var output: OutputOption
 
-    var hasOAuth: Bool { (self.tenant ?? self.clientID ?? self.clientSecretFile) != nil }
+    var hasOAuth: Bool {
+        [self.tenant, self.clientID, self.clientSecretFile, self.clientCertificate, self.clientKey]
+            .contains { $0 != nil }
+    }
 
     func perform(_ terminal: Terminal) throws(CommandFailure) {
         let file = self.config ?? terminal.settingsFile

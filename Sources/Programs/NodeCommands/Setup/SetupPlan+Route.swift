@@ -18,6 +18,7 @@ extension SetupPlan {
     private static let hostKeys = [
         "tls", "user", "password", "password_file", "oauth_token_url", "oauth_client_id",
         "oauth_client_secret_file", "oauth_refresh_token_file", "oauth_scope", "moves_keep_tls",
+        "oauth_certificate", "oauth_key",
     ]
 
     mutating func chooseRoute() throws(CommandFailure) {
@@ -126,17 +127,37 @@ extension SetupPlan {
         let url = tenant.map { SmartHostPreset.microsoftTokenURL(tenant: $0.text) }
         let id = self.options.clientID ?? old?.clientID.nilIfEmpty
         guard host.user != nil, let url = url ?? old?.tokenURL.map({ "\($0)" }),
-            let id = id ?? self.ask("Application (client) id"), let file = try self.secretFile(url)
+            let id = id ?? self.ask("Application (client) id"), let proof = try self.proof(for: url)
         else {
             throw CommandFailure(
-                .usage, "OAuth needs --user, --tenant, --client-id and --client-secret-file")
+                .usage,
+                "OAuth needs --user, --tenant, --client-id, and either --client-secret-file "
+                    + "or --client-certificate")
         }
         host.password = nil
         host.passwordFile = nil
         host.oauth = [
             ("oauth_token_url", url, "--tenant"), ("oauth_client_id", id, "--client-id"),
-            ("oauth_client_secret_file", file, "--client-secret-file"),
             ("oauth_scope", SmartHostPreset.microsoftScope, "--provider"),
+        ]
+        host.oauth += proof
+    }
+
+    /// Returns the route's keys with which the application proves its identity.
+    private mutating func proof(for url: String) throws(CommandFailure)
+        -> [(key: String, value: String, source: String)]?
+    {
+        guard let certificate = self.options.clientCertificate else {
+            guard self.options.clientKey == nil, let file = try self.secretFile(url) else {
+                return nil
+            }
+            return [("oauth_client_secret_file", file, "--client-secret-file")]
+        }
+        guard self.options.clientSecretFile == nil else { return nil }
+        let key = self.options.clientKey ?? certificate
+        return [
+            ("oauth_certificate", try SetupFiles.absolute(certificate), "--client-certificate"),
+            ("oauth_key", try SetupFiles.absolute(key), "--client-key"),
         ]
     }
 

@@ -41,6 +41,8 @@ class Provider:
         # With characters that a form must encode.
         self.secret = f"Q~{secrets.token_hex(12)}+&=% /"
         self.is_secret_expired = False
+        # If it is set, it judges the client instead of the secret.
+        self.judge_client: Callable[[dict[str, str]], Answer | None] | None = None
         self.lifetime_seconds = 3_599
         # "never": Google. "lenient": Microsoft, where old tokens stay valid. "strict": they do not.
         self.rotation = "strict"
@@ -90,7 +92,10 @@ class Provider:
         return token
 
     def _grant(self, form: dict[str, str]) -> Answer:
-        if form.get("client_id") != CLIENT or form.get("client_secret") != self.secret:
+        if self.judge_client:
+            if answer := self.judge_client(form):
+                return answer
+        elif form.get("client_id") != CLIENT or form.get("client_secret") != self.secret:
             return refusal(401, "invalid_client",
                            f"AADSTS7000215: Invalid client secret {form.get('client_secret')}.")
         if self.is_secret_expired:
