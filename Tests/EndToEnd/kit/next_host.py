@@ -130,6 +130,7 @@ class NextHost:
         # The reply to RCPT, by address. It comes before the script.
         self.replies: dict[str, str] = {}
         self.refused_logins: set[str] = set()
+        self.login_refusal = "535 5.7.8 wrong password"
         # If set, the reply to DATA in place of 354.
         self.data_refusal = ""
         self.extensions, self.keeps_records = extensions, keeps_records
@@ -259,7 +260,7 @@ class NextHost:
                         _, *parts = base64.b64decode(rest.split()[-1]).decode().split("\0")
                         session.login = ":".join(parts)
                         is_refused = session.login in self.refused_logins
-                        say(session, "535 5.7.8 wrong password" if is_refused else "235 2.7.0 ok")
+                        say(session, self.login_refusal if is_refused else "235 2.7.0 ok")
                     case "MAIL":
                         stage, session.sender, session.recipients = "mail", address, []
                     case "RCPT":

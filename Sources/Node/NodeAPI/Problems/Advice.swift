@@ -10,7 +10,8 @@ package import SMTP
 
 package enum Advice: Sendable {
     // These failures precede the mail.
-    case dns, unknownHost, port25, connection, tls, noLogin, login, token, tokenEndpoint
+    case dns, unknownHost, port25, connection, tls, noLogin, login, retiredLogin, token,
+        tokenEndpoint
     // A host refuses the envelope or the message.
     case relay, sender, senderRecords, addressRecords, blocked, rate, recipient, other
     // The next hop is not a mail server.
@@ -21,6 +22,13 @@ package enum Advice: Sendable {
     private static let senderWords = [
         "not owned", "send as", "sendas", "sender address", "from address", "not verified",
         "sender not", "sender is not", "sender rejected", "sender denied", "invalid sender",
+    ]
+
+    /// Microsoft says this when it accepts no password at all. The last words are our own, for a
+    /// host that offers only XOAUTH2.
+    private static let retirementWords = [
+        "basic authentication is disabled", "basic authentication is not supported",
+        "takes only oauth tokens",
     ]
 
     /// - Parameters:
@@ -37,10 +45,12 @@ package enum Advice: Sendable {
             status == "7.8" || text.hasPrefix("535")
             || text.hasPrefix("534")
         let isOfSender = Self.senderWords.contains { text.contains($0) }
+        let isRetired = Self.retirementWords.contains { text.contains($0) }
         self =
             switch (status, replyClass) {
             case _ where text.contains(TokenFailure.replyPrefix):
                 text.contains(TokenFailure.noAnswerPrefix) ? .tokenEndpoint : .token
+            case _ where isRoute && isRetired: .retiredLogin
             case _ where isOfLogin && isRoute: .login
             case ("4.3", nil): .dns
             case ("4.4", nil), ("1.2", nil): isRoute ? .unknownHost : .dns
@@ -77,6 +87,9 @@ package enum Advice: Sendable {
                 + "its scheme (smtps:// for port 465, otherwise smtp://)"
         case .noLogin: "use the host's submission port with TLS, or remove the route's login"
         case .login: "correct the route's user or password"
+        case .retiredLogin:
+            "the host no longer accepts passwords, so switch the route to OAuth; for Microsoft "
+                + "365, use posthouse setup DOMAIN --provider microsoft365"
         case .token: "correct the route's OAuth credentials"
         case .tokenEndpoint:
             "let this machine reach the token's URL and trust its certificate; behind a web proxy, "

@@ -33,6 +33,7 @@ extension RouteCheckDocument.Host {
     /// - Parameter route: nil for the MX hosts.
     func advice(on route: Settings.Route?) -> Advice {
         let advice = Advice(self.result, isRoute: self.via != "mx")
+        if advice == .retiredLogin { return advice }
         if self.refusesEnvelope { return advice == .sender ? .sender : .relay }
         if self.via.hasPrefix("maildir:") { return .folder }
         if self.via.hasPrefix("http") { return .application }
@@ -53,7 +54,7 @@ extension RouteCheckDocument.Host {
         let oauth =
             "\(setup) --tenant TENANT_ID --client-id APPLICATION_ID --client-secret-file FILE"
         return switch (advice, provider) {
-        case (.login, .microsoft365):
+        case (.login, .microsoft365), (.retiredLogin, .microsoft365):
             "Microsoft has turned passwords off by default, so use OAuth: \(oauth)"
         case (.token, .microsoft365):
             "check the application's permissions, or \(advice.repair): \(oauth)"

@@ -281,7 +281,7 @@ extension SetupPlan {
             }
         }
         let fault = "\(host.result); \(host.repair(of: route, self.domain))"
-        guard ![.login, .token, .tokenEndpoint].contains(host.advice(on: route)),
+        guard ![.login, .retiredLogin, .token, .tokenEndpoint].contains(host.advice(on: route)),
             self.settings.generalRoute == nil
         else {
             throw CommandFailure(

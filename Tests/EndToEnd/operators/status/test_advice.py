@@ -41,6 +41,28 @@ def test_changed_password(rig: Rig) -> None:
     rig.arrived(to)
 
 
+@pytest.mark.parametrize("reply", [
+    "535 5.7.139 Authentication unsuccessful, basic authentication is disabled.",
+    "550 5.7.30 Basic authentication is not supported for Client Submission."])
+def test_retired_passwords(rig: Rig, reply: str) -> None:
+    log_in(rig)
+    rig.host.refused_logins.add(f"{LOGIN}:old")
+    rig.host.login_refusal = reply
+    rig.start()
+    node, to = rig.relay, rig.recipient("far.test")
+    node.send(to)
+    for page in (status_with(node, reply[4:10]), node.run("why", to).stdout,
+                 node.run("doctor").stdout):
+        text = " ".join(page.split())
+        rig.check("advice on OAuth, and none on the password",
+                  "no longer accepts passwords" in text and "user or password" not in text
+                  and "route.password" not in text, page)
+    rig.host.refused_logins.clear()
+    node.reload()
+    node.retry()
+    rig.arrived(to)
+
+
 def test_host_that_allows_only_its_login(rig: Rig) -> None:
     log_in(rig)
     rig.host.script = lambda stage, session: (
