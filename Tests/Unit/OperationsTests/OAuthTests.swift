@@ -72,6 +72,12 @@ import Throttle
         #expect(error?.description.contains(words) == true)
     }
 
+    @Test(arguments: [
+        "https://login.example/t/oauth2/v2.0/token", "https://login.example:8443/token",
+    ]) func `an assertion's audience is the token URL as providers write it`(text: String) throws {
+        #expect(TokenExchange.audience(of: try #require(WebURL(text))) == text)
+    }
+
     @Test func `the request is a form without empty fields`() throws {
         #expect(
             String(decoding: try self.exchange().request.body, as: UTF8.self)

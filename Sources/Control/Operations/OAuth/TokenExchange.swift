@@ -59,7 +59,7 @@ struct TokenExchange {
         guard !client.key.isEmpty else { return }
         let seconds = now.milliseconds / 1000
         let claims: JSON = [
-            "aud": .text(client.url.description), "iss": .text(client.id),
+            "aud": .text(Self.audience(of: client.url)), "iss": .text(client.id),
             "sub": .text(client.id), "jti": .text(Base64.urlText(Secrets.randomBytes(16))),
             "iat": .integer(seconds), "nbf": .integer(seconds),
             "exp": .integer(seconds + Limit.assertionLifetime),
@@ -73,6 +73,12 @@ struct TokenExchange {
                 remedy: "put the certificate's RSA key, without a passphrase, into oauth_key"
                     + Self.refreshAdvice)
         }
+    }
+
+    /// The endpoint compares this text with its own URL, which has no default port.
+    static func audience(of url: WebURL) -> String {
+        let usual = url.isSecure ? ":443" : ":80"
+        return url.origin.dropLast(url.origin.hasSuffix(usual) ? usual.count : 0) + url.path
     }
 
     var request: HTTPClient.Request {
