@@ -87,8 +87,8 @@ struct ErasureFilter {
                 self.note(loss, for: old.id, of: cluster)
             }
             for record in old.records where record.isEvent {
-                guard let report = QueueID(text: record.event?.report ?? "") else { continue }
-                self.note(Loss(addresses: loss.addresses), for: report, of: cluster)
+                guard let other = QueueID(text: record.event?.related ?? "") else { continue }
+                self.note(Loss(addresses: loss.addresses), for: other, of: cluster)
             }
             return old
         }
