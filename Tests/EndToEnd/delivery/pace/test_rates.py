@@ -30,7 +30,7 @@ def exceed_quota(rig: PaceRig, header: str) -> tuple[NextHost, Node]:
     node = start(rig)
     for _ in range(QUOTA + 10):
         send(rig, node, "big.test", header=header)
-    wait_for("the pause", lambda: node.notes("provider_paused"))
+    wait_for("the pause", lambda: node.notes("site_paused"))
     return provider, node
 
 
@@ -39,7 +39,7 @@ def test_newsletter_does_not_delay_a_password_reset(rig: PaceRig) -> None:
     late = send(rig, node, "big.test", header=BULK)
     provider.wait_for([send(rig, node, "big.test", header="Subject: Your password")])
     rig.equal("attempts of bulk mail", waiting(node, [late], provider_paused=1)[0]["attempts"], 0)
-    rig.check("the extent", "bulk mail" in (note := node.notes("provider_paused")), note)
+    rig.check("the extent", "bulk mail" in (note := node.notes("site_paused")), note)
     rate = node.ask("why big")["sources"][0]["messages_per_hour"]["allowed"]
     rig.equal("messages per hour", rate, QUOTA * 57)
 
