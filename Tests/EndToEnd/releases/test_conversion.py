@@ -27,6 +27,8 @@ def effective(node: Node) -> dict[str, str]:
 
 def test_single_node_keeps_every_value(rig: FilesRig) -> None:
     node, facts = rig.relay, unpack(rig, "0.6.0-settings")
+    # The archive's node had one loop.
+    node.settings["node"]["loops"] = 1
     node.settings["relay"] |= {"max_received": 31, "max_recipients": 141}
     # The default of 0.6.0 must stay in force if it is stated.
     node.settings["delivery"] |= {"messages_per_connection": 10, "expire": "4d"}
