@@ -14,7 +14,8 @@ HOSTS = 12
 
 def limit(rig: Rig, connections: int) -> None:
     rig.relay.settings["node"]["loops"] = LOOPS
-    rig.relay.settings["delivery"]["connections"] = connections
+    rig.relay.settings["delivery"] |= {"connections": connections,
+                                       "connections_per_destination": connections}
 
 
 def add_host(rig: Rig, domain: str, script: Script | None = None) -> NextHost:
