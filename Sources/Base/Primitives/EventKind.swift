@@ -48,17 +48,15 @@ package enum EventKind: UInt8, Hashable, Sendable, CaseIterable {
         self == .returned ? "hard bounce" : self == .bounced ? "late bounce" : self.label
     }
 
-    /// Replaces the titles in a user's filter with labels. A title may have `-` or `_` for its
-    /// space.
-    package static func replacingTitles(in text: String) -> String {
-        var text = text.lowercased()
-        for kind in [Self.returned, Self.bounced] {
-            for space in [" ", "-", "_"] {
-                let title: String = kind.title.replacing(" ", with: space)
-                text = text.replacing(title, with: kind.label)
-            }
+    /// Returns the kinds that a word of a user's filter selects: a label, or a title with any of
+    /// ` `, `-` and `_`. People who ask for `bounced` mail expect the hard bounces above all.
+    package static func selected(by word: some StringProtocol) -> [EventKind]? {
+        switch String(word.lowercased().map { "-_".contains($0) ? " " : $0 }) {
+        case Self.bounced.label: [.returned, .bounced]
+        case Self.bounced.title: [.bounced]
+        case Self.returned.title: [.returned]
+        case _: Self(label: word).map { [$0] }
         }
-        return text
     }
 
     package static var labels: String { Self.allCases.map(\.label).joined(separator: ", ") }

@@ -20,6 +20,8 @@ package enum FeatureLevel {
     package static let released: UInt8 = 2
     /// An account's row says whether anybody has stated `own`.
     package static let statedKinds: UInt8 = 8
+    /// The row of a new `[[webhook]]` says that its `bounced` includes the hard bounces.
+    package static let allBounces: UInt8 = 8
     /// The highest that this program reads and writes. Legacy/ReplayedFeatures.swift has the
     /// features of the earlier levels.
     package static let newest: UInt8 = 8

@@ -6,7 +6,7 @@ import pytest
 
 from kit import releases
 from kit.node import Node
-from kit.system import wait_for
+from kit.system import LOOPBACK, wait_for
 from releases.archives import unpack
 from tenants.history.history_rig import HistoryRig
 from tenants.history.peers import status
@@ -83,6 +83,36 @@ def test_either_release_leads(rig: HistoryRig) -> None:
         last = relay.events(event="delivered")[-1]["event_id"]
         wait_for(f"the event from {relay.name}", lambda last=last: last in endpoint.events)
     rig.equal("gaps and false signatures", (endpoint.gaps, endpoint.forged), ([], 0))
+
+
+@pytest.mark.release("0.7.0")
+def test_bounced_keeps_its_meaning(rig: HistoryRig) -> None:
+    """In 0.7.0, it selects only late bounces."""
+    node, endpoint = rig.relay, rig.add_webhook(events=["delivered", "bounced"])
+    node.program = EARLIER
+    rig.start()
+    wait_for("the start of the webhook", lambda: deliver(rig) or endpoint.events)
+    node.ask(f"webhook create http://{LOOPBACK}:{endpoint.port}/made --events bounced")
+
+    def check(when: str) -> None:
+        node.wait_for_event(id=node.send("unknown@x.test", sender=""), event="returned")
+        deliver(rig)
+        last = node.events(event="delivered")[-1]["event_id"]
+        wait_for("the later event", lambda: last in endpoint.events)
+        rig.equal(f"the events {when}", {one["event"] for one in endpoint.events.values()},
+                  {"delivered"})
+        rig.equal(f"the filters {when}",
+                  sorted(one["events"] for one in node.get("/v1/webhooks")["webhooks"]),
+                  [["bounced"], ["delivered", "bounced"]])
+
+    for program in (rig.program, EARLIER, rig.program):
+        switch(rig, node, program)
+        check(f"with {program}")
+    node.command("cluster", "finalize", "--yes")
+    rig.settle()
+    check("after finalize")
+    changed = node.run("config", "set", "history.keep", "3d", "--yes")
+    rig.contains("the warning", changed.stdout + changed.stderr, "add returned to its events")
 
 
 def test_position_without_a_row(rig: HistoryRig) -> None:

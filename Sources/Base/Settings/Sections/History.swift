@@ -31,8 +31,8 @@ extension Settings {
         package var secretFile = ""
         /// One for each line of `secretFile`.
         package var secrets: [[UInt8]] = []
-        /// Empty: all.
-        package var events: [EventKind] = []
+        /// Words for `EventKind.selected(by:)`, in lower case and with `_`. Empty: all.
+        package var events: [String] = []
         package var tags: [String] = []
         package var lists: [String] = []
         package var streams: [String] = []
@@ -45,6 +45,12 @@ extension Settings {
         /// "": the system's authorities.
         package var ca = ""
         package init() {}
+
+        /// The table selects hard bounces only by the word `bounced`.
+        package var impliesHardBounces: Bool {
+            self.events.contains(EventKind.bounced.label)
+                && !self.events.contains { EventKind.selected(by: $0) == [.returned] }
+        }
 
         /// The table names no account, and does not ask for all mail either.
         package var lacksAccount: Bool { self.account.isEmpty && !self.isForAllMail }
@@ -175,9 +181,12 @@ extension Catalogue {
             "format", like: "\"ses\"", rule: WebhookFormat.rule,
             { WebhookFormat(rawValue: $0.lowercased()) }, print: { $0.rawValue })
         let eventID = Kind<String>.plain("event id", like: "\"35C9Z5CRTZPD5.4.3-1.0.returned\"")
-        let event = Kind<EventKind>.text(
+        let event = Kind<String>.text(
             "event", like: "\"delivered\"", rule: "one of \(EventKind.labels)",
-            { EventKind(label: $0) }, print: { $0.label })
+            { word in
+                let plain = String(word.lowercased().map { "- ".contains($0) ? "_" : $0 })
+                return EventKind.selected(by: word) == nil ? nil : plain
+            })
         let name = Kind<String>.text(
             "name", like: "\"shop\"",
             rule: "a name of at most 63 letters, digits, dots and hyphens",
@@ -200,7 +209,11 @@ extension Catalogue {
                     + "signatures."),
             Key(
                 "events", .list(of: event, limit: 100, name: "list of events"), \.events,
-                "The event types to send. If empty, the format's default types are sent."),
+                "The event types to send. If empty, the format's default types are sent. "
+                    + "`bounced` includes `returned`; `late_bounce` does not."
+            ).since(.v8, "hard_bounce or late_bounce") { webhook, _ in
+                webhook.events.contains { EventKind(label: $0) == nil }
+            },
             Key(
                 "format", format, \.format,
                 "The request format: posthouse, ses or postmark."
@@ -267,7 +280,8 @@ extension Check {
         if webhook.isForAllMail, !webhook.account.isEmpty {
             self.fault("\(path).all_mail", "account and all_mail both given", "remove one")
         }
-        if let objection = webhook.format.objection(to: webhook.events) {
+        let kinds = webhook.events.flatMap { EventKind.selected(by: $0) ?? [] }
+        if let objection = webhook.format.objection(to: kinds) {
             self.fault("\(path).events", objection, "leave it out")
         }
         if !webhook.ca.isEmpty { self.pem(webhook.ca, "\(path).ca", holds: "CERTIFICATE") }

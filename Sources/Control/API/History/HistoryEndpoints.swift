@@ -57,7 +57,8 @@ package struct EventsQuery: Document {
         self.filter.visitConditions(of: .history, &visitor)
         visitor.visitIfPresent(
             "event", &self.kinds,
-            "Kinds; commas separate them too. Some, such as `refused`, come only if named.")
+            "Kinds; commas separate them too. Some, such as `refused`, come only if named. "
+                + "`bounced` is `hard_bounce` and `late_bounce`.")
         visitor.visitAge("since_ms", &self.sinceMilliseconds, "The greatest age.")
     }
 }

@@ -50,7 +50,9 @@ package struct SearchQuery: Document {
         visitor.visitIfPresent(
             "outcome", &self.outcomes,
             "Kinds of events; commas separate them too. `failed` is `returned` and `expired`; "
-                + "`waiting` is all that has not ended.")
+                + "`bounced` is `hard_bounce` and `late_bounce`; "
+                + "`waiting` is all that has not ended."
+        )
         visitor.visitIfPresent(
             "since", &self.since, "With an event from then on: an age such as `2h`, or a time.")
         visitor.visitIfPresent("until", &self.until, "With an event up to then; as `since`.")

@@ -56,7 +56,9 @@ package struct WebhookChange: Document {
             "basic_auth", &self.basicAuth,
             "`USER:PASSWORD`, which `url` may have instead; empty: none. It is never shown.")
         visitor.visitIfPresent(
-            "events", &self.kinds, "[Kinds](Events.md#kinds); empty: the format's usual ones.")
+            "events", &self.kinds,
+            "[Kinds](Events.md#kinds); empty: the format's usual ones. "
+                + "In a changed list, `bounced` adds `returned`, and `late_bounce` does not.")
         visitor.visitIfPresent(
             "tags", &self.tags, "Only mail with one of these tags, each `NAME` or `NAME=VALUE`.")
         visitor.visitIfPresent("lists", &self.lists, "Only mail that names one of these lists.")

@@ -196,11 +196,14 @@ extension EventsQuery {
     }
 
     static func kinds(in text: String) -> [EventKind]? {
+        // A space separates words, except within the titles of the two bounces.
+        let words = text.lowercased().replacing("hard bounce", with: "hard_bounce")
+            .replacing("late bounce", with: "late_bounce").split { $0 == "," || $0 == " " }
         // Counts and rates call both of these events "failed".
-        let words = EventKind.replacingTitles(in: text).split { $0 == "," || $0 == " " }
-            .flatMap { word -> [Substring] in word == "failed" ? ["returned", "expired"] : [word] }
-        let kinds = words.compactMap { EventKind(label: $0) }
-        return kinds.count == words.count ? kinds : nil
+        let kinds = words.compactMap { word -> [EventKind]? in
+            word == "failed" ? [.returned, .expired] : EventKind.selected(by: word)
+        }
+        return kinds.count == words.count ? kinds.flatMap(\.self) : nil
     }
 }
 

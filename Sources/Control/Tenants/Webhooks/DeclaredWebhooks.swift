@@ -33,6 +33,11 @@ final class DeclaredWebhooks: Sendable {
 
         var key: RowKey { AccountWebhook.key(self.settings.account, slot: self.slot) }
 
+        /// A webhook from before `FeatureLevel.allBounces` keeps exactly its events.
+        func omitsHardBounces(of row: AccountWebhook) -> Bool {
+            self.settings.impliesHardBounces && row.declaration?.hasAllBounces == false
+        }
+
         var newRow: AccountWebhook {
             var row = AccountWebhook(
                 account: self.settings.account, slot: self.slot,
@@ -68,12 +73,12 @@ final class DeclaredWebhooks: Sendable {
 
     static func filter(of webhook: Settings.Webhook) throws(APIError) -> WebhookFilter {
         var change = WebhookChange()
+        change.kinds = webhook.events
         change.tags = webhook.tags
         change.lists = webhook.lists
         change.streams = webhook.streams
         change.domains = webhook.domains
         var filter = WebhookFilter()
-        filter.kinds = webhook.events.map(\.label)
         try change.apply(to: &filter)
         return filter
     }
@@ -91,6 +96,9 @@ final class DeclaredWebhooks: Sendable {
         }
         hook.url = entry.settings.url.description
         hook.filter = entry.filter
+        if entry.omitsHardBounces(of: row) {
+            hook.filter.kinds.removeAll { $0 == EventKind.returned.label }
+        }
         hook.format = entry.settings.format
         hook.batch = entry.settings.batch
         hook.skipped = entry.settings.skip.filter { !row.skipped.contains($0) } + row.skipped

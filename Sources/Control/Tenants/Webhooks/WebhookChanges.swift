@@ -168,9 +168,11 @@ extension WebhookService {
 
 extension AccountWebhook {
     /// Whether both post the same events to the same URL, however these are spelled or ordered.
+    /// Both meanings of `bounced` count as one, so a script that is run again creates no twin.
     func duplicates(_ other: Self) -> Bool {
         func sets(_ filter: WebhookFilter) -> [Set<String>] {
-            [filter.kinds, filter.tags, filter.lists, filter.streams, filter.domains].map {
+            let kinds = filter.kinds.flatMap { EventKind.selected(by: $0)?.map(\.label) ?? [$0] }
+            return [kinds, filter.tags, filter.lists, filter.streams, filter.domains].map {
                 Set($0)
             }
         }

@@ -69,6 +69,15 @@ package struct WebhookDeclarations: DeclaredRows {
             if found == nil, predecessors.contains(where: { $0.state == .disabled }) {
                 row.state = .disabled
             }
+            if found == nil, await self.service.node.peekLevel() >= FeatureLevel.allBounces {
+                row.declaration?.hasAllBounces = await self.getsAllBounces(
+                    row, after: predecessors, settings)
+            }
+            if entry.omitsHardBounces(of: row) {
+                plan.warnings.append(
+                    "\(subject) gets no hard bounces, because it is older than the present "
+                        + "meaning of bounced; add returned to its events, or write late_bounce")
+            }
             Self.note(entry.settings, of: version, in: &row)
             guard row != found?.row else { continue }
             if mayLeak { plan.warnings.append("\(subject) gets the events of all customers") }
@@ -102,6 +111,16 @@ package struct WebhookDeclarations: DeclaredRows {
     ) async -> Bool {
         let saved = await self.service.position(of: row)
         return settings.isUpgraded && (saved != nil || !predecessors.isEmpty)
+    }
+
+    /// A new row that continues an earlier webhook selects what that webhook has selected.
+    private func getsAllBounces(
+        _ row: AccountWebhook, after predecessors: [AccountWebhook], _ settings: Settings
+    ) async -> Bool {
+        guard predecessors.isEmpty else {
+            return predecessors.contains { $0.declaration?.hasAllBounces == true }
+        }
+        return await !self.continues(row, after: [], settings)
     }
 
     /// Records in the row if this version of the settings changes the URL or a secret.

@@ -366,8 +366,12 @@ extension WebhookChange {
     }
 
     func apply(to filter: inout WebhookFilter) throws(APIError) {
-        try Self.read("events", self.kinds, "some of \(EventKind.labels)", into: &filter.kinds) {
-            EventKind(label: EventKind.replacingTitles(in: $0))?.label
+        // A row has the kinds' labels, so its `bounced` is only the late bounce. A client that
+        // sends such a list back unchanged must not add the hard bounces by that.
+        let kinds = self.kinds.flatMap { Set($0) == Set(filter.kinds) ? nil : $0 }?
+            .flatMap { EventKind.selected(by: $0)?.map(\.label) ?? [$0] }
+        try Self.read("events", kinds, "some of \(EventKind.labels)", into: &filter.kinds) {
+            EventKind(label: $0)?.label
         }
         try Self.read("tags", self.tags, "NAME or NAME=VALUE", into: &filter.tags) { text in
             let isPlain = !text.hasControlCharacter

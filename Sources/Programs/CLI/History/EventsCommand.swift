@@ -30,7 +30,7 @@ package struct EventsCommand: CLICommand {
     @Option(
         help: """
             List only these event types, such as delivered,held. The type failed means \
-            returned,expired.
+            returned,expired, and bounced means hard_bounce,late_bounce.
             """)
     var event: [String] = []
 

@@ -42,7 +42,11 @@ package struct WebhookCommand: ParsableCommand, CommandWithExamples {
 }
 
 struct WebhookOptions: ParsableArguments {
-    @Option(help: "Send only these event types, separated by commas. Use '' for the default types.")
+    @Option(
+        help: """
+            Send only these event types, separated by commas. The type bounced means \
+            hard_bounce,late_bounce. Use '' for the default types.
+            """)
     var events: String?
     @Option(
         help: """
@@ -303,7 +307,10 @@ extension WebhookDocument {
             ("id", self.id), ("name", self.name), ("account", self.owner), ("url", self.url),
             ("description", self.description.isEmpty ? nil : self.description),
             ("format", self.format), ("authentication", self.hasBasicAuth ? "Basic" : nil),
-            ("events", joined(self.kinds) ?? "the usual ones"), ("tags", joined(self.tags)),
+            (
+                "events",
+                joined(self.kinds.map { EventKind(label: $0)?.title ?? $0 }) ?? "the usual ones"
+            ), ("tags", joined(self.tags)),
             ("streams", joined(self.streams)),
             ("lists", joined(self.lists)), ("domains", joined(self.domains)), ("state", self.state),
             ("waiting since", self.waitingSince), ("failing since", self.failingSince),

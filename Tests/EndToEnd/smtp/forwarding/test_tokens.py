@@ -46,7 +46,7 @@ def test_late_bounce(rig: ForwardingRig, has_history: bool) -> None:
     wait_for("own bulk mail for the target", lambda: rig.host.copies[TARGET] == 2)
     if has_history:
         rig.check("the Message-ID", b"<ann@mail.example.net>" in report.content)
-        for kind in ("bounced", "complained"):
+        for kind in ("late_bounce", "complained"):
             rig.check(f"{kind} is incoming", rig.relay.wait_for_event(event=kind)["incoming"])
 
 

@@ -178,7 +178,7 @@ def test_restored(rig: MarksRig) -> None:
     rig.equal("the entries", rig.entries(shop), [(mails[1].recipients[0], "news", "unsubscribe")])
     rig.equal("the event", rig.told("unsubscribed", "to", "account", "meta"),
               [(mails[1].recipients[0], "shop", None)])
-    rig.equal("the bounces", rig.told("bounced", "to", "account"),
+    rig.equal("the bounces", rig.told("late_bounce", "to", "account"),
               [(mails[0].recipients[0], "shop"), (None, "shop")])
 
 

@@ -39,7 +39,7 @@ def test_feedback_addresses(rig: MarksRig) -> None:
     sent = request(rig.relay.api, path, body, fields).json["MessageId"]
     rig.relay.wait_for_event(id=sent, event="delivered")
     rig.accepted(rig.bounce(rig.arrived(to).sender, to))
-    rig.relay.wait_for_event(id=sent, event="bounced")
+    rig.relay.wait_for_event(id=sent, event="late_bounce")
     rig.check("the bounce, passed on", to.encode() in rig.arrived("back@shop.test").content)
 
 

@@ -109,7 +109,7 @@ def test_own_domain(rig: MarksRig) -> None:
     mail = rig.send(shop, **{"from": "ann@mail.shop.test"})
     rig.equal("the domain of a subdomain's mail", return_domain(mail), name)
     rig.accepted(rig.bounce(mail.sender, mail.recipients[0]))
-    rig.equal("its bounce", rig.told("bounced", "to"), [(mail.recipients[0],)])
+    rig.equal("its bounce", rig.told("late_bounce", "to"), [(mail.recipients[0],)])
     rig.arrived("ann@mail.shop.test")
     stray = rig.submit("From: ann@shop.test", "app@client.test")
     rig.equal("the sender of mail that is not the account's", stray.sender, "app@client.test")

@@ -33,7 +33,7 @@ def test_way(rig: HistoryRig) -> None:
 
     rig.equal("the events", kinds("later@x.test"), ["accepted", "deferred", "delivered"])
     rig.equal("the events", kinds("unknown@x.test"), ["accepted", "returned", "report_sent"])
-    for word in ("hard bounce", "Hard-Bounce", "late_bounce,hard_bounce", "returned"):
+    for word in ("hard bounce", "Hard-Bounce", "late_bounce,hard_bounce", "returned", "bounced"):
         for command in (("events", "--event", word), ("trace", "--outcome", word)):
             text = node.command(*command, "--since", "1h")
             rig.check(f"only the hard bounce for {command}",

@@ -154,7 +154,7 @@ def test_flood(rig: ReportRig, messages: int = 20, repeats: int = 10) -> None:
         codes = [code for some in pool.map(bring, range(8)) for code in some]
     rig.figures.append(f"{len(codes) / (time.monotonic() - begin):.0f} reports a second")
     rig.equal("the replies", set(codes), {250})
-    rig.equal("events", sorted(one["to"] for one in rig.relay.events(event="bounced")),
+    rig.equal("events", sorted(one["to"] for one in rig.relay.events(event="late_bounce")),
               sorted(everyone))
     rig.equal("bounces passed on", len(rig.passed_on(shop)), messages)
 

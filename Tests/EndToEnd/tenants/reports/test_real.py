@@ -62,7 +62,7 @@ def test_kills(rig: ReportRig, rounds: int = 3, messages: int = 10) -> None:
 def check_books(rig: ReportRig, shop: Application, expected: dict[str, tuple[int, int]]) -> None:
     for node in rig.relays:
         node.get("/v1/reports")  # makes it catch up
-    books = [node.events(event="bounced") for node in rig.relays]
+    books = [node.events(event="late_bounce") for node in rig.relays]
     rig.check("the same events on all nodes", books[0] == books[1] == books[2])
     rig.equal("one event for each recipient without a mailbox",
               sorted((one["to"], (one["meta"]["n"], one["recipient"])) for one in books[0]),

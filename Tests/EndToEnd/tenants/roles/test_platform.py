@@ -91,7 +91,7 @@ def test_name_of_a_removed_account(rig: MarksRig) -> None:
     rig.equal("the old link", rig.click(link(left)).status, 200)
     rig.accepted(rig.complain(angry))
     rig.accepted(rig.bounce(f"complaints@{RETURN_DOMAIN}", readers[2], dead.content))
-    sent = node.wait_for_event(event="bounced")["id"]
+    sent = node.wait_for_event(event="late_bounce")["id"]
     for path in ("events", "search", "messages", "stats?by=list", "suppressions"):
         answer = mall.call("GET", f"/v1/{path}", None, "shop")
         rig.equal(f"what {path} tells", (answer.status, [

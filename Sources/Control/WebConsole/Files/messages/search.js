@@ -20,7 +20,7 @@ const FILTERS = ["subject", "meta", ...SELECTOR, "outcome", "since", "until"];
 /** @type {[string, string][]} */
 const OUTCOMES = [["", "Any"], ["failed,bounced,suppressed,dropped,refused,waiting", "Not arrived"],
   ["delivered", "Delivered"], ["waiting", "Waiting"], ["returned,bounced,expired", "Failed"],
-  ["bounced", "Late bounce"], ["complained", "Complained"],
+  ["hard_bounce", "Hard bounce"], ["late_bounce", "Late bounce"], ["complained", "Complained"],
   ["unsubscribed", "Unsubscribed"], ["suppressed", "Suppressed"], ["dropped", "Dropped"],
   ["refused", "Refused"]];
 /** @type {[string, string][]} */

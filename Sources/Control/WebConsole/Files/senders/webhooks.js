@@ -3,7 +3,7 @@
 import { may, path, post, request } from "../core/api.js";
 import { dialog } from "../core/dialog.js";
 import { fill, h, update } from "../core/dom.js";
-import { count, shellWord, time } from "../core/format.js";
+import { count, shellWord, stateWord, time } from "../core/format.js";
 import {
   badge, button, card, copyable, facts, field, notice, stateBadge, table, toast,
 } from "../core/parts.js";
@@ -23,7 +23,7 @@ const FILTERS = [["tags", "Tags", "NAME or NAME=VALUE"], ["lists", "Lists", ""],
   ["streams", "Streams", "transactional, bulk or test"], ["domains", "Sender domains", ""]];
 
 /** @param {any} webhook */
-const kindsText = webhook => webhook.events.join(", ") || "the default events";
+const kindsText = webhook => webhook.events.map(stateWord).join(", ") || "the default events";
 /** @param {any} webhook */
 const placeOf = ({ account, id }) => url(["senders", ...account ? ["account", account] : [], "webhooks", id]);
 
@@ -69,14 +69,15 @@ function edit(title, old, store) {
       field("Format", "format", { options: FORMATS, value: old.format }),
       field("Description", "description", { value: old.description }),
       h("fieldset.senders-kinds", h("legend.quiet", "Events (select none for the default events)"), kinds.map(kind =>
-        field(kind, `kind-${kind}`, { type: "checkbox", checked: chosen.includes(kind) }))),
+        field(stateWord(kind), `kind-${kind}`, { type: "checkbox", checked: chosen.includes(kind) }))),
       h("details", { open: FILTERS.some(([name]) => joined(name)) }, h("summary", "Only some mail"),
         FILTERS.map(([name, label, hint]) => field(label, name, { value: joined(name), hint })))],
     // Some roles see only the start of the URL, so an unchanged URL is not sent back.
     act: given => store({ url: given.url === old.url ? undefined : given.url,
       description: given.description ?? "", format: given.format,
       ...given.anonymous ? { basic_auth: "" } : {},
-      events: kinds.filter(kind => given[`kind-${kind}`]),
+      // In a request, "bounced" would select the hard bounces too.
+      events: kinds.filter(kind => given[`kind-${kind}`]).map(kind => kind === "bounced" ? "late_bounce" : kind),
       // A tag's value may have blanks and commas, so a filter that is not edited is not read again.
       ...Object.fromEntries(FILTERS.filter(([name]) => (given[name] ?? "") !== joined(name))
         .map(([name]) => [name, name === "tags"

@@ -59,6 +59,8 @@ package struct WebhookDeclaration: Hashable, Sendable {
     /// The versions of the settings that may have chosen the URL or a secret lie in this range.
     package var firstVersion: UInt64 = 0
     package var lastVersion: UInt64 = 0
+    /// In its `events`, `bounced` includes the hard bounces. This needs `FeatureLevel.allBounces`.
+    package var hasAllBounces = false
 
     package init(name: String) { self.name = name }
 
@@ -68,6 +70,7 @@ package struct WebhookDeclaration: Hashable, Sendable {
         writer.u64(self.fingerprint)
         writer.varint(self.firstVersion)
         writer.varint(self.lastVersion)
+        if self.hasAllBounces { writer.bool(true) }
     }
 
     fileprivate init(from reader: inout ByteReader) throws(CodecError) {
@@ -76,6 +79,7 @@ package struct WebhookDeclaration: Hashable, Sendable {
         self.fingerprint = try reader.u64()
         self.firstVersion = try reader.varint()
         self.lastVersion = try reader.varint()
+        if reader.remaining > 0 { self.hasAllBounces = try reader.bool() }
     }
 }
 
