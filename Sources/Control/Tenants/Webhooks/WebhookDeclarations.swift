@@ -70,8 +70,8 @@ package struct WebhookDeclarations: DeclaredRows {
                 row.state = .disabled
             }
             if found == nil, await self.service.node.peekLevel() >= FeatureLevel.allBounces {
-                row.declaration?.hasAllBounces = await self.getsAllBounces(
-                    row, after: predecessors, settings)
+                let hasAll = await self.getsAllBounces(row, after: predecessors, settings)
+                row.declaration?.hasAllBounces = hasAll
             }
             if entry.omitsHardBounces(of: row) {
                 plan.warnings.append(
