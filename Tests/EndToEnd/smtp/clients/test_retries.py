@@ -152,7 +152,6 @@ def test_deliberate_repeats(rig: Rig) -> None:
 
 
 def test_keys(rig: Rig) -> None:
-    submission = rig.relay.add_submission()
     rig.cluster()
     rig.start()
     rig.wait_until_healthy()
@@ -167,19 +166,22 @@ def test_keys(rig: Rig) -> None:
     submit(rig.relay.port, keyed(), other)
     submit(rig.relay.port, keyed(subject="Refund"), to)
     submit(rig.relay.port, keyed(key="order-2"), to)
-    with Client(submission) as user:
-        user.sign_in()
-        user.submit(keyed(), to).must_be(250)
-    rig.equal("the copies of other mail", copies(rig, to, other), [4, 1])
+    rig.equal("the copies of other mail", copies(rig, to, other), [3, 1])
 
 
-def test_keys_with_sendmail(rig: SendmailRig) -> None:
+def test_keys_of_users(rig: SendmailRig) -> None:
+    port = rig.relay.add_submission()
     rig.start()
-    to = rig.recipient()
+    to, header = rig.recipient(), "Posthouse-Idempotency-Key: night-1\r\nSubject: Job\r\n\r\n"
     for text in "first", "second":
-        rig.output(f"sendmail {to}", f"Posthouse-Idempotency-Key: night-1\nSubject: Job\n\n{text}")
+        rig.output(f"sendmail -f {SENDER} {to}", header + text)
     wait_for("an empty drop folder", lambda: not rig.files())
-    rig.equal("the copies", copies(rig, to), [1])
+    rig.equal("the copies from sendmail", copies(rig, to), [1])
+    with Client(port) as client:
+        client.sign_in()
+        for text in "third\r\n", "fourth\r\n":
+            client.submit((header + text).encode(), to).must_be(250)
+    rig.equal("the copies with those of another user", copies(rig, to), [2])
 
 
 @pytest.mark.long
