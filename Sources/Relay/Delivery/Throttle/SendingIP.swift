@@ -350,7 +350,9 @@ final class SendingIP {
         var refusal = heard
         refusal.connections = max(1, self.connections.count) * nodes
         // The nodes that share this address have sent in proportion to their parts of the rate.
-        let scale = self.parts > 0 ? Double(Throttler.parts) / Double(self.parts) : Double(nodes)
+        // The share of a node without a cluster is unlimited.
+        let parts = min(self.parts, Throttler.parts)
+        let scale = parts > 0 ? Double(Throttler.parts) / Double(parts) : Double(nodes)
         refusal.rate = UInt32(min(4e9, self.acceptedMail.hourly(at: Instant(now)) * scale))
         refusal.pause?.acceptedRate *= scale
         let isFirst = self.refusal == nil
