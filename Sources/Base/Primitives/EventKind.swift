@@ -9,6 +9,8 @@ package enum EventKind: UInt8, Hashable, Sendable, CaseIterable {
     case bounced = 12, complained, unsubscribed
     /// These concern an account, and no message.
     case domainVerified = 15, domainLost, accountPaused
+    /// A client has sent the message again, and that copy was dropped.
+    case repeated = 18
     /// The mail never entered the queue.
     case refused = 20
 
@@ -32,6 +34,7 @@ package enum EventKind: UInt8, Hashable, Sendable, CaseIterable {
         case .domainVerified: "domain_verified"
         case .domainLost: "domain_lost"
         case .accountPaused: "account_paused"
+        case .repeated: "repeated"
         case .refused: "refused"
         }
     }
@@ -48,23 +51,21 @@ package enum EventKind: UInt8, Hashable, Sendable, CaseIterable {
         self == .returned ? "hard bounce" : self == .bounced ? "late bounce" : self.label
     }
 
-    /// Replaces the titles in a user's filter with labels. A title may have `-` or `_` for its
-    /// space.
-    package static func replacingTitles(in text: String) -> String {
-        var text = text.lowercased()
-        for kind in [Self.returned, Self.bounced] {
-            for space in [" ", "-", "_"] {
-                let title: String = kind.title.replacing(" ", with: space)
-                text = text.replacing(title, with: kind.label)
-            }
+    /// Returns the kinds that a word of a user's filter selects: a label, or a title with any of
+    /// ` `, `-` and `_`. People who ask for `bounced` mail expect the hard bounces above all.
+    package static func selected(by word: some StringProtocol) -> [EventKind]? {
+        switch String(word.lowercased().map { "-_".contains($0) ? " " : $0 }) {
+        case Self.bounced.label: [.returned, .bounced]
+        case Self.bounced.title: [.bounced]
+        case Self.returned.title: [.returned]
+        case _: Self(label: word).map { [$0] }
         }
-        return text
     }
 
     package static var labels: String { Self.allCases.map(\.label).joined(separator: ", ") }
 
     /// Webhooks and readers of the stream get it only if they name it.
-    package var isOptIn: Bool { self == .refused || self.isAboutAccount }
+    package var isOptIn: Bool { self == .refused || self == .repeated || self.isAboutAccount }
 
     package var isAboutAccount: Bool {
         self == .domainVerified || self == .domainLost || self == .accountPaused

@@ -20,6 +20,8 @@ package enum FeatureLevel {
     package static let released: UInt8 = 2
     /// An account's row says whether anybody has stated `own`.
     package static let statedKinds: UInt8 = 8
+    /// The row of a new `[[webhook]]` says that its `bounced` includes the hard bounces.
+    package static let allBounces: UInt8 = 8
     /// The highest that this program reads and writes. Legacy/ReplayedFeatures.swift has the
     /// features of the earlier levels.
     package static let newest: UInt8 = 8
@@ -30,6 +32,8 @@ package enum FeatureLevel {
     /// The brake counts and pauses each stream by itself, and compares an account's refusals for
     /// spam with the results of all nodes.
     package static let streamPauses: UInt8 = 8
+    /// The queue recognizes a client's retry by its fingerprint.
+    package static let repeats: UInt8 = 8
 }
 
 extension Command {

@@ -27,6 +27,8 @@ def effective(node: Node) -> dict[str, str]:
 
 def test_single_node_keeps_every_value(rig: FilesRig) -> None:
     node, facts = rig.relay, unpack(rig, "0.6.0-settings")
+    # The archive's node had one loop.
+    node.settings["node"]["loops"] = 1
     node.settings["relay"] |= {"max_received": 31, "max_recipients": 141}
     # The default of 0.6.0 must stay in force if it is stated.
     node.settings["delivery"] |= {"messages_per_connection": 10, "expire": "4d"}
@@ -125,6 +127,8 @@ def test_copies_of_join(rig: FilesRig, order: str) -> None:
     a.settings["route"][1:] = route(rig.other)["route"]
     a.settings["delivery"] |= {"delay_notice": "1h", "expire": "3d"}
     a.reload()
+    # The edits are stored once a has heard what the other nodes' files contain.
+    wait_for("the edits on a", lambda: effective(a)["delivery.expire"] == '"3d"')
     rig.catch_up()
     rig.goes_to(rig.other, a, b, c)
     rig.equal("the edits", [effective(c)[f"delivery.{key}"] for key in ("delay_notice", "expire")],

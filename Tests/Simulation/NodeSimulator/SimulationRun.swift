@@ -109,6 +109,7 @@ package struct SimulationRun {
             let faults = self.options.faults.filter { self.certificates != nil || !$0.isOfNetwork }
             scenario = Scenario(&world.generator, faults: faults.filter { !$0.isOfZones })
             scenario.hasTimes = self.seed % 3 == 2
+            if self.seed % 7 < 3 { scenario.deliveryLoops = 3 }
             if self.certificates != nil, self.options.hasZones || self.seed.isMultiple(of: 5) {
                 scenario.addZones(&world.generator, faults: faults.filter(\.isOfZones))
             }
@@ -122,6 +123,8 @@ package struct SimulationRun {
         }
         // With a single connection, mail would wait its turn behind every probe that hangs.
         if case .sickness = self.drill { scenario.connections = max(scenario.connections, 3) }
+        // A message must outlive the wait for the acknowledgement of its final dot.
+        if self.drill == .sickness(.largePacketsLost) { scenario.expire = .seconds(60) }
         // See "Not covered" in Docs/Internals/Delivery.md#outliers.
         if case .outage = self.drill {
             scenario.connectionsPerDestination = max(
