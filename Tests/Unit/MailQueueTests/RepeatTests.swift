@@ -61,6 +61,9 @@ struct RepeatTests {
         let retry = scene.send(scene.b)
         #expect(scene.rig.state(retry) == .deferred)
         try scene.restart()
+        scene.rig.send(
+            scene.c, .admin(QueueAction(verb: .retry, deliveries: [id(retry)], reason: "")))
+        #expect(scene.rig.state(retry) == .deferred)
         scene.expire(scene.a)
         #expect(!scene.rig.contains(retry) && scene.rig.contains(first) != isDelivered)
         #expect(scene.rig.queue.totals.failed == 0)

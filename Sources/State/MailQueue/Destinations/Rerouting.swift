@@ -183,7 +183,8 @@ extension MailQueue {
         let destination = self.core.destinations.slot(group)
         self.core.changeLane(of: slot, to: destination, with: steering)
         if row.state == .held { return self.enter(slot, .held, isEvent: false) }
-        guard destination != row.destination, !keepsWay else {
+        let isRepeat = self.firstCopies.isClaimant(self.core.messages[row.message].queueID)
+        guard destination != row.destination, !keepsWay, !isRepeat else {
             return self.enter(slot, row.state, payload: row.payload, isEvent: false)
         }
         // The old host's replies, and the wait or address that they ask for, no longer apply.

@@ -28,9 +28,10 @@ struct FirstCopies {
     /// A client may try again four hours after it has noticed the failure.
     static let doubtTime = Duration.seconds(4 * 3600 + 600)
 
-    /// These three are only iterated in sorted order.
+    /// These four are only iterated in sorted order.
     private var entries: [QueueID: Entry] = [:]
     private var unclaimed: [Fingerprint.Digest: QueueID] = [:]
+    private var claimants: Set<QueueID> = []
     /// The queued messages that have absorbed a repeat.
     private var absorbers: Set<QueueID> = []
     /// The entries in doubt, ordered by the end of the doubt.
@@ -45,6 +46,9 @@ struct FirstCopies {
 
     func hasAbsorbed(_ id: QueueID) -> Bool { self.absorbers.contains(id) }
 
+    /// Whether the message waits for the decision about its first copy.
+    func isClaimant(_ id: QueueID) -> Bool { self.claimants.contains(id) }
+
     var mayAbsorb: Bool { self.absorbers.count < Self.entriesMax }
 
     /// Whether `takeNews` or `takeReleased` may have something.
@@ -57,6 +61,7 @@ struct FirstCopies {
         let first = self.unclaimed.removeValue(forKey: fingerprint.digest)
         if let first {
             self.entries[first]?.claimant = id
+            self.claimants.insert(id)
             if self.entries[first]?.doubtEnd != nil { self.addUndecided(first) }
         }
         if fingerprint.isFresh, self.entries.count < Self.entriesMax {
@@ -89,6 +94,7 @@ struct FirstCopies {
             return
         }
         if let claimant = entry.claimant {
+            self.claimants.remove(claimant)
             self.released.append(claimant)
         } else {
             self.unclaimed[entry.digest] = nil
@@ -172,7 +178,11 @@ struct FirstCopies {
             guard self.entries.updateValue(entry, forKey: id) == nil else {
                 throw .outOfRange("first copy")
             }
-            if entry.claimant == nil { self.unclaimed[entry.digest] = id }
+            if let claimant = entry.claimant {
+                self.claimants.insert(claimant)
+            } else {
+                self.unclaimed[entry.digest] = id
+            }
             guard let end = entry.doubtEnd else { continue }
             self.listDoubt(id, until: end, isClaimed: entry.claimant != nil)
         }

@@ -164,6 +164,9 @@ extension MailQueue {
             self.recordRepeatedHold(of: recipients, in: whole, by: admin.by)
         }
         guard admin.verb.changes(state) else { return false }
+        // An attempt would send a client's retry beside its first copy.
+        let message = self.core.id(of: whole).message
+        if admin.verb == .retry, self.firstCopies.isClaimant(message) { return false }
         // An operator who retries or releases mail expects an attempt, so end the suspension.
         let letsGo =
             admin.verb == .retry
