@@ -238,7 +238,7 @@ def webhooks(rig: ConsoleRig, page: Browser) -> None:
     page.choose("Change")
     page.use("[name=kind-returned]", Keys.SPACE)
     confirm(page, "Save")
-    page.shows("#members", MARKUP, "delivered, returned")
+    page.shows("#members", MARKUP, "delivered, hard bounce")
     page.choose("New secret")
     confirm(page, "Create a secret")
     confirm(page, "Close")
