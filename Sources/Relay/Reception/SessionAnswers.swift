@@ -148,13 +148,18 @@ extension SessionHandler: AdmissionClient {
     }
 
     /// The client has closed its side before the reply. It may be a script that still reads, or it
-    /// may have given up. Only in the second case is the reply answered by a reset.
+    /// may have given up. Only in the second case is the reply answered by a reset. A load balancer
+    /// passes that reset on only at the next write, so the reply leaves in two parts.
     private func awaitReset(after queueID: QueueID, _ context: ChannelHandlerContext) {
-        context.eventLoop.assumeIsolated().scheduleTask(in: .seconds(1)) {
-            let wasReset = self.context == nil && !self.session.isClosed
-            if wasReset { self.shared.intake.noteUnanswered(queueID) } else { self.goOn() }
+        let loop = context.eventLoop.assumeIsolated()
+        loop.scheduleTask(in: .milliseconds(400)) {
+            if let context = self.context, !self.isEnding { self.flush(context) }
+            loop.scheduleTask(in: .milliseconds(400)) {
+                let wasReset = self.context == nil && !self.session.isClosed
+                if wasReset { self.shared.intake.noteUnanswered(queueID) } else { self.goOn() }
+            }
         }
-        self.flush(context)
+        if let start = self.out.readSlice(length: 1) { self.send(start, context) }
     }
 
     func resumeContent() { if let context = self.context { self.readOn(context) } }

@@ -102,8 +102,7 @@ final class SessionHandler: ChannelDuplexHandler, RegisteredSession {
         onEnd: @escaping (SessionHandler) -> Void = { _ in }
     ) {
         let rules = shared.currentRules
-        self.shared = shared
-        self.transport = transport
+        (self.shared, self.transport) = (shared, transport)
         self.rules = rules
         self.caller = caller
         self.arrived = arrived
@@ -115,8 +114,7 @@ final class SessionHandler: ChannelDuplexHandler, RegisteredSession {
         self.session.mayUseXClient = rules.allowsXClient(caller)
         // A front carries many clients, who are counted once it names them.
         self.countedAddress = self.session.mayUseXClient ? nil : caller.counted
-        self.onStart = onStart
-        self.onEnd = onEnd
+        (self.onStart, self.onEnd) = (onStart, onEnd)
     }
 
     // MARK: The channel
@@ -437,11 +435,14 @@ final class SessionHandler: ChannelDuplexHandler, RegisteredSession {
         }
         self.acknowledgement.settle()
         self.shared.meters.add(self.session.takeCounts())
-        if let rest = self.direct.write(self.out, to: context.channel) {
-            context.writeAndFlush(self.wrapOutboundOut(rest), promise: nil)
-        }
+        self.send(self.out, context)
         // Reuses the buffer, unless a pending write still holds it.
         self.out.clear(minimumCapacity: Self.outBytes)
+    }
+
+    func send(_ bytes: ByteBuffer, _ context: ChannelHandlerContext) {
+        guard let rest = self.direct.write(bytes, to: context.channel) else { return }
+        context.writeAndFlush(self.wrapOutboundOut(rest), promise: nil)
     }
 
     private func startTLS(_ context: ChannelHandlerContext) {

@@ -4,11 +4,13 @@ import contextlib
 import email.utils
 import itertools
 import select
+import signal
 import smtplib
 import socket
 import subprocess
 import tempfile
 import time
+from pathlib import Path
 
 import pytest
 
@@ -18,7 +20,8 @@ from kit.node import Node
 from kit.postfix import Postfix
 from kit.rig import Rig
 from kit.smtp_client import Client, stuffed
-from kit.system import LOOPBACK, PATIENCE_SECONDS, Listener, free_port, need, wait_for
+from kit.system import (LOOPBACK, PATIENCE_SECONDS, Daemon, Listener, free_port, is_listening,
+                        need, wait_for)
 from smtp.sendmail.sendmail_rig import SendmailRig
 
 
@@ -51,6 +54,12 @@ def copies(rig: Rig, *recipients: str) -> list[int]:
     rig.wait_until_empty()
     return [len({mail.values("Received")[0] for mail in rig.host.arrivals if to in mail.recipients})
             for to in recipients]
+
+
+def is_half_closed(port: int) -> bool:
+    """Whether a connection to this port is in the state CLOSE_WAIT."""
+    rows = map(str.split, Path("/proc/net/tcp").read_text().splitlines())
+    return any(row[1].endswith(f":{port:04X}") and row[3] == "08" for row in rows)
 
 
 def fatal_proxy(rig: Rig, victim: Node) -> int:
@@ -138,6 +147,34 @@ def test_after_a_lost_connection(rig: Rig) -> None:
     rig.equal("the copies of other mail", copies(rig, changed, tagged, elsewhere, old, nameless),
               [2] * 5)
     rig.equal("the copies of a client that has read its reply", copies(rig, reader), [2])
+
+
+def test_behind_haproxy(rig: Rig) -> None:
+    need({"haproxy": "haproxy"})
+    rig.start()
+    port, gone, reader = free_port(), rig.recipient(), rig.recipient()
+    (config := rig.folder / "haproxy.cfg").write_text(
+        f"listen smtp\n bind {LOOPBACK}:{port}\n server a {LOOPBACK}:{rig.relay.port}\n")
+    rig.callback(Daemon("haproxy", "-db", "-f", str(config)).kill)
+    wait_for("the start of HAProxy", lambda: is_listening(port))
+    for to in gone, reader:
+        content = compose(to)
+        with contextlib.closing(Client(port)) as client:
+            client.envelope([to]).must_be(250)
+            client.say("DATA").must_be(354)
+            # HAProxy sends the dot and the end of the connection separately.
+            rig.relay.daemon.freeze()
+            client.send(stuffed(content))
+            client.socket.shutdown(socket.SHUT_WR)
+            if to == gone:
+                client.close()
+            wait_for("the end at the node", lambda: is_half_closed(rig.relay.port))
+            rig.relay.daemon.process.send_signal(signal.SIGCONT)
+            if to == reader:
+                client.read().must_be(250)
+        rig.arrived(to)
+        submit(port, content, to)
+        rig.equal("the copies", copies(rig, to), [1 if to == gone else 2])
 
 
 def test_deliberate_repeats(rig: Rig) -> None:
