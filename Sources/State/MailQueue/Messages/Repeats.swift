@@ -74,8 +74,9 @@ extension MailQueue {
     /// Whether a recipient has ended without the message, or will end so after its attempt.
     private mutating func hasLosses(_ message: UInt32) -> Bool {
         self.core.messages[message].hasLostRecipient
-            || self.liveDeliveries(of: message).contains {
-                [.drop, .bounce].contains(self.core[$0].deferredVerb)
+            || self.liveDeliveries(of: message).contains { slot in
+                self.core.deferredActions[slot]?.contains { [.drop, .bounce].contains($0.verb) }
+                    == true
             }
     }
 
