@@ -60,11 +60,12 @@ class Trial:
     def running(self, resolver: world.Resolver, start: Start, delivers: bool) -> Iterator["Trial"]:
         self.delivers = delivers
         with contextlib.ExitStack() as stack:
-            with socket.socket(type=socket.SOCK_DGRAM) as door:
+            with (socket.socket(type=socket.SOCK_DGRAM) as door,
+                  socket.create_server((world.DNS_ADDRESS, 53)) as listener):
                 door.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4 << 20)
                 door.bind((world.DNS_ADDRESS, 53))
                 self.dns = multiprocessing.get_context("fork").Process(
-                    target=resolver.serve, args=(door, self.count_query))
+                    target=resolver.serve, args=(door, listener, self.count_query))
                 self.dns.start()
             stack.callback(self.dns.join)
             stack.callback(self.dns.kill)

@@ -1,6 +1,7 @@
 """world - what real-mail sends, and to whom: bodies, domains, certificates and the DNS."""
 
 import base64
+import contextlib
 import hashlib
 import heapq
 import json
@@ -9,6 +10,7 @@ import select
 import socket
 import struct
 import subprocess
+import threading
 import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -182,7 +184,20 @@ class Resolver:
         head = struct.pack(">5H", 0x8180 | code, 1, len(found), len(proof), len(options))
         return (name, kind), query[:2] + head + query[12:at + 5] + b"".join(found + proof + options)
 
-    def serve(self, door: socket.socket, count: Callable[[], None]) -> None:
+    def serve_tcp(self, listener: socket.socket) -> None:
+        """Posthouse validates DNSSEC only with a resolver that also answers over TCP."""
+        def converse(connection: socket.socket) -> None:
+            with connection, connection.makefile("rb") as stream, contextlib.suppress(OSError):
+                while query := stream.read(int.from_bytes(stream.read(2), "big")):
+                    reply = self.answer(query)[1]
+                    connection.sendall(len(reply).to_bytes(2, "big") + reply)
+
+        while True:
+            threading.Thread(target=converse, args=(listener.accept()[0],), daemon=True).start()
+
+    def serve(self, door: socket.socket, listener: socket.socket,
+              count: Callable[[], None]) -> None:
+        threading.Thread(target=self.serve_tcp, args=(listener,), daemon=True).start()
         known: dict[tuple[str, int], float] = {}
         due: list[tuple[float, bytes, tuple[str, int]]] = []
         while True:
