@@ -42,7 +42,7 @@ struct FirstCopies {
     private var released: [QueueID] = []
     private var hasNews = false
 
-    subscript(id: QueueID) -> Entry? { self.entries.isEmpty ? nil : self.entries[id] }
+    subscript(id: QueueID) -> Entry? { self.entries[id] }
 
     func hasAbsorbed(_ id: QueueID) -> Bool { self.absorbers.contains(id) }
 
