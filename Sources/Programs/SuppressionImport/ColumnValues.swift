@@ -16,7 +16,7 @@ struct ColumnValues {
         if self.counts?.count ?? 0 > ColumnSurvey.Limit.values || isText { self.counts = nil }
     }
 
-    /// Nil if there are too many values.
+    /// Returns nil if the column has too many different values.
     ///
     /// - Parameter rows: those that lack the column count as empty.
     func groups(of rows: Int) -> Groups? {
@@ -26,7 +26,7 @@ struct ColumnValues {
         return counts.sorted { $0.key < $1.key }
     }
 
-    /// Nil unless the values divide the rows.
+    /// Returns nil unless the column's values divide the rows into groups.
     func dividingGroups(of rows: Int) -> Groups? {
         guard let groups = self.groups(of: rows), groups.count > 1 else { return nil }
         let isFlag = groups.allSatisfy { $0.key.isEmpty || ExportRow.isFlag($0.key) }

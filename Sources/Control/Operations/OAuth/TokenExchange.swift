@@ -50,7 +50,7 @@ struct TokenExchange {
     let client: OAuthClient
     /// Nil: client credentials.
     let refreshToken: String?
-    /// Empty unless the client has a certificate.
+    /// The assertion is empty unless the client has a certificate.
     private var assertion = ""
 
     init(client: OAuthClient, refreshToken: String?, at now: WallTime) throws(TokenFailure) {

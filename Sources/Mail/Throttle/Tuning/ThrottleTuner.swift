@@ -273,7 +273,8 @@ package struct ThrottleTuner: Sendable {
         )
     }
 
-    /// The same measurement gives the same rate, so several nodes may report one event.
+    /// The new rate depends only on `accepted`, so it does not fall again if a second node reports
+    /// the same refusal.
     private mutating func learn(accepted: Double) {
         let before = self.state.rate
         self.state.rate.learn(

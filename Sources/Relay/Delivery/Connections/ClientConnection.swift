@@ -94,7 +94,7 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
     private var isWritingSlices = false
     /// The TCP user timeout is set for the final write.
     private var isDotGuarded = false
-    /// Nil once the final write is known to be acknowledged.
+    /// The guard is nil once the final write is known to be acknowledged.
     private var dot: DotGuard?
     /// Created for the first guarded dot.
     private var userTimeout: UserTimeout?

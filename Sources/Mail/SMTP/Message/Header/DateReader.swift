@@ -63,7 +63,7 @@ struct DateReader: Sendable {
         self.word = 0
     }
 
-    /// Nil unless the value has a day, a month, a year and a time.
+    /// The time is nil unless the value has a day, a month, a year, an hour and a minute.
     var time: WallTime? {
         guard self.hasClock, let month else { return nil }
         // With years that begin in March, the leap day is the last one.
